@@ -21,6 +21,7 @@
 //! | [`issuer_keys`] | fetching the keys of identity providers |
 //! | `accounting`, [`counts`] | messages that were delivered, given up or dropped |
 //! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
+//! | [`currency`] | the age of this node's state, and the subscribers of a node that is outdated |
 //! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
 //! | [`expiry`], [`last_backup`] | certificates and tokens that will expire; the age of the last backup |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
@@ -35,6 +36,7 @@ pub mod clients;
 pub mod components;
 pub mod connections;
 pub mod counts;
+pub mod currency;
 pub mod deletes;
 pub mod disconnects;
 pub mod documents;
@@ -91,6 +93,7 @@ use banyan_views::{ViewParts, Views};
 use self::clients::Clients;
 pub use self::clients::Connecting;
 use self::connections::Connections;
+use self::currency::Currency;
 use self::disconnects::{Disconnects, Recorder};
 use self::documents::Documents;
 use self::drain::Drain;
@@ -126,6 +129,8 @@ pub struct ServiceSettings {
     pub read_timeout: Duration,
     /// Time that a write waits for its outcome.
     pub write_timeout: Duration,
+    /// Age of the state from which subscribers and feeds are ended.
+    pub node_lost: Duration,
     /// How long the snapshot of a list's cursor is kept after its last use.
     pub snapshot_lease: Duration,
     /// Clients per second that a drain disconnects by default; 0: all at once.
@@ -206,6 +211,8 @@ parts! {
     issuer_keys: IssuerKeys,
     /// The logins at all members.
     logins: Arc<Logins>,
+    /// The age of this node's state.
+    currency: Currency,
     /// Whether this node can serve clients.
     readiness: Arc<Readiness>,
     /// The status of this node and its cluster.
@@ -234,12 +241,13 @@ impl Service {
         let authenticator = Arc::new(new_authenticator(&settings, layers, &issuer_keys));
         let drain = Arc::default();
         let reader = Arc::new(Reader::new(layers, settings.read_timeout, tasks));
+        let currency = Currency::new(layers, settings.node_lost, tasks);
         let readiness = Arc::new(Readiness::new(
             layers,
             &authenticator,
             &drain,
             settings.while_copying,
-            tasks,
+            currency.clone(),
         ));
         let expiry = Arc::default();
         let last_backup = Arc::new(LastBackup::open(
@@ -276,6 +284,7 @@ impl Service {
             views,
             authenticator,
             issuer_keys,
+            currency,
             readiness,
             expiry,
             last_backup,

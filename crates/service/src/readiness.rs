@@ -10,16 +10,11 @@ use banyan_consensus::Replica;
 use banyan_core::feature::FeatureLevel;
 use banyan_origin::Origin;
 use banyan_peer::Peers;
-use banyan_runtime::tasks::Tasks;
 use banyan_security::Authenticator;
-use tokio::sync::watch;
-use tokio::time::Instant;
 
+use crate::currency::Currency;
 use crate::drain::{Drain, DrainState};
 use crate::layers::Layers;
-
-/// A node is not ready if it needs longer than this to apply entries that it knows to be committed.
-const APPLY_LAG_MAX: Duration = Duration::from_secs(1);
 
 /// The requests that a new member serves while it copies the state. Its access rules are missing or outdated until then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,8 +36,7 @@ pub struct Readiness {
     broker: Arc<Broker>,
     authenticator: Arc<Authenticator>,
     drain: Arc<Drain>,
-    /// When this node was last in contact with the cluster, and had applied everything committed by then.
-    heard: watch::Receiver<Option<Instant>>,
+    currency: Currency,
     while_copying: WhileCopying,
     /// Whether requests may not use the state yet; cleared once the state shows this node as a member.
     is_hidden: AtomicBool,
@@ -56,10 +50,8 @@ impl Readiness {
         authenticator: &Arc<Authenticator>,
         drain: &Arc<Drain>,
         while_copying: WhileCopying,
-        tasks: &Tasks,
+        currency: Currency,
     ) -> Self {
-        let (sender, heard) = watch::channel(None);
-        tasks.spawn("readiness", follow_readiness(Arc::clone(&layers.replica), sender));
         Self {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
@@ -68,7 +60,7 @@ impl Readiness {
             broker: Arc::clone(&layers.broker),
             authenticator: Arc::clone(authenticator),
             drain: Arc::clone(drain),
-            heard,
+            currency,
             while_copying,
             is_hidden: AtomicBool::new(while_copying != WhileCopying::All),
             accepts_first_level: AtomicBool::new(false),
@@ -101,27 +93,18 @@ impl Readiness {
         self.alarms.is_raised(AlarmKind::NoQuorum)
     }
 
-    /// Greatest possible age of this node's state: time since it was last in contact with the cluster and had applied
-    /// everything committed by then; `None` if that has not happened since its start.
-    #[must_use]
-    pub fn staleness(&self) -> Option<Duration> {
-        self.heard.borrow().map(|at| at.elapsed())
-    }
-
     /// Waits until this node [is ready](Self::check), at most `timeout`; returns at once while it drains.
     ///
     /// # Errors
     /// The reason why it is not ready, as readable text.
     pub async fn wait(&self, timeout: Duration) -> Result<(), String> {
-        let mut heard = self.heard.clone();
+        let mut heard = self.currency.heard.clone();
         let ready = async {
             loop {
                 heard.mark_unchanged();
                 if self.check().is_ok() {
                     return;
                 }
-                // The value changes ten times a second while the node is in contact with the cluster, and never without
-                // contact.
                 if heard.changed().await.is_err() {
                     std::future::pending::<()>().await;
                 }
@@ -162,7 +145,7 @@ impl Readiness {
         if self.is_cut_off() {
             return Err("this node has no contact with a leader that has a quorum".to_owned());
         }
-        if self.staleness().is_none_or(|age| age > APPLY_LAG_MAX) {
+        if !self.currency.is_current() {
             return Err("this node lags behind the cluster".to_owned());
         }
         if self.authenticator.is_waiting() {
@@ -181,24 +164,5 @@ impl Readiness {
             return Err("the new cluster is raising its feature level".to_owned());
         }
         Ok(())
-    }
-}
-
-/// Records when this node was last in contact with the cluster and had applied everything committed by then.
-async fn follow_readiness(replica: Arc<Replica>, heard: watch::Sender<Option<Instant>>) {
-    let mut tick = tokio::time::interval(Duration::from_millis(100));
-    let mut target: Option<(u64, Instant)> = None;
-    loop {
-        tick.tick().await;
-        if !replica.has_contact().await {
-            target = None;
-            continue;
-        }
-        let progress = replica.progress();
-        let (index, since) = *target.get_or_insert((progress.committed_index, Instant::now()));
-        if replica.applied().index >= index {
-            heard.send_replace(Some(since));
-            target = None;
-        }
     }
 }

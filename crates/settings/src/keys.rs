@@ -152,7 +152,7 @@ settings! {
             "First start only, with `bootstrap` or `nodes`: file with the password of the user `admin`; the rules then apply from the \
              beginning: reads and writes require credentials";
         PASSWORD_CHECKS_MAX = password_checks_max: usize, number(0, 0..=1_024), example 2,
-            "Number of passwords checked at a time, each with 19 MiB of memory; 0: half the processors";
+            "Number of passwords checked at a time, each with 19 MiB of memory; 0: half the processors that it uses";
         WEBSOCKET_ORIGINS = websocket_origins, list(&[]), example ["https://app.example.org"],
             "Origins of web pages that may connect over WebSocket, as SCHEME://HOST[:PORT]; empty: any origin";
         CORS_ORIGINS = cors_origins, list(&[]), example ["https://app.example.org"],
@@ -294,7 +294,8 @@ settings! {
             "Age at which undelivered messages are dropped and their sessions notified, seconds; set the same value on \
              every node";
         NODE_LOST_S = node_lost_s: u64, number(10, 1..=86_400), example 10,
-            "Time without contact to the leader after which the clients of a node count as disconnected, seconds";
+            "Time without contact to the leader after which the clients of a node count as disconnected, and the node \
+             ends its subscribers and feeds, seconds";
     }
     group "Sync" {
         SYNC_REMOTES = sync_remotes, list(&[]), example ["*.example.org", "10.0.0.0/8"],

@@ -42,6 +42,7 @@ pub(super) fn service_settings(
     ServiceSettings {
         read_timeout: READ_TIMEOUT,
         write_timeout: write_timeout(settings),
+        node_lost: Duration::from_secs(settings.node_lost_s),
         snapshot_lease: Duration::from_secs(settings.view_lease_s),
         drain_rate: settings.drain_rate,
         identity: identity(settings, &listeners.addresses()),

@@ -22,6 +22,7 @@ mod listeners;
 mod log_files;
 mod membership;
 mod mqtt;
+mod outdated;
 mod playground;
 mod rolling_restart;
 mod security;

@@ -13,6 +13,8 @@ pub enum Closing {
     AckTimeout,
     /// An operator has skipped a message that it has.
     Skipped,
+    /// It has subscriptions, and this node's state is outdated.
+    Outdated,
 }
 
 /// The requests to end one connection. None is ever withdrawn.
@@ -22,6 +24,8 @@ pub(super) struct EndRequests {
     close: Option<(ReasonCode, Option<Closing>)>,
     /// Whether the client is to be redirected once its requests are answered.
     is_handed_over: bool,
+    /// Whether the client is to be disconnected once this node is outdated.
+    expects_current_state: bool,
 }
 
 impl EndRequests {
@@ -48,6 +52,7 @@ impl Outbox {
         let reason = match closing {
             Closing::Unproven | Closing::Skipped => ReasonCode::AdministrativeAction,
             Closing::AckTimeout => ReasonCode::QuotaExceeded,
+            Closing::Outdated => ReasonCode::UseAnotherServer,
         };
         self.queue.lock().end.close.get_or_insert((reason, Some(closing)));
         self.wake();
@@ -63,6 +68,17 @@ impl Outbox {
     #[must_use]
     pub fn closing(&self) -> Option<Closing> {
         self.queue.lock().end.close.and_then(|(_, closing)| closing)
+    }
+
+    /// Records that the client has subscribed to topics of the cluster without `consistency=local`.
+    pub fn expect_current_state(&self) {
+        self.queue.lock().end.expects_current_state = true;
+    }
+
+    /// Whether [`expect_current_state`](Self::expect_current_state) was called.
+    #[must_use]
+    pub fn expects_current_state(&self) -> bool {
+        self.queue.lock().end.expects_current_state
     }
 
     /// Requests that the connection redirects its client to another node once its requests are answered.

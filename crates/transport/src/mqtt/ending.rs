@@ -36,6 +36,10 @@ impl Task {
             }
             Closing::AckTimeout => "no message of a group was acknowledged within its ack timeout",
             Closing::Skipped => "an operator has skipped a message of a group that the client had",
+            Closing::Outdated => {
+                self.insight().cause = Some(Cause::Unavailable);
+                "this node no longer gets the changes of the cluster; connect to another"
+            }
         }
     }
 

@@ -13,6 +13,7 @@ use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::trace::OperationReport;
 use banyan_service::clients::{Driver, replay_from};
+use banyan_service::currency::is_of_cluster;
 use banyan_service::{Consistency, ReadError};
 use banyan_views::ViewError;
 use futures_util::future::BoxFuture;
@@ -59,6 +60,15 @@ impl Task {
                 Operation::Subscribe(subscribe),
                 SessionRequest::Subscribe(request, Instant::now()),
             );
+        }
+        if !request.consistency_local
+            && request
+                .subscriptions
+                .iter()
+                .any(|new| is_of_cluster(new.filter.filter()))
+            && let Some(outbox) = self.driver.outbox()
+        {
+            outbox.expect_current_state();
         }
         let service = self.service.clone();
         let consistency = match request.consistency_local {

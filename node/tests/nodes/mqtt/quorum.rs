@@ -23,7 +23,10 @@ const ELECTION: Duration = Duration::from_secs(4);
 /// Shows 3.1.1 [MQTT-4.8.0-2].
 #[test]
 fn behaviour_without_quorum() {
-    let mut nodes = Node::cluster_with::<3>(|settings| settings.write_timeout_ms = WRITE_TIMEOUT_MS);
+    // After `node_lost_s` the node would disconnect the subscriber.
+    let mut nodes = Node::cluster_with::<3>(|settings| {
+        (settings.write_timeout_ms, settings.node_lost_s) = (WRITE_TIMEOUT_MS, 3_600);
+    });
     let mut writer = nodes[2].client("writer");
     for topic in ["q/1", "q/2"] {
         writer.write(topic, "known");

@@ -25,6 +25,45 @@ pub(crate) struct Read {
     pub(crate) is_linearizable: bool,
     /// The oldest revision that has the requested consistency, for indexes, which follow the state with a delay.
     pub(crate) revision_min: u64,
+    /// For a feed that begins with this read.
+    pub(crate) freshness: Freshness,
+}
+
+/// The state that a feed accepts after its first read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    /// That of the cluster.
+    Current,
+    /// With `consistency=local`: that of this node, however old.
+    Local,
+}
+
+impl Freshness {
+    /// Whether a feed that has caught up with this node may say so.
+    pub(crate) fn is_met(self, http: &Http) -> bool {
+        self == Self::Local || http.service.currency().is_current()
+    }
+
+    /// Refuses a feed that would end at once.
+    pub(crate) fn check(self, http: &Http) -> Result<(), Failure> {
+        match self == Self::Current && http.service.currency().is_outdated() {
+            true => Err(outdated()),
+            false => Ok(()),
+        }
+    }
+
+    /// Completes when the feed must end, with the answer for a client that has had none.
+    pub(crate) async fn lost(self, http: &Http) -> Failure {
+        match self {
+            Self::Current => http.service.currency().outdated().await,
+            Self::Local => std::future::pending().await,
+        }
+        outdated()
+    }
+}
+
+fn outdated() -> Failure {
+    Failure::unavailable("This node no longer gets the changes of the cluster. Use another node.")
 }
 
 impl Read {
@@ -42,7 +81,7 @@ impl Read {
 pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
     let consistency = query.consistency()?;
     let staleness = matches!(consistency, Consistency::Local)
-        .then(|| http.service.readiness().staleness())
+        .then(|| http.service.currency().staleness())
         .flatten();
     let snapshot = http.service.reader().read(consistency).await?;
     http.service.budgets().space_out_read().await;
@@ -55,6 +94,10 @@ pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
         snapshot,
         staleness,
         is_linearizable: consistency == Consistency::Linearizable,
+        freshness: match consistency {
+            Consistency::Local => Freshness::Local,
+            Consistency::Linearizable | Consistency::AtLeast(_) => Freshness::Current,
+        },
     })
 }
 

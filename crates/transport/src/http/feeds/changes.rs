@@ -27,7 +27,7 @@ use super::feed::{self, Feed, Format, Reset};
 use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
-use crate::http::extract::consistency::Read;
+use crate::http::extract::consistency::{Freshness, Read};
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{gzip, render};
@@ -141,17 +141,18 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
     let mut response = match kind {
         Kind::Normal => normal(http, &read, reader, limit).await?,
         Kind::LongPoll(timeout) => {
-            let _slot = slot(http)?;
-            long_poll(http, reader, limit, timeout, read.snapshot.clone()).await?
+            let _slot = slot(http, read.freshness)?;
+            long_poll(http, reader, limit, timeout, read.freshness, read.snapshot.clone()).await?
         }
         Kind::Stream(format) => {
             let feed = Feed {
                 reader,
                 format,
+                freshness: read.freshness,
                 remaining: limit.unwrap_or(usize::MAX),
                 interval: interval_ms.map(|interval_ms| Duration::from_millis(interval_ms as u64)),
             };
-            feed::respond(http, feed, reset, slot(http)?)
+            feed::respond(http, feed, reset, slot(http, read.freshness)?)
         }
     };
     read.annotate(response.headers_mut());
@@ -206,7 +207,8 @@ fn resume(
 }
 
 /// Reserves one of the feeds that this node may serve at a time.
-pub(crate) fn slot(http: &Http) -> Result<OwnedSemaphorePermit, Failure> {
+pub(crate) fn slot(http: &Http, freshness: Freshness) -> Result<OwnedSemaphorePermit, Failure> {
+    freshness.check(http)?;
     if http.service.drain().is_draining() {
         let reason = "This node is shutting down and accepts no new feeds. Use another node.";
         return Err(Failure::unavailable(reason));
@@ -278,6 +280,7 @@ async fn long_poll(
     mut reader: ChangeReader,
     limit: Option<usize>,
     timeout: Duration,
+    freshness: Freshness,
     mut snapshot: StateSnapshot,
 ) -> Result<Response, Failure> {
     let deadline = Instant::now() + timeout;
@@ -299,6 +302,7 @@ async fn long_poll(
             biased;
             () = http.shutdown.cancelled() => true,
             () = http.service.drain().begins() => true,
+            failure = freshness.lost(http) => return Err(failure),
             () = tokio::time::sleep_until(deadline) => true,
             () = reader.expired() => true,
             () = reader.wait(http.service.feeds()) => false,

@@ -3,7 +3,7 @@
 //!
 //! The stream holds no snapshot: it reads a chunk from a fresh one, writes it, and continues from the position it reached.
 //! When it has caught up, and periodically after that, it writes [`Progress`], so that a reader gets a current cursor
-//! even if its filter matches nothing.
+//! even if its filter matches nothing. It does not while the node is behind its cluster.
 //!
 //! With an interval, the chunks of a batch are read from one snapshot, so that the batch contains each topic once.
 
@@ -24,6 +24,7 @@ use tokio::time::Instant;
 
 use crate::http::Http;
 use crate::http::access::Caller;
+use crate::http::extract::consistency::Freshness;
 use crate::http::respond::stream::{CHUNK_BYTES, CHUNK_ROWS, Closed, Writer};
 use crate::http::respond::{render, stream};
 
@@ -33,10 +34,14 @@ const BATCH_SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(2);
 /// Number of examined changes after which other feeds have their turn.
 const TURN_EXAMINED_MAX: usize = 4_096;
 
+/// A progress that is due while the node is not current is tried again after this time.
+pub(crate) const PROGRESS_RETRY: Duration = Duration::from_millis(500);
+
 /// A stream of changes.
 pub(crate) struct Feed {
     pub(crate) reader: ChangeReader,
     pub(crate) format: Format,
+    pub(crate) freshness: Freshness,
     /// Number of changes after which the stream ends.
     pub(crate) remaining: usize,
     /// Shortest time from the start of one batch of changes to the next.
@@ -100,15 +105,16 @@ pub(crate) fn stream_of(body: Body, format: Format) -> Response {
 
 /// Streams changes until the limit is reached.
 pub(crate) fn respond(http: &Caller, feed: Feed, reset: Option<Reset>, slot: OwnedSemaphorePermit) -> Response {
-    spawn(http, feed.format, slot, |http, writer| async move {
+    spawn(http, feed.format, feed.freshness, slot, |http, writer| async move {
         feed.run(&http, reset, &writer).await
     })
 }
 
-/// Streams the output of `run` until it ends, the client disconnects, or the node drains or stops. Holds `slot` until then.
+/// Streams the output of `run` until it ends, the client disconnects, or the node drains, stops or is outdated. Holds `slot` until then.
 pub(crate) fn spawn<F>(
     http: &Caller,
     format: Format,
+    freshness: Freshness,
     slot: OwnedSemaphorePermit,
     run: impl FnOnce(Http, Writer) -> F,
 ) -> Response
@@ -125,6 +131,7 @@ where
             biased;
             () = http.shutdown.cancelled() => Ended::Done,
             () = http.service.drain().begins() => Ended::Done,
+            _ = freshness.lost(&http) => Ended::Done,
             () = writer.closed() => Ended::Done,
             () = expired => Ended::Done,
             Err(ended) = running => ended,
@@ -149,7 +156,9 @@ impl Feed {
         loop {
             let begun = Instant::now();
             let has_written = self.catch_up(http, writer).await?;
-            let is_progress_due = begun >= heartbeat_at || has_written && self.interval.is_some();
+            let is_heartbeat_due = begun >= heartbeat_at;
+            let is_progress_due =
+                is_heartbeat_due && self.freshness.is_met(http) || has_written && self.interval.is_some();
             if is_progress_due {
                 write_progress(
                     self.reader.cursor.after.revision,
@@ -159,13 +168,19 @@ impl Feed {
                 )
                 .await?;
             }
-            if is_progress_due || has_written {
+            let is_withheld = is_heartbeat_due && !is_progress_due;
+            if !is_withheld && (is_progress_due || has_written) {
                 heartbeat_at = Instant::now() + http.settings.heartbeat;
             }
+            let wake_at = if is_withheld {
+                Instant::now() + PROGRESS_RETRY
+            } else {
+                heartbeat_at
+            };
             if let Some(interval) = self.interval.filter(|_| has_written) {
                 tokio::time::sleep_until(begun + interval).await;
             }
-            let _ = tokio::time::timeout_at(heartbeat_at, self.reader.wait(http.service.feeds())).await;
+            let _ = tokio::time::timeout_at(wake_at, self.reader.wait(http.service.feeds())).await;
             http.service.feeds().wait_for_turn().await;
         }
     }

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::feed::{self, Format};
 use crate::http::access::Caller;
+use crate::http::extract::consistency::Freshness;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render::Shown;
@@ -24,7 +25,7 @@ use crate::http::respond::{gzip, render, stream};
 /// The period of `rate` and of the counts.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// Streams messages until the client disconnects, its rights change, or the node drains or stops.
+/// Streams messages until the client disconnects, its rights change, or the node drains, stops or is outdated.
 pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
     let query = target.query()?;
     let mut filters = query.filters()?;
@@ -39,6 +40,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap)
             "This node is shutting down and accepts no new streams. Use another node.",
         ));
     }
+    Freshness::Current.check(&http)?;
     let Ok(slot) = http.message_streams.clone().try_acquire_owned() else {
         let detail = "Too many message streams are open on this node. Use another node, or subscribe over MQTT.";
         return Err(Failure::new(ProblemKind::TooManyRequests, detail));
@@ -57,6 +59,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap)
             biased;
             () = http.shutdown.cancelled() => {}
             () = http.service.drain().begins() => {}
+            _ = Freshness::Current.lost(&http) => {}
             () = writer.closed() => {}
             () = messages.run(&http, &writer) => {}
         }

@@ -17,6 +17,7 @@ use super::{VIEW_NAME, selection};
 use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
+use crate::http::extract::consistency::Freshness;
 use crate::http::extract::target::RequestTarget;
 use crate::http::feeds::changes::Kind;
 use crate::http::feeds::feed::{Ended, Format, RETRY, Reset};
@@ -78,25 +79,27 @@ async fn respond(
         .map_err(refuse)?;
     let mut annotations = HeaderMap::new();
     read.annotate(&mut annotations);
+    let freshness = read.freshness;
     drop(read);
     let mut response = match kind {
-        Kind::Normal => poll(http, feed, limit, Duration::ZERO).await?,
+        Kind::Normal => poll(http, feed, limit, Duration::ZERO, freshness).await?,
         Kind::LongPoll(timeout) => {
-            let _slot = changes::slot(http)?;
-            poll(http, feed, limit, timeout).await?
+            let _slot = changes::slot(http, freshness)?;
+            poll(http, feed, limit, timeout, freshness).await?
         }
         Kind::Stream(format) => {
-            let (slot, remaining) = (changes::slot(http)?, limit.unwrap_or(usize::MAX));
+            let (slot, remaining) = (changes::slot(http, freshness)?, limit.unwrap_or(usize::MAX));
             let position = feed.position();
             let first = match next_page(&mut feed, remaining.min(CHUNK_ROWS)).await {
                 Err(ViewError::TooOld) if last_event_id.is_some() => Err(ViewError::TooOld),
                 Err(error) if !error.is_temporary() => return Err(refuse(error)),
                 first => first,
             };
-            feed::spawn(http, format, slot, |http, writer| {
+            feed::spawn(http, format, freshness, slot, |http, writer| {
                 Stream {
                     feed,
                     format,
+                    freshness,
                     remaining,
                     writer,
                     position,
@@ -111,7 +114,13 @@ async fn respond(
 }
 
 /// Returns one page as soon as there is a change, or an empty one after `timeout`.
-async fn poll(http: &Caller, mut feed: ViewFeed, limit: Option<usize>, timeout: Duration) -> Answer {
+async fn poll(
+    http: &Caller,
+    mut feed: ViewFeed,
+    limit: Option<usize>,
+    timeout: Duration,
+    freshness: Freshness,
+) -> Answer {
     let deadline = Instant::now() + timeout;
     loop {
         let page = next_page(&mut feed, limit.unwrap_or(LIMIT_DEFAULT)).await;
@@ -124,6 +133,7 @@ async fn poll(http: &Caller, mut feed: ViewFeed, limit: Option<usize>, timeout: 
                 biased;
                 () = http.shutdown.cancelled() => false,
                 () = http.service.drain().begins() => false,
+                failure = freshness.lost(http) => return Err(failure),
                 () = tokio::time::sleep_until(deadline) => false,
                 () = feed.changed() => true,
             };
@@ -137,6 +147,7 @@ async fn poll(http: &Caller, mut feed: ViewFeed, limit: Option<usize>, timeout: 
 struct Stream {
     feed: ViewFeed,
     format: Format,
+    freshness: Freshness,
     /// Number of items after which it ends.
     remaining: usize,
     writer: Writer,
@@ -160,7 +171,10 @@ impl Stream {
             match page {
                 Ok(page) => {
                     if self.write(page.items).await? && !page.more {
-                        if Instant::now() >= progress_at {
+                        let is_due = Instant::now() >= progress_at;
+                        if is_due && !self.freshness.is_met(&http) {
+                            progress_at = Instant::now() + feed::PROGRESS_RETRY;
+                        } else if is_due {
                             feed::write_progress(page.revision, page.next, self.format, &self.writer).await?;
                             progress_at = Instant::now() + http.settings.heartbeat;
                         }
