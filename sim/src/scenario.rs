@@ -138,6 +138,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: listed,
     },
     Scenario {
+        name: "lasting",
+        about: "one node or link stays half broken for good: large packets are lost, a link is thin or cut, a disk hangs",
+        turn: lasting,
+    },
+    Scenario {
         name: "fleet",
         about: "devices sleep while commands wait, and readings for workers overflow the storage",
         turn: fleet,
@@ -212,6 +217,14 @@ pub(crate) fn listed(plan: &mut Plan) {
     plan.clients = ClientSet::Listed;
     plan.node_count = 5;
     plan.minutes = 1.0;
+}
+
+/// The run brings its own fault.
+pub(crate) fn lasting(plan: &mut Plan) {
+    founding(plan);
+    plan.clients = ClientSet::Lasting;
+    // The knobs of a seed include timeouts that no write over a thin link meets, and layers that take minutes to fill.
+    (plan.knobs.write_timeout_ms, plan.knobs.checkpoint_bytes) = (5_000, 8 * 1024);
 }
 
 /// Every seed has crashes. Clocks do not jump, since messages would then be dropped by age.

@@ -24,6 +24,7 @@ struct Simulation {
     random: StdRng,
     blocking_max: Duration,
     enabled: Option<EnabledFaultPoints>,
+    hung_node: Option<u64>,
 }
 
 /// The rare behaviour that is enabled.
@@ -93,6 +94,7 @@ pub fn begin(seed: u64, blocking_max: Duration) {
         random,
         blocking_max,
         enabled: None,
+        hung_node: None,
     }));
 }
 
@@ -159,6 +161,25 @@ pub fn end() {
 /// Whether this thread is a simulation.
 pub fn is_active() -> bool {
     SIMULATION.with_borrow(Option::is_some)
+}
+
+/// Makes the state of node `node_id` hang for the rest of this thread's simulation: it writes no further checkpoint.
+pub fn hang_state(node_id: u64) {
+    SIMULATION.with_borrow_mut(|simulation| {
+        if let Some(simulation) = simulation {
+            simulation.hung_node = Some(node_id);
+        }
+    });
+}
+
+/// Whether [`hang_state`] was called for `node_id`. Always false outside a simulation.
+#[must_use]
+pub fn has_hung_state(node_id: u64) -> bool {
+    SIMULATION.with_borrow(|simulation| {
+        simulation
+            .as_ref()
+            .is_some_and(|simulation| simulation.hung_node == Some(node_id))
+    })
 }
 
 /// Random bits: from the simulation on its thread, otherwise from the operating system.

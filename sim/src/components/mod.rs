@@ -9,6 +9,7 @@
 //! | [`net`] | turmoil's TCP, with bits that may flip between nodes |
 //! | [`random`] | seeded randomness |
 //! | [`store`] | the state's store: in memory, preserved over restarts |
+//! | [`uplink`] | a node's link to the others, which may be thin or lose large packets |
 //!
 //! Monotonic time is tokio's, which turmoil drives.
 
@@ -19,3 +20,4 @@ pub mod failpoint;
 pub mod net;
 pub mod random;
 pub mod store;
+pub mod uplink;

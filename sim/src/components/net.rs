@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use banyan_peer::Lane;
 use banyan_runtime::net::{BoxStream, Listener, Net, Peer};
@@ -15,7 +15,10 @@ use parking_lot::Mutex;
 use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep_until};
 use turmoil::net::{TcpListener, TcpStream};
+
+use super::uplink::{Passage, Uplink};
 
 /// Port on which nodes listen for each other.
 pub const PEER_PORT: u16 = 7400;
@@ -141,6 +144,7 @@ fn opens_snapshots(bytes: &[u8]) -> bool {
 pub struct SimNet {
     wire: Arc<Wire>,
     is_of_node: bool,
+    uplink: Arc<Uplink>,
 }
 
 impl SimNet {
@@ -150,13 +154,23 @@ impl SimNet {
         Self {
             wire,
             is_of_node: false,
+            uplink: Arc::default(),
         }
     }
 
     /// Creates the network of a node.
     #[must_use]
     pub fn of_node(wire: Arc<Wire>) -> Self {
-        Self { wire, is_of_node: true }
+        Self {
+            is_of_node: true,
+            ..Self::new(wire)
+        }
+    }
+
+    /// Its link to other nodes.
+    #[must_use]
+    pub fn uplink(&self) -> &Uplink {
+        &self.uplink
     }
 
     fn stream(&self, stream: TcpStream, between_nodes: bool, is_of_job: bool) -> BoxStream {
@@ -165,6 +179,9 @@ impl SimNet {
             wire: Arc::clone(&self.wire),
             between_nodes,
             is_of_job,
+            uplink: Arc::clone(&self.uplink),
+            is_stuck: false,
+            pause: None,
         })
     }
 }
@@ -223,6 +240,11 @@ struct SimStream {
     wire: Arc<Wire>,
     between_nodes: bool,
     is_of_job: bool,
+    uplink: Arc<Uplink>,
+    /// Whether the uplink has lost one of its packets for good.
+    is_stuck: bool,
+    /// The wait for a thin uplink.
+    pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl AsyncRead for SimStream {
@@ -232,9 +254,22 @@ impl AsyncRead for SimStream {
 }
 
 impl AsyncWrite for SimStream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, mut bytes: &[u8]) -> Poll<io::Result<usize>> {
         if self.between_nodes && self.wire.blocks(bytes) {
             return Poll::Ready(Err(io::Error::from(io::ErrorKind::ConnectionReset)));
+        }
+        if let Some(pause) = &mut self.pause {
+            ready!(pause.as_mut().poll(cx));
+        }
+        match self.between_nodes.then(|| self.uplink.pass(bytes.len())) {
+            None | Some(Passage::Whole) => {}
+            Some(Passage::Lost) => self.is_stuck = true,
+            Some(Passage::Part(taken, until)) => {
+                (bytes, self.pause) = (&bytes[..taken], Some(Box::pin(sleep_until(until))));
+            }
+        }
+        if self.is_stuck {
+            return Poll::Ready(Ok(bytes.len()));
         }
         let flipped = self.between_nodes.then(|| self.wire.flipped(bytes)).flatten();
         let sent = Pin::new(&mut self.stream).poll_write(cx, flipped.as_deref().unwrap_or(bytes));

@@ -192,6 +192,8 @@ pub enum ClientSet {
     Workers,
     /// Two sinks with unreliable webhooks, and their publishers.
     Sinks,
+    /// One writer and one subscriber at each node, while a fault stays for good.
+    Lasting,
 }
 
 /// The network after the faults have ended.

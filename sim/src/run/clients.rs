@@ -82,6 +82,7 @@ impl Clients {
             ClientSet::Mesh(_)
             | ClientSet::Founding
             | ClientSet::Listed
+            | ClientSet::Lasting
             | ClientSet::Fleet
             | ClientSet::Workers
             | ClientSet::Sinks => {

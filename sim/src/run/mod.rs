@@ -4,6 +4,7 @@
 pub mod clients;
 mod fleet;
 mod founding;
+mod lasting;
 mod listed;
 mod mesh;
 mod thread;
@@ -286,6 +287,7 @@ impl<'a> Run<'a> {
         match self.config.plan.clients {
             ClientSet::Mesh(plan) => return mesh::whole(self, plan),
             ClientSet::Founding => return founding::whole(self),
+            ClientSet::Lasting => return lasting::whole(self),
             ClientSet::Listed => return listed::whole(self),
             ClientSet::Fleet | ClientSet::Workers | ClientSet::Sinks => return fleet::whole(self),
             ClientSet::Mixed | ClientSet::Bank | ClientSet::Views | ClientSet::History => {}

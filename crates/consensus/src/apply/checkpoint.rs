@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use banyan_core::store::{SortedChanges, Store};
-use banyan_runtime::blocking;
+use banyan_runtime::{blocking, simulation};
 use banyan_storage::fatal::FatalError;
 use openraft::Raft;
 use openraft::async_runtime::Instant as _;
@@ -79,6 +79,12 @@ pub async fn run(
         if shared.fatal.is_stopping() {
             shared.layer_room.notify_one(); // releases writers that wait for a checkpoint
             return;
+        }
+        if raft
+            .get()
+            .is_some_and(|raft| simulation::has_hung_state(*raft.node_id()))
+        {
+            continue;
         }
         match write(&shared, &log).await {
             Ok(None) => {}

@@ -177,6 +177,12 @@ impl SimNode {
         &self.disk
     }
 
+    /// Its network.
+    #[must_use]
+    pub fn net(&self) -> &SimNet {
+        &self.net
+    }
+
     /// The store of its state.
     #[must_use]
     pub fn stores(&self) -> &SimStores {
