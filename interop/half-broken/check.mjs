@@ -34,7 +34,8 @@ async function write({ url }, bytes) {
  */
 async function keepWriting(writers, seconds, { bytes = 2000, pauseMaxS = RESUME_S } = {}) {
   const times = writers.map(() => [Date.now()])
-  for await (const _ of ticks(5 * seconds, 200))
+  const clock = ticks(5 * seconds, 200)
+  while (!(await clock.next()).done)
     writers.forEach((host, index) => void write(host, bytes).then((isDone) => isDone && times[index].push(Date.now())))
   const pauses = times.flatMap((all) => all.map((time, index) => ((all[index + 1] ?? Date.now()) - time) / 1000))
   const longest = Math.max(...pauses)
