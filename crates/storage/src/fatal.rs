@@ -7,11 +7,17 @@ use banyan_runtime::tasks::Tasks;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
+use crate::log::LogError;
 use crate::os_error::remedy_in;
 
 /// Instructions for a node whose state has diverged.
 pub const NEVER_AGAIN: &str = "do not start this node again: replace it with a new node that has an empty directory and a new id \
                                (banyanctl member add --replace ID), and keep this directory to find the cause";
+
+/// Instructions for a node whose stored bytes are wrong.
+pub const DAMAGE_REMEDY: &str = "if a majority of the members is sound, a node with a list of nodes takes a fresh copy when it starts; \
+                                 for any other, move the data directory aside and let the node join again under a new id (banyanctl \
+                                 member add --replace ID). Without a sound majority, keep the directory, and restore a backup";
 
 /// A fatal error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,6 +25,9 @@ pub enum FatalError {
     /// Log or state could not be read or written, or contain impossible data.
     #[error("storage failed: {}{}", .0, remedy_in(.0))]
     Storage(String),
+    /// Stored bytes are wrong or unreadable.
+    #[error("the data of this node is damaged: {0}; {DAMAGE_REMEDY}")]
+    Damaged(String),
     /// The state differs from that of a majority of the voters.
     #[error("{0}; {NEVER_AGAIN}")]
     Diverged(String),
@@ -59,6 +68,23 @@ pub enum FatalError {
     /// A task that must run as long as the node has returned.
     #[error("the task `{0}` ended while the node was running; restart the node, and report this as a bug")]
     TaskEnded(&'static str),
+}
+
+impl FatalError {
+    /// Whether stored bytes are wrong or unreadable.
+    #[must_use]
+    pub const fn is_damage(&self) -> bool {
+        matches!(self, Self::Damaged(_))
+    }
+}
+
+impl From<&LogError> for FatalError {
+    fn from(error: &LogError) -> Self {
+        match error {
+            LogError::Damaged { .. } => Self::Damaged(error.to_string()),
+            _ => Self::Storage(error.to_string()),
+        }
+    }
 }
 
 /// The fatal error of a node, shared by all components that can detect one.

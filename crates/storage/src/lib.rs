@@ -8,18 +8,18 @@
 //! | `stores`, `open_error` | opening stores behind traits, which the simulator replaces |
 //! | [`os_error`] | errors of the operating system, and how to resolve them |
 //! | [`data_dir`] | the data directory: its lock and its node id |
-//! | [`diverged`] | the mark of a directory whose state has diverged |
+//! | [`verdict`] | the marks of a directory that has diverged, or is damaged |
 //! | [`fatal`] | errors that stop the node |
 
 pub mod data_dir;
 pub mod disk;
-pub mod diverged;
 pub mod fatal;
 pub mod log;
 pub mod lsm;
 mod open_error;
 pub mod os_error;
 mod stores;
+pub mod verdict;
 
 pub use open_error::StoreOpenError;
 pub use stores::{IndexStores, Stores};

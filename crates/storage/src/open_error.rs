@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use banyan_core::store::StoreError;
 
+use crate::fatal::DAMAGE_REMEDY;
 use crate::os_error::{error_in, remedy};
 
 /// Why the store could not be opened.
@@ -22,9 +23,7 @@ pub enum StoreOpenError {
         error: io::Error,
     },
     /// Stored data is invalid, or files are missing.
-    #[error(
-        "the state store is damaged: {0}; move the data directory aside and let the node join again under a new id"
-    )]
+    #[error("the state store is damaged: {0}; {DAMAGE_REMEDY}")]
     Damaged(String),
 }
 

@@ -35,6 +35,15 @@ pub fn error_in(text: &str) -> Option<io::Error> {
     number.parse().ok().map(io::Error::from_raw_os_error)
 }
 
+/// Whether this error of a *read* means that stored bytes are lost. A bad sector gives EIO, and so does a wrong checksum of the file system.
+#[must_use]
+pub fn is_unreadable(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        None | Some(Errno::IO | Errno::NOENT | Errno::BADMSG)
+    )
+}
+
 fn general_remedy(error: Errno) -> &'static str {
     match error {
         Errno::NOSPC | Errno::DQUOT => {

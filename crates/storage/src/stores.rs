@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use banyan_core::store::Store;
+use banyan_core::store::{Scrub, Store};
 
 use crate::StoreOpenError;
 
@@ -29,6 +29,11 @@ pub trait IndexStores: Send + Sync {
 
     /// The size of an open store, bytes.
     fn bytes(&self, directory: &Path) -> u64;
+
+    /// Begins a pass over the files of an open store.
+    fn scrub(&self, _directory: &Path) -> Scrub {
+        Scrub::default()
+    }
 
     /// Removes a store, if it exists.
     ///

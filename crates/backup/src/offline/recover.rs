@@ -15,11 +15,12 @@ use banyan_consensus::founding::{members_of_state, row_of_entry};
 use banyan_consensus::replica::ClusterMember;
 use banyan_core::state::{AppliedId, Digest, ImageSum, State, StateSnapshot};
 use banyan_runtime::files::text;
+use banyan_storage::data_dir;
 use banyan_storage::data_dir::{DataDir, DataDirError};
 use banyan_storage::disk::SystemDisk;
 use banyan_storage::log::{EntryId, EntryKind, Log, LogEntry, LogSettings};
 use banyan_storage::lsm::LsmStore;
-use banyan_storage::{data_dir, diverged};
+use banyan_storage::verdict::Verdict;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::new_dir::{Founding, NewDir};
@@ -146,7 +147,9 @@ impl Recovery {
             committed_index: committed_index.max(checkpoint_index),
             last,
             last_time_us: snapshot.log_time_us,
-            diverged: diverged::read(&SystemDisk, path).map_err(OfflineError::io(path))?,
+            diverged: Verdict::Diverged
+                .read(&SystemDisk, path)
+                .map_err(OfflineError::io(path))?,
         };
         Ok(Self {
             holdings,

@@ -15,6 +15,7 @@ mod memory;
 mod merge;
 mod notes;
 mod ordered_row;
+mod scrub;
 mod sorted;
 mod strips;
 mod unsorted;
@@ -28,6 +29,7 @@ pub(crate) use self::head::{SearchKey, TreeKey};
 pub use self::hot::{hash_of_key, seed_key_hashes};
 pub use self::layered::{FrozenLayer, Layered, LayeredSnapshot};
 pub use self::memory::MemoryStore;
+pub use self::scrub::{SCRUB_STEP_BYTES, Scrub};
 pub use self::sorted::{SortedBatch, SortedChanges, TakeRow};
 pub(crate) use self::sorted::{batch_of, preloaded};
 pub use self::strips::Strip;
@@ -42,6 +44,9 @@ pub type WriteBatch = Vec<(Bytes, Option<Bytes>)>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("storage: {0}")]
 pub struct StoreError(pub String);
+
+/// Receives the description of stored bytes that are wrong or unreadable.
+pub type OnDamage = Box<dyn Fn(&str) + Send + Sync>;
 
 /// The order in which a range is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,6 +143,14 @@ pub trait Store: Send + Sync {
     fn files(&self) -> Vec<PathBuf> {
         Vec::new()
     }
+
+    /// Begins a pass over the files of the current contents.
+    fn scrub(&self) -> Scrub {
+        Scrub::default()
+    }
+
+    /// From now on, a read, write, compaction or scrub that meets damage calls `on_damage` before it returns its error.
+    fn report_damage_to(&self, _on_damage: OnDamage) {}
 
     /// The failure of a background thread of the store, if any. Calls that depend on this thread may never return.
     fn failure(&self) -> Option<StoreError> {

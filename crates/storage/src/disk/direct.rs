@@ -1,4 +1,4 @@
-//! Appends that bypass the page cache (`O_DIRECT`).
+//! Appends and reads that bypass the page cache (`O_DIRECT`).
 //!
 //! A log syncs every write and rarely reads it again. Through the page cache, each append dirties pages that the sync must then find and
 //! write. That costs processor time, and evicts pages of the state.
@@ -48,6 +48,31 @@ impl DirectFile {
             Err(error) if is_unsupported(&error) => Ok(cached),
             Err(error) => Err(error),
         }
+    }
+}
+
+/// Reads up to `len` bytes of `path` from `offset`; `None` if the file system cannot read it directly.
+pub(super) fn read(path: &Path, offset: u64, len: usize) -> io::Result<Option<Vec<u8>>> {
+    let from = (offset % BLOCK_BYTES as u64) as usize;
+    let mut memory = vec![0; (from + len).next_multiple_of(BLOCK_BYTES) + BLOCK_BYTES];
+    let blocks = aligned(&mut memory, (from + len).next_multiple_of(BLOCK_BYTES));
+    let mut fill = || {
+        let flags = OFlags::DIRECT.bits().cast_signed();
+        let file = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
+        let mut filled = 0;
+        // Only the end of the file leaves a part of a block.
+        while filled < blocks.len() && filled.is_multiple_of(BLOCK_BYTES) {
+            match file.read_at(&mut blocks[filled..], offset - from as u64 + filled as u64)? {
+                0 => break,
+                count => filled += count,
+            }
+        }
+        Ok(filled)
+    };
+    match fill() {
+        Ok(filled) => Ok(Some(blocks[from..filled.clamp(from, from + len)].to_vec())),
+        Err(error) if is_unsupported(&error) => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

@@ -54,6 +54,15 @@ pub trait Disk: Send + Sync {
     /// I/O errors; `NotFound` if the file does not exist.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
 
+    /// Up to `len` bytes of `path` from `offset`; fewer only at its end. Where the file system permits, they come from the device and not from
+    /// the page cache, which would hide damage.
+    ///
+    /// # Errors
+    /// I/O errors.
+    fn read_uncached(&self, path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        read_cached(&*self.open(path, false)?, offset, len)
+    }
+
     /// Opens `path` for positioned reads and writes. Creates it if `create` is set.
     ///
     /// # Errors
@@ -108,6 +117,13 @@ pub trait Disk: Send + Sync {
     fn latency(&self) -> Option<Duration> {
         None
     }
+}
+
+/// Up to `len` bytes of `file` from `offset`.
+fn read_cached(file: &dyn DiskFile, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; file.len()?.saturating_sub(offset).min(len as u64) as usize];
+    file.read_at(offset, &mut bytes)?;
+    Ok(bytes)
 }
 
 /// An open file.

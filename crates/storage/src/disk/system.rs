@@ -47,6 +47,14 @@ impl Disk for SystemDisk {
         fs::read(path)
     }
 
+    #[cfg(target_os = "linux")]
+    fn read_uncached(&self, path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        match super::direct::read(path, offset, len)? {
+            Some(bytes) => Ok(bytes),
+            None => super::read_cached(&*self.open(path, false)?, offset, len),
+        }
+    }
+
     fn open(&self, path: &Path, create: bool) -> io::Result<Box<dyn DiskFile>> {
         let file = OpenOptions::new()
             .read(true)

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::fatal::DAMAGE_REMEDY;
 use crate::os_error::remedy;
 
 /// Why an operation on the log failed.
@@ -13,7 +14,7 @@ use crate::os_error::remedy;
 pub enum LogError {
     /// Stored bytes differ from what was written and synced. The node must not start from them: do not repair files by
     /// hand, but let the node rejoin with an empty directory and a new id.
-    #[error("{} is damaged at byte {offset}: {detail}; remove this node and let it rejoin with an empty directory", file.display())]
+    #[error("{} is damaged at byte {offset}: {detail}", file.display())]
     Damaged {
         /// The file.
         file: PathBuf,
@@ -77,6 +78,7 @@ impl LogError {
     pub fn remedy(&self) -> String {
         match self {
             Self::Io { path, source, .. } => remedy(source, path),
+            Self::Damaged { .. } => format!("; {DAMAGE_REMEDY}"),
             _ => String::new(),
         }
     }

@@ -54,6 +54,11 @@ impl Index {
         self.last.is_none_or(|last| index == last.index + 1)
     }
 
+    /// Whether segment `number` is still part of the log. The file of one that is not may have been reused.
+    pub(super) fn has_segment(&self, number: u64) -> bool {
+        self.segments.iter().any(|segment| segment.number == number)
+    }
+
     /// Adds an entry of the newest segment.
     ///
     /// # Panics

@@ -287,7 +287,7 @@ fn a_failing_disk_poisons_the_log() {
             let told = Arc::new(Mutex::new(Vec::new()));
             let on_fatal: OnFatal = {
                 let told = Arc::clone(&told);
-                Arc::new(move |reason: &str| told.lock().push(reason.to_owned()))
+                Arc::new(move |error: &LogError| told.lock().push(error.to_string()))
             };
             let log = Log::open(
                 Arc::new(disk.clone()),

@@ -11,6 +11,7 @@
 //! | `mark` | the position up to which the log is known to be on disk |
 //! | `latency` | recent latency of syncs |
 //! | `recovery` | opening the log: distinguishes torn appends from damage |
+//! | `scrub` | reads the segments of a running log again |
 //! | `task` | the writer on a simulated disk |
 //! | `shared`, `read` | the newest entries in memory, older ones from the files |
 //!
@@ -33,6 +34,7 @@ mod mark;
 mod read;
 mod record;
 mod recovery;
+mod scrub;
 mod segment;
 mod shared;
 mod slots;
@@ -56,6 +58,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use banyan_core::store::Scrub;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -115,6 +118,7 @@ impl Default for LogSettings {
 /// mark.
 pub struct Log {
     shared: Arc<Shared>,
+    disk: Arc<dyn Disk>,
     dir: PathBuf,
     writer: Mutex<WriterHandle>,
 }
@@ -177,7 +181,7 @@ impl Log {
         let simulated = disk.latency().is_some();
         let mut writer = Box::new(Writer {
             shared: Arc::clone(&shared),
-            disk,
+            disk: Arc::clone(&disk),
             dir: dir.to_path_buf(),
             settings: WriterSettings {
                 segment_bytes,
@@ -216,6 +220,7 @@ impl Log {
         };
         Ok(Self {
             shared,
+            disk,
             dir: dir.to_path_buf(),
             writer: Mutex::new(writer),
         })
@@ -401,6 +406,11 @@ impl Log {
         segments
             .chain([vote::NAME, mark::NAME].map(|name| self.dir.join(name)))
             .collect()
+    }
+
+    /// Begins a pass over the segments. Damage that it finds poisons the log.
+    pub fn scrub(&self) -> Scrub {
+        scrub::begin(&self.shared, &self.disk, &self.dir)
     }
 
     /// Durations of the log's operations.

@@ -89,7 +89,7 @@ pub(super) fn read(
                 bytes += read.iter().map(|entry| entry.payload.len()).sum::<usize>();
                 entries.extend(read);
             }
-            Err(error) if is_dropped(shared, &batch) => {
+            Err(error) if !shared.state.lock().index.has_segment(batch.number) => {
                 tracing::debug!(%error, "the segment was purged during the read");
             }
             Err(error) => {
@@ -156,17 +156,6 @@ fn read_batch(batch: &RecordBatch, dir: &Path) -> Result<Vec<LogEntry>, LogError
         });
     }
     Ok(entries)
-}
-
-/// Whether the segment was dropped during the read; its file may have been reused.
-fn is_dropped(shared: &Shared, batch: &RecordBatch) -> bool {
-    !shared
-        .state
-        .lock()
-        .index
-        .segments
-        .iter()
-        .any(|segment| segment.number == batch.number)
 }
 
 fn damaged(shared: &Shared, file: std::path::PathBuf, offset: u64, detail: String) -> LogError {

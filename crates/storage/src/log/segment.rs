@@ -81,6 +81,20 @@ impl SegmentHeader {
     /// # Errors
     /// The header is damaged, or its version is not supported.
     pub(super) fn decode(path: &Path, bytes: &[u8]) -> Result<Self, LogError> {
+        let decoded = Self::decode_alone(path, bytes)?;
+        if (bytes.len() as u64) < decoded.bytes {
+            let detail = format!("the segment must have {} bytes", decoded.bytes);
+            return Err(LogError::Damaged {
+                file: path.to_path_buf(),
+                offset: bytes.len() as u64,
+                detail,
+            });
+        }
+        Ok(decoded)
+    }
+
+    /// As [`decode`](Self::decode), from the first bytes of the file.
+    pub(super) fn decode_alone(path: &Path, bytes: &[u8]) -> Result<Self, LogError> {
         let damaged = |detail: &str| LogError::Damaged {
             file: path.to_path_buf(),
             offset: 0,
@@ -113,14 +127,6 @@ impl SegmentHeader {
             purged,
             committed,
         };
-        if (bytes.len() as u64) < decoded.bytes {
-            let detail = format!("the segment must have {} bytes", decoded.bytes);
-            return Err(LogError::Damaged {
-                file: path.to_path_buf(),
-                offset: bytes.len() as u64,
-                detail,
-            });
-        }
         if name_number(path) != Some(decoded.number) {
             return Err(damaged("the header belongs to another segment"));
         }

@@ -19,7 +19,7 @@ use super::vote::Vote;
 pub type Completion = Box<dyn FnOnce(Result<(), LogError>) + Send>;
 
 /// Called with the first failure of the log. The process should end: all later operations will fail.
-pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
+pub type OnFatal = Arc<dyn Fn(&LogError) + Send + Sync>;
 
 /// Approximate memory of a cached entry without its payload, bytes.
 const CACHED_ENTRY_BYTES: usize = 96;
@@ -288,7 +288,7 @@ impl Shared {
         if first {
             tracing::error!(%reason, "the log failed");
             if let Some(on_fatal) = &self.on_fatal {
-                on_fatal(&reason);
+                on_fatal(error);
             }
         }
     }

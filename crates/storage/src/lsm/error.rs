@@ -1,12 +1,49 @@
 //! Errors of fjall, classified by the action that the operator must take.
 
+use std::fmt::Display;
 use std::io;
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
 
-use banyan_core::store::StoreError;
+use banyan_core::store::{OnDamage, StoreError};
 
 use super::workers;
 use crate::StoreOpenError;
+use crate::os_error::is_unreadable;
+
+/// The beginning of each error that is caused by stored bytes.
+const DAMAGE: &str = "stored bytes are wrong or unreadable: ";
+
+/// The receiver of the damage that a store and its snapshots meet.
+#[derive(Clone, Default)]
+pub(super) struct DamageReport(Arc<OnceLock<OnDamage>>);
+
+impl DamageReport {
+    pub(super) fn send_to(&self, on_damage: OnDamage) {
+        let _ = self.0.set(on_damage);
+    }
+
+    /// Reports `error` if it is [`damage`], and returns it.
+    pub(super) fn pass(&self, error: StoreError) -> StoreError {
+        if let Some((reason, on_damage)) = error.0.strip_prefix(DAMAGE).zip(self.0.get()) {
+            on_damage(reason);
+        }
+        error
+    }
+}
+
+/// An error that is caused by stored bytes.
+pub(super) fn damage(reason: impl Display) -> StoreError {
+    StoreError(format!("{DAMAGE}{reason}"))
+}
+
+/// Converts the error of a read.
+pub(super) fn read_error(error: lsm_tree::Error) -> StoreError {
+    match error {
+        lsm_tree::Error::Io(error) if is_unreadable(&error) => damage(error),
+        other => store_error(other.into()),
+    }
+}
 
 /// Classifies the error of opening the store in `directory`.
 pub(super) fn opening_error(directory: &Path, error: fjall::Error) -> StoreOpenError {
@@ -35,6 +72,7 @@ pub(super) fn store_error(error: fjall::Error) -> StoreError {
         Err(fjall::Error::Poisoned) => {
             workers::failure().unwrap_or_else(|| "an earlier write or sync failed".to_owned())
         }
+        Err(fjall::Error::Storage(invalid)) => damage(format_args!("a table is invalid ({invalid:?})")).0,
         Err(other) => other.to_string(),
     })
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
 use banyan_core::store::{
-    Direction, RangeIter, Replacement, SortedBatch, Store, StoreError, StoreSnapshot, WriteBatch,
+    Direction, RangeIter, Replacement, Scrub, SortedBatch, Store, StoreError, StoreSnapshot, WriteBatch,
 };
 use bytes::Bytes;
 use fjall::config::PinningPolicy;
@@ -19,7 +19,7 @@ use parking_lot::{Mutex, RwLock};
 use super::error::{opening_error, store_error};
 use super::smoothing::Smoothing;
 use super::snapshot::LsmSnapshot;
-use super::{compaction, ingest, leveled_options, open_database, smoothing_of};
+use super::{compaction, ingest, leveled_options, open_database, scrub, smoothing_of};
 use crate::{IndexStores, StoreOpenError};
 
 /// Block cache of each index, bytes.
@@ -113,6 +113,12 @@ impl IndexStores for LsmIndexStores {
             .lock()
             .get(directory)
             .map_or(0, |index| index.snapshot.read().table_bytes())
+    }
+
+    fn scrub(&self, directory: &Path) -> Scrub {
+        let index = self.open.lock().get(directory).map(Arc::downgrade).unwrap_or_default();
+        let find: scrub::FindLsm = Arc::new(move || Some(index.upgrade()?.lsm.clone()));
+        scrub::of_lsm(&find)
     }
 
     fn remove(&self, directory: &Path) -> io::Result<()> {

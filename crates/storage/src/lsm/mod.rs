@@ -16,8 +16,10 @@ mod error;
 mod garbage;
 mod indexes;
 mod ingest;
+mod journal_format;
 mod journals;
 mod leftovers;
+mod scrub;
 mod smoothing;
 mod snapshot;
 mod torn;
@@ -27,7 +29,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::store::{Replacement, SortedBatch, SortedChanges, Store, StoreError, StoreSnapshot, WriteBatch};
+use banyan_core::store::{
+    OnDamage, Replacement, Scrub, SortedBatch, SortedChanges, Store, StoreError, StoreSnapshot, WriteBatch,
+};
 use banyan_runtime::blocking;
 use bytes::Bytes;
 use fjall::compaction::Leveled;
@@ -38,9 +42,10 @@ use rustix::process::{Resource, getrlimit};
 use tokio::time::Instant;
 
 use self::compaction::Compaction;
-use self::error::{opening_error, store_error};
+use self::error::{DamageReport, opening_error, store_error};
 pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
+use self::scrub::FindLsm;
 use self::smoothing::Smoothing;
 use self::snapshot::LsmSnapshot;
 use crate::{StoreOpenError, Stores};
@@ -60,6 +65,8 @@ const CACHED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// A [`Store`] in a directory.
 pub struct LsmStore {
+    directory: PathBuf,
+    damage: DamageReport,
     database: Database,
     store: Keyspace,
     current: Arc<RwLock<Current>>,
@@ -81,10 +88,10 @@ struct Current {
 }
 
 impl Current {
-    fn new(database: &Database, generation: u64, lsm: Keyspace) -> Self {
+    fn new(database: &Database, generation: u64, lsm: Keyspace, damage: &DamageReport) -> Self {
         Self {
             generation,
-            snapshot: snapshot_of(database, &lsm),
+            snapshot: snapshot_of(database, &lsm, damage),
             compaction: Arc::new(Compaction::new(lsm.clone())),
             _smoothing: Arc::new(smoothing_of(&lsm, FILES_SHARE)),
             lsm,
@@ -92,13 +99,10 @@ impl Current {
     }
 }
 
-fn snapshot_of(database: &Database, lsm: &Keyspace) -> Arc<LsmSnapshot> {
+fn snapshot_of(database: &Database, lsm: &Keyspace, damage: &DamageReport) -> Arc<LsmSnapshot> {
     // Tables that fit are cached soon after the start, when all rows are read to check their digest.
-    Arc::new(LsmSnapshot::new(
-        database,
-        lsm,
-        database.cache_capacity().min(CACHED_BYTES_MAX),
-    ))
+    let cached_bytes = database.cache_capacity().min(CACHED_BYTES_MAX);
+    Arc::new(LsmSnapshot::new(database, lsm, cached_bytes).reporting_to(damage))
 }
 
 impl LsmStore {
@@ -141,8 +145,11 @@ impl LsmStore {
             .collect::<Result<_, _>>()
             .map_err(open_error)?;
         let lsm = database.keyspace(&current, state_options).map_err(open_error)?;
+        let damage = DamageReport::default();
         Ok(Self {
-            current: Arc::new(RwLock::new(Current::new(&database, generation, lsm))),
+            current: Arc::new(RwLock::new(Current::new(&database, generation, lsm, &damage))),
+            directory: directory.to_owned(),
+            damage,
             database,
             store,
             abandoned: Mutex::new(abandoned),
@@ -160,7 +167,7 @@ impl LsmStore {
 
     /// Replaces the snapshot of `contents`, which must not be written meanwhile.
     fn renew_snapshot(&self, contents: Current) {
-        let snapshot = snapshot_of(&self.database, &contents.lsm);
+        let snapshot = snapshot_of(&self.database, &contents.lsm, &self.damage);
         let seqno = snapshot.seqno();
         let mut current = self.current.write();
         // A write that was given up after a failure may end after a replacement.
@@ -184,7 +191,7 @@ impl LsmStore {
         } = self.current.read().clone();
         let seqno = snapshot.seqno();
         drop(snapshot);
-        compaction.step(seqno, now)
+        compaction.step(seqno, now).map_err(|error| self.damage.pass(error))
     }
 
     #[cfg(test)]
@@ -275,10 +282,11 @@ impl Store for LsmStore {
         let Current { lsm, compaction, .. } = &contents;
         let is_ingested = !ingest::wait_for_room(lsm)
             || ingest::is_worthwhile(&self.database, lsm, changes, !compaction.is_exclusive());
-        compaction.observe(changes, &*contents.snapshot, |changes| match is_ingested {
+        let written = compaction.observe(changes, &*contents.snapshot, |changes| match is_ingested {
             true => ingest::write(lsm, changes),
             false => self.write_to_journal(lsm, changes),
-        })?;
+        });
+        written.map_err(|error| self.damage.pass(error))?;
         self.renew_snapshot(contents);
         Ok(())
     }
@@ -318,6 +326,21 @@ impl Store for LsmStore {
         snapshot::files(&lsm)
     }
 
+    fn scrub(&self) -> Scrub {
+        let (current, store, damage) = (Arc::clone(&self.current), self.store.clone(), self.damage.clone());
+        let lsms: [FindLsm; 2] = [
+            Arc::new(move || Some(current.read().lsm.clone())),
+            Arc::new(move || Some(store.clone())),
+        ];
+        let journals = scrub::of_journals(&self.database, &self.directory);
+        let all = Scrub::of_all(lsms.iter().map(scrub::of_lsm).chain([journals]));
+        Scrub::new(all.bytes, all.map(move |step| step.map_err(|error| damage.pass(error))))
+    }
+
+    fn report_damage_to(&self, on_damage: OnDamage) {
+        self.damage.send_to(on_damage);
+    }
+
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {
         self.remove_abandoned()?;
         // An interrupted transfer may have left data under the next number, so it is cleared first.
@@ -333,6 +356,7 @@ impl Store for LsmStore {
         let lsm = self.database.keyspace(&name, state_options).map_err(store_error)?;
         Ok(Box::new(LsmReplacement {
             database: self.database.clone(),
+            damage: self.damage.clone(),
             store: self.store.clone(),
             current: Arc::clone(&self.current),
             generation,
@@ -348,7 +372,7 @@ impl Store for LsmStore {
         let reason = workers::failure()?;
         // It may be the failure of an index: only a call to this store shows whether it has failed itself. The call waits for a running write.
         match blocking::read(true, || self.database.persist(PersistMode::Buffer)) {
-            Err(fjall::Error::Poisoned) => Some(StoreError(reason)),
+            Err(fjall::Error::Poisoned) => Some(self.damage.pass(StoreError(reason))),
             _ => None,
         }
     }
@@ -356,6 +380,7 @@ impl Store for LsmStore {
 
 struct LsmReplacement {
     database: Database,
+    damage: DamageReport,
     store: Keyspace,
     current: Arc<RwLock<Current>>,
     generation: u64,
@@ -405,7 +430,7 @@ impl Replacement for LsmReplacement {
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
         batch.insert(&self.store, CURRENT_KEY, self.generation.to_be_bytes().to_vec());
         batch.commit().map_err(store_error)?;
-        let next = Current::new(&self.database, self.generation, self.lsm.clone());
+        let next = Current::new(&self.database, self.generation, self.lsm.clone(), &self.damage);
         let former = {
             let mut current = self.current.write();
             assert!(

@@ -14,7 +14,7 @@ use fjall::{Database, Keyspace, Snapshot};
 use lsm_tree::table::filter::standard_bloom::Builder as Filter;
 use lsm_tree::{AbstractTree, InternalValue, Memtable, SeqNo, Table, Tree};
 
-use super::error::store_error;
+use super::error::{DamageReport, read_error};
 
 /// The size at which fjall ends a block of a table, before compression.
 const BLOCK_BYTES: u64 = 4096;
@@ -36,6 +36,7 @@ pub(super) struct LsmSnapshot {
     /// Identifies its list of tables.
     version_id: u64,
     may_block: bool,
+    damage: DamageReport,
     /// Dropped after the closures, so that fjall knows of this reader until they have released their tables.
     snapshot: Snapshot,
     _lsm: Keyspace,
@@ -62,10 +63,17 @@ impl LsmSnapshot {
             lookup,
             table_bytes: lsm.disk_space(),
             may_block: uncompressed_bytes(lsm) >= cached_bytes,
+            damage: DamageReport::default(),
             snapshot,
             version_id,
             _lsm: lsm.clone(),
         }
+    }
+
+    /// Reports the damage that its reads meet.
+    pub(super) fn reporting_to(mut self, damage: &DamageReport) -> Self {
+        self.damage = damage.clone();
+        self
     }
 
     /// It shows the writes with lower sequence numbers.
@@ -125,7 +133,9 @@ impl StoreSnapshot for LsmSnapshot {
                 .next()
                 .transpose(),
         };
-        let row = row.map_err(read_error)?.filter(|row| !row.is_tombstone());
+        let row = row
+            .map_err(|error| self.damage.pass(read_error(error)))?
+            .filter(|row| !row.is_tombstone());
         Ok(row.map(|row| Bytes::from_owner(row.value)))
     }
 
@@ -137,7 +147,7 @@ impl StoreSnapshot for LsmSnapshot {
         let read = |row: lsm_tree::Result<InternalValue>| match row {
             Ok(row) if row.value.is_empty() => Ok((Bytes::from_owner(row.key.user_key), Bytes::new())),
             Ok(row) => Ok((Bytes::from_owner(row.key.user_key), Bytes::from_owner(row.value))),
-            Err(error) => Err(read_error(error)),
+            Err(error) => Err(self.damage.pass(read_error(error))),
         };
         match direction {
             Direction::Ascending => Box::new(rows.map(read)),
@@ -148,10 +158,6 @@ impl StoreSnapshot for LsmSnapshot {
     fn may_block(&self) -> bool {
         self.may_block
     }
-}
-
-fn read_error(error: lsm_tree::Error) -> StoreError {
-    store_error(error.into())
 }
 
 #[cfg(test)]

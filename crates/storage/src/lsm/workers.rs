@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use log::{Level, LevelFilter, Log, Metadata, Record};
 use parking_lot::Mutex;
 
+use super::error::damage;
 use crate::os_error::error_in;
 
 /// The name that fjall gives its threads.
@@ -62,6 +63,9 @@ fn crash_reason(line: &str) -> Option<String> {
         .split_once("code: ")
         .and_then(|(_, after)| after.split(|digit: char| !digit.is_ascii_digit()).next());
     let named = code.and_then(|code| error_in(&format!("(os error {code})")));
+    if error.contains("ChecksumMismatch") {
+        return Some(damage(format_args!("a table is invalid ({error})")).0);
+    }
     let error = named.map_or_else(|| error.to_owned(), |error| error.to_string());
     Some(format!("the state store could not flush or compact its files: {error}"))
 }

@@ -1,0 +1,168 @@
+//! Reads the files of a store again, and compares them with their checksums.
+//!
+//! fjall checks a block when it reads it, and a journal or a list of tables only at the start. Meanwhile it writes and deletes these files, so
+//! a difference counts only if the file is still in use afterwards.
+
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use banyan_core::store::{SCRUB_STEP_BYTES, Scrub, StoreError};
+use fjall::{Database, Keyspace, PersistMode};
+use lsm_tree::{AbstractTree, Table};
+use xxhash_rust::xxh3::{Xxh3, xxh3_128};
+
+use super::creation::is_zero;
+use super::error::{damage, read_error, store_error};
+use super::journal_format::{journals, read_batch};
+use crate::disk::{Disk, SystemDisk};
+
+/// Returns an lsm, unless it is closed. A pass takes hours, and must not keep replaced contents on the disk.
+pub(super) type FindLsm = Arc<dyn Fn() -> Option<Keyspace> + Send + Sync>;
+
+/// Begins a pass over the current tables of an lsm, and their list.
+pub(super) fn of_lsm(find: &FindLsm) -> Scrub {
+    let Some(lsm) = find() else {
+        return Scrub::default();
+    };
+    let find_later = Arc::clone(find);
+    let list = std::iter::once_with(move || find_later().map_or(Ok(0), |lsm| check_list(lsm.path())));
+    let version = lsm.tree.current_version();
+    let tables = version.iter_tables().map(|table| of_table(table, Arc::clone(find)));
+    Scrub::of_all(tables.chain([Scrub::new(0, list)]))
+}
+
+/// The list of tables has the checksum of each whole file.
+fn of_table(table: &Table, find: FindLsm) -> Scrub {
+    let (path, expected) = (table.path.to_path_buf(), table.checksum().into_u128());
+    let (mut sum, mut at) = (Box::new(Xxh3::new()), 0);
+    Scrub::of_file(table.metadata.file_size, move || {
+        let error = match SystemDisk.read_uncached(&path, at, SCRUB_STEP_BYTES) {
+            Ok(bytes) if !bytes.is_empty() => {
+                sum.update(&bytes);
+                at += bytes.len() as u64;
+                return Ok(Some(bytes.len() as u64));
+            }
+            Ok(_) if sum.digest128() == expected => return Ok(None),
+            Ok(_) => wrong_checksum(&path),
+            Err(error) => unreadable(&path, error),
+        };
+        let is_listed = |lsm: Keyspace| {
+            lsm.tree
+                .current_version()
+                .iter_tables()
+                .any(|table| *table.path == path)
+        };
+        if find().is_some_and(is_listed) {
+            Err(error)
+        } else {
+            Ok(None)
+        }
+    })
+}
+
+/// The file `current` contains the number of the list of tables (u64), its checksum (u128), and a zero.
+fn check_list(directory: &Path) -> Result<u64, StoreError> {
+    let read = |path: &Path| {
+        let mut bytes = Vec::new();
+        let read = uncached(path, 0).read_to_end(&mut bytes);
+        read.map(|_| bytes).map_err(|error| unreadable(path, error))
+    };
+    let pointer_path = directory.join("current");
+    let pointer = read(&pointer_path)?;
+    let (number, expected) = pointer
+        .split_first_chunk()
+        .ok_or_else(|| wrong_checksum(&pointer_path))?;
+    let path = directory.join(format!("v{}", u64::from_le_bytes(*number)));
+    let error = match read(&path) {
+        Ok(list) if expected.starts_with(&xxh3_128(&list).to_le_bytes()) => return Ok(list.len() as u64),
+        Ok(_) => wrong_checksum(&path),
+        Err(error) => error,
+    };
+    if read(&pointer_path)? == pointer {
+        Err(error)
+    } else {
+        Ok(0)
+    }
+}
+
+/// Begins a pass over the journals in `directory`. They contain all of a small state.
+pub(super) fn of_journals(database: &Database, directory: &Path) -> Scrub {
+    let paths = match journals(directory) {
+        Ok(paths) => paths,
+        Err(error) => return Scrub::new(0, [Err(unreadable(directory, error))].into_iter()),
+    };
+    Scrub::of_all(paths.into_iter().map(|path| {
+        let (database, mut at) = (database.clone(), 0);
+        Scrub::of_file(
+            path.metadata().map_or(0, |file| file.len()),
+            move || match check_batches(&database, &path, at) {
+                Ok(bytes) => {
+                    at += bytes;
+                    Ok((bytes > 0).then_some(bytes))
+                }
+                Err(_) if !path.exists() => Ok(None),
+                Err(error) => Err(error),
+            },
+        )
+    }))
+}
+
+/// Checks the next batches of a journal, and returns their size: 0 at its end.
+fn check_batches(database: &Database, path: &Path, at: u64) -> Result<u64, StoreError> {
+    let valid_bytes = || {
+        let (mut journal, mut bytes) = (uncached(path, at), 0);
+        while bytes < SCRUB_STEP_BYTES as u64 / 2 {
+            match read_batch(&mut journal).map_err(|error| unreadable(path, error))? {
+                Some(batch) if batch.is_valid => bytes += batch.bytes,
+                _ => break,
+            }
+        }
+        Ok(bytes)
+    };
+    let bytes = valid_bytes()?;
+    if bytes > 0 {
+        return Ok(bytes);
+    }
+    let rest = SystemDisk.read_uncached(path, at, SCRUB_STEP_BYTES);
+    if is_zero(&rest.map_err(|error| unreadable(path, error))?) {
+        return Ok(0);
+    }
+    // Waits for the batch that may have been written meanwhile.
+    database.persist(PersistMode::Buffer).map_err(store_error)?;
+    match valid_bytes()? {
+        0 => Err(damage(format_args!(
+            "{} has no valid batch at byte {at}",
+            path.display()
+        ))),
+        bytes => Ok(bytes),
+    }
+}
+
+fn wrong_checksum(path: &Path) -> StoreError {
+    damage(format_args!("{} has a wrong checksum", path.display()))
+}
+
+fn unreadable(path: &Path, error: io::Error) -> StoreError {
+    StoreError(format!("{} in {}", read_error(error.into()).0, path.display()))
+}
+
+fn uncached(path: &Path, at: u64) -> impl Read {
+    BufReader::with_capacity(SCRUB_STEP_BYTES, Uncached(path.to_owned(), at))
+}
+
+/// A file, with the offset of the next read.
+struct Uncached(PathBuf, u64);
+
+impl Read for Uncached {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let bytes = SystemDisk.read_uncached(&self.0, self.1, buffer.len())?;
+        buffer[..bytes.len()].copy_from_slice(&bytes);
+        self.1 += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+}
+
+#[cfg(test)]
+#[path = "scrub_test.rs"]
+mod scrub_test;
