@@ -1,7 +1,7 @@
 //! The kinds of alarms, with their meaning and remedy.
 
 use self::AlarmKind::{
-    ClockSkew, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
+    ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
     MessagesDropped, NetworkSlow, NoQuorum, OtherCluster, SinkBehind, SinkGap, Takeovers, TimeAhead, Unreachable,
     ViewBehind, WritesRefused,
 };
@@ -17,6 +17,8 @@ pub enum AlarmKind {
     WritesRefused,
     /// A node's state differs from that of the others at the same log index.
     Divergence,
+    /// A node has stopped, because bytes on its disk are wrong or unreadable.
+    Damaged,
     /// A node's disk is nearly full.
     DiskSpace,
     /// A node's disk takes long to sync the log.
@@ -53,11 +55,12 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 21] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
         Divergence,
+        Damaged,
         DiskSpace,
         DiskSlow,
         NetworkSlow,
@@ -84,6 +87,7 @@ impl AlarmKind {
             NoQuorum => "no-quorum",
             WritesRefused => "writes-refused",
             Divergence => "divergence",
+            Damaged => "damaged",
             DiskSpace => "disk-space",
             DiskSlow => "disk-slow",
             NetworkSlow => "network-slow",
@@ -128,6 +132,10 @@ impl AlarmKind {
             Divergence => {
                 "The node's state differs from that of the others at the same log index: its disk or memory has \
                  corrupted data, or there is a bug."
+            }
+            Damaged => {
+                "The node has stopped, because bytes on its disk are wrong or unreadable. The other members have their own \
+                 copies."
             }
             DiskSpace => {
                 "The disk of the node's data directory has less free space than required. The node stops when the \
@@ -214,6 +222,10 @@ impl AlarmKind {
             Divergence => {
                 "Replace the node by one with an empty data directory and a new id: banyanctl member add --replace \
                  ID. Keep the old directory for analysis; the node refuses to start on it."
+            }
+            Damaged => {
+                "Wait if the cluster has a list of nodes: the node then takes a fresh copy by itself. Otherwise move its data \
+                 directory aside, and replace it: banyanctl member add --replace ID. In both cases, check its disk."
             }
             DiskSpace => {
                 "Free disk space or enlarge the file system; the alarm then clears by itself. Deleting topics frees \

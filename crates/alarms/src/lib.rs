@@ -38,6 +38,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use banyan_consensus::Replica;
+use banyan_peer::Peers;
 use banyan_runtime::clock::Clock;
 use banyan_runtime::tasks::Tasks;
 use parking_lot::Mutex;
@@ -50,6 +52,7 @@ pub use self::kind::AlarmKind;
 pub use self::monitor::Watched;
 use self::skew::Offset;
 use self::space::SpaceSettings;
+use self::vitals::DAMAGED;
 pub use self::vitals::Vitals;
 
 /// A member's status is valid for this long.
@@ -58,6 +61,8 @@ const STATUS_AGE_MAX: Duration = Duration::from_secs(10);
 const FRESH_MAX: Duration = Duration::from_millis(2_500);
 /// A member's alarms are shown for this long: they may have cleared since.
 const SHOWN_MAX: Duration = Duration::from_secs(4);
+/// A damaged node delays its end by at most this time, to notify the others.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Settings of the alarms.
 #[derive(Debug, Clone)]
@@ -235,10 +240,19 @@ impl Alarms {
         })
     }
 
-    /// Handles a member's message that it stops, because its state differs from the others'.
-    pub fn on_diverged(&self, from: u64, reason: &str) {
-        let reason = reason.chars().take(400).collect();
-        self.set(AlarmKind::Divergence, from, Some(reason));
+    /// Handles a member's message that it stops for a problem of this `kind`.
+    pub fn on_stop(&self, from: u64, kind: AlarmKind, reason: &str) {
+        self.set(kind, from, Some(reason.chars().take(400).collect()));
+    }
+
+    /// Lets the other members raise the alarm about this node, which stops because its data is damaged.
+    pub async fn announce_damage(&self, replica: &Replica, peers: &Peers, reason: &String) {
+        // With this alarm in its last status, the others do not take the node for repaired.
+        self.set(AlarmKind::Damaged, self.0.node_id, Some(reason.clone()));
+        let members = replica.members();
+        let others = members.iter().filter(|member| member.node_id != self.0.node_id);
+        let sent = others.map(|member| DAMAGED.send(peers, member.node_id, reason, ANNOUNCE_TIMEOUT));
+        futures_util::future::join_all(sent).await;
     }
 
     /// Raises, updates or clears an alarm.

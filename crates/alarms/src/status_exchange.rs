@@ -8,8 +8,8 @@ use banyan_consensus::replica::ClusterMember;
 use banyan_consensus::time::CLOCKS_APART_MAX_US;
 use banyan_peer::{Lane, PeerError};
 use banyan_runtime::clock::format_rough;
-use banyan_storage::diverged;
 use banyan_storage::fatal::FatalError;
+use banyan_storage::verdict::Verdict;
 use tokio::time::Instant;
 
 use crate::board::Settled;
@@ -105,8 +105,12 @@ impl StatusExchange {
             Err(error) => error,
             Ok(received) => {
                 self.silent.remove(&node_id);
+                let is_stopping = reports(&received.vitals, AlarmKind::Damaged, node_id);
                 self.alarms.0.received.lock().insert(node_id, received);
                 self.alarms.set(AlarmKind::Unreachable, node_id, None);
+                if !is_stopping {
+                    self.alarms.set(AlarmKind::Damaged, node_id, None);
+                }
                 return;
             }
         };
@@ -165,7 +169,7 @@ impl StatusExchange {
             .received
             .lock()
             .retain(|node_id, _| others.contains(node_id));
-        for kind in [AlarmKind::Unreachable, AlarmKind::Divergence] {
+        for kind in [AlarmKind::Unreachable, AlarmKind::Divergence, AlarmKind::Damaged] {
             let about = self.alarms.0.board.lock().about(kind);
             for former in about
                 .into_iter()
@@ -256,7 +260,7 @@ impl StatusExchange {
             self.alarms.0.settings.data_dir.clone(),
             reason.clone(),
         );
-        let marked = banyan_runtime::blocking::run(move || diverged::write(&*disk, &dir, &text)).await;
+        let marked = banyan_runtime::blocking::run(move || Verdict::Diverged.write(&*disk, &dir, &text)).await;
         if let Err(error) = marked {
             tracing::error!(%error, "could not mark the data directory; do not start a node on it again");
         }

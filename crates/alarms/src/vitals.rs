@@ -24,6 +24,9 @@ pub const VITALS: Request<(), Vitals> = Request::new(
 /// Announces that the sender stops, because its state differs from that of the others. The body is the reason.
 pub const DIVERGED: Request<String, ()> = Request::new(kinds::DIVERGED, Codec::TEXT, Codec::EMPTY);
 
+/// Announces that the sender stops, because its data is damaged. The body is the reason.
+pub const DAMAGED: Request<String, ()> = Request::new(kinds::DAMAGED, Codec::TEXT, Codec::EMPTY);
+
 /// The status of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Vitals {

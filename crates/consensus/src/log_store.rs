@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use banyan_core::planted::{Bug, planted};
+use banyan_core::store::Scrub;
 use banyan_peer::Progress;
 use banyan_storage::disk::Disk;
 use banyan_storage::log::{
@@ -153,6 +154,11 @@ impl LogHandle {
     #[must_use]
     pub fn files(&self) -> Vec<PathBuf> {
         self.log.files()
+    }
+
+    /// See [`Log::scrub`].
+    pub fn scrub(&self) -> Scrub {
+        self.log.scrub()
     }
 
     /// Durations of the log's operations.

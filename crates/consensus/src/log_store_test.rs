@@ -103,7 +103,7 @@ fn open(disk: &MemoryDisk, thread: bool) -> LogStore {
         Arc::new(disk.clone()),
         &PathBuf::from("log"),
         &settings(thread),
-        Arc::new(|_: &str| ()),
+        Arc::new(|_: &LogError| ()),
     )
     .unwrap()
 }
@@ -315,7 +315,7 @@ fn a_follower_that_reads_old_entries_holds_up_no_other_task() {
             Arc::new(disk),
             Path::new("log"),
             &settings(false),
-            Arc::new(|_: &str| ()),
+            Arc::new(|_: &LogError| ()),
         )
         .unwrap();
         let entry = |index| LogEntry {

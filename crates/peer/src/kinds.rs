@@ -61,6 +61,8 @@ kinds! {
     VITALS = 0x60,
     /// A node announces that it stops, because its state differs from that of the others.
     DIVERGED = 0x61,
+    /// A node announces that it stops, because its data is damaged.
+    DAMAGED = 0x62,
     /// Requests a membership change from the leader.
     MEMBERS = 0x70,
     /// A node announces its address.

@@ -3,8 +3,8 @@
 use std::future::ready;
 use std::sync::{Arc, OnceLock};
 
-use banyan_alarms::Alarms;
-use banyan_alarms::vitals::{DIVERGED, VITALS};
+use banyan_alarms::vitals::{DAMAGED, DIVERGED, VITALS};
+use banyan_alarms::{AlarmKind, Alarms};
 use banyan_peer::{Response, kinds};
 use bytes::Bytes;
 
@@ -49,7 +49,11 @@ impl ServiceRequests {
                 ready(Ok(vitals))
             }),
             kinds::DIVERGED => DIVERGED.answer(body, |reason| {
-                self.alarms.on_diverged(from, &reason);
+                self.alarms.on_stop(from, AlarmKind::Divergence, &reason);
+                ready(Ok(()))
+            }),
+            kinds::DAMAGED => DAMAGED.answer(body, |reason| {
+                self.alarms.on_stop(from, AlarmKind::Damaged, &reason);
                 ready(Ok(()))
             }),
             kinds::STATUS => self.ask(|service| STATUS.answer(body, async move |()| Ok(service.status().of_node()))),

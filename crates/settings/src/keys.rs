@@ -333,6 +333,9 @@ settings! {
         DISK_SLOW_MS = disk_slow_ms: u64, number(100, 1..=60_000), example 100,
             "Median sync time of the Raft log from which the disk counts as slow, milliseconds; a slow leader hands \
              over to a node with a faster disk";
+        SCRUB_S = scrub_s: u64, number(86_400, 0..=31_536_000), example 86400,
+            "Time within which this node finds damage in its files, by slowly reading all of them twice, seconds; 0: only when it \
+             needs the damaged bytes";
     }
     group "Monitoring" {
         LOG_FORMAT = log_format: LogFormat, one_of("text", &["text", "json"]), example "text",

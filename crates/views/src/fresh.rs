@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::planted::{Bug, planted};
-use banyan_core::store::StoreError;
+use banyan_core::store::{Scrub, StoreError};
 use banyan_index::IndexSnapshot;
 use banyan_security::Access;
 use tokio::time::timeout;
@@ -82,6 +82,19 @@ impl Views {
             ))
         };
         timeout(BEHIND_TIMEOUT, waiting).await.unwrap_or(Err(ViewError::Behind))
+    }
+
+    /// Begins a pass over the files of all indexes. One that cannot be read is built again, so no step fails.
+    pub fn scrub(self: &Arc<Self>) -> Scrub {
+        let handles = Vec::from_iter(self.handles.lock().values().cloned());
+        Scrub::of_all(handles.iter().map(|handle| {
+            let (views, definition, pass) = (Arc::clone(self), handle.id, self.parts.indexes.scrub(&handle.directory));
+            let rebuild = move |error| {
+                views.on_damage(definition, error);
+                Ok(0)
+            };
+            Scrub::new(pass.bytes, pass.map(move |step| step.or_else(&rebuild)))
+        }))
     }
 
     /// Has the index of `definition` built again, after a reader has met `error`.

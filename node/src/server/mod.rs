@@ -27,6 +27,7 @@ mod membership;
 mod part_settings;
 mod peer_requests;
 mod run;
+mod scrub;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use banyan_alarms::{Alarms, Watched};
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
 use banyan_consensus::peer_requests::ReplicaRequests;
+use banyan_core::store::Scrub;
 use banyan_delivery::session::observer::Observer;
 use banyan_delivery::session::{Registry, TakeSnapshot, backlog, housekeeping};
 use banyan_mqtt::reason::ReasonCode;
@@ -49,7 +51,8 @@ use banyan_service::events::Events;
 use banyan_service::peer_requests::ServiceRequests;
 use banyan_service::{Layers, Service, expiry};
 use banyan_settings::Settings;
-use banyan_storage::fatal::Fatal;
+use banyan_storage::fatal::{Fatal, FatalError};
+use banyan_storage::verdict::Verdict;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -58,6 +61,7 @@ pub use self::enter::stored_id_counts;
 use self::file_watch::FileWatch;
 use self::founding::Founder;
 use self::listed::ListedNode;
+pub use self::listed::repair;
 pub use self::listeners::due_certificates;
 use self::listeners::{Addresses, Certificates, ClientListeners, Listeners, sync_validities};
 use self::part_settings::{alarm_settings, replica_settings, service_settings, telemetry_settings, write_timeout};
@@ -157,7 +161,14 @@ impl Opened {
             origin.rejections(peers.clone()),
             fatal.clone(),
         )
-        .await?;
+        .await
+        // Damage that the replay of the log meets ends the start of Raft, with an error that does not name it.
+        .map_err(|error| {
+            fatal
+                .error()
+                .filter(FatalError::is_damage)
+                .map_or_else(|| error.into(), RunError::Fatal)
+        })?;
         let tasks = fatal.tasks();
         broker.start_after(replica.opened_revision());
         tasks.spawn("dispatcher", Arc::clone(&broker).dispatch(Arc::clone(replica.ring())));
@@ -318,6 +329,11 @@ impl Connected {
             [certificates.validities(), of_jobs].concat()
         };
         tasks.spawn("expiry", expiry::watch(service.clone(), of_files));
+        if settings.scrub_s > 0 {
+            let (replica, views) = (Arc::clone(&layers.replica), Arc::clone(service.views()));
+            let begin = move || Scrub::of_all([replica.log().scrub(), replica.store().scrub(), views.scrub()]);
+            tasks.spawn("scrub", scrub::run(Duration::from_secs(settings.scrub_s), begin));
+        }
         if let Some(listed) = &requests.listed {
             tasks.spawn("list of nodes", Arc::clone(listed).keep_members(service.clone()));
         }
@@ -416,6 +432,30 @@ impl Server {
     #[must_use]
     pub fn fatal(&self) -> &Fatal {
         &self.fatal
+    }
+
+    /// Handles the fatal `error` of this node. Damage is recorded in the data directory, and announced to the other members. A node with a list
+    /// of nodes then restarts, to be [repaired](repair).
+    ///
+    /// # Errors
+    /// `error` in all other cases.
+    pub async fn fail(&self, error: FatalError) -> Result<Ending, RunError> {
+        let FatalError::Damaged(reason) = &error else {
+            return Err(error.into());
+        };
+        let Layers {
+            alarms,
+            replica,
+            peers,
+            components,
+            ..
+        } = &self.layers;
+        let written = Verdict::Damaged.write(&*components.disk, &self.settings.data_dir, reason);
+        alarms.announce_damage(replica, peers, reason).await;
+        match (&self.listed, written) {
+            (Some(_), Ok(())) => Ok(Ending::Restart),
+            _ => Err(error.into()),
+        }
     }
 
     /// Waits until this node is no longer a member. Disconnects its clients before, as soon as its removal is

@@ -6,19 +6,21 @@ use std::sync::Arc;
 use banyan_consensus::replica::ReplicaOpenError;
 use banyan_service::components::Components;
 use banyan_settings::{Entry, Settings};
+use banyan_storage::StoreOpenError;
 use banyan_storage::fatal::FatalError;
+use banyan_storage::log::LogError;
 use banyan_storage::os_error::remedy_in;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{Server, enter};
+use super::{Server, enter, repair};
 
 /// How a node has ended without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
     /// It has stopped on request.
     Stopped,
-    /// It must start again with the same settings, because its id changes. Every part of a running node depends on that id.
+    /// It must start again with the same settings, because its id changes or its data is damaged. Every part of a running node depends on both.
     Restart,
 }
 
@@ -83,6 +85,20 @@ fn listen_remedy(error: &std::io::Error) -> &'static str {
 }
 
 impl RunError {
+    /// Whether stored bytes are wrong or missing.
+    #[must_use]
+    pub const fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Fatal(FatalError::Damaged(_))
+                | Self::Open(
+                    ReplicaOpenError::Damaged(_)
+                        | ReplicaOpenError::Log(LogError::Damaged { .. })
+                        | ReplicaOpenError::Store(StoreOpenError::Damaged(_))
+                )
+        )
+    }
+
     /// The exit code of the process.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
@@ -99,7 +115,9 @@ impl RunError {
             | Self::Fatal(FatalError::Consensus(_) | FatalError::TaskEnded(_)) => 1,
             Self::Open(_)
             | Self::DataDirectory(_)
-            | Self::Fatal(FatalError::Storage(_) | FatalError::Diverged(_) | FatalError::Level(_)) => 3,
+            | Self::Fatal(
+                FatalError::Storage(_) | FatalError::Damaged(_) | FatalError::Diverged(_) | FatalError::Level(_),
+            ) => 3,
         }
     }
 }
@@ -137,7 +155,16 @@ async fn serve(
     mut reload: watch::Receiver<()>,
     shutdown: CancellationToken,
 ) -> Result<Ending, RunError> {
-    let server = Server::start(settings, components).await?;
+    let server = match Server::start(settings.clone(), components.clone()).await {
+        Ok(server) => server,
+        Err(error) => {
+            return tokio::select! {
+                biased;
+                repaired = repair(&settings, &components, error) => repaired,
+                () = shutdown.cancelled() => Ok(Ending::Stopped),
+            };
+        }
+    };
     let reloading = async {
         while reload.changed().await.is_ok() {
             server.reload_certificates();
@@ -154,7 +181,7 @@ async fn serve(
         () = drained => Ok(Ending::Stopped),
         () = server.needs_restart() => Ok(Ending::Restart),
         () = server.removed() => server.mark_removed(),
-        error = server.fatal.wait() => return Err(error.into()),
+        error = server.fatal.wait() => return server.fail(error).await,
     };
     let fatal = server.fatal.clone();
     server.stop().await;

@@ -9,6 +9,7 @@ mod certificates;
 mod compatibility;
 mod conformance;
 mod copies;
+mod damage;
 mod data_gone;
 mod distance;
 mod drain;

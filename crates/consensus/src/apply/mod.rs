@@ -25,3 +25,4 @@ pub(crate) mod slow;
 pub(crate) mod state_lock;
 pub mod state_machine;
 pub(crate) mod topic_cache;
+pub(crate) mod verification;

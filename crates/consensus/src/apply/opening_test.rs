@@ -7,7 +7,7 @@ use banyan_core::state::{AppliedId, TombstoneBounds};
 use banyan_runtime::clock::SystemClock;
 use banyan_storage::disk::SystemDisk;
 use banyan_storage::disk::observed::ObservedDisk;
-use banyan_storage::log::LogSettings;
+use banyan_storage::log::{LogError, LogSettings};
 use banyan_storage::lsm::LsmStores;
 use openraft::storage::RaftLogStorage;
 use parking_lot::Mutex;
@@ -50,7 +50,7 @@ impl DataDir {
             ..LogSettings::default()
         };
         let log_directory = directory.path().join("log");
-        let on_fatal = Arc::new(|error: &str| panic!("{error}"));
+        let on_fatal = Arc::new(|error: &LogError| panic!("{error}"));
         let mut log_store =
             LogStore::open(Arc::clone(&components.disk), &log_directory, &settings, on_fatal).expect("a log");
         log_store.save_vote(&Vote::new(1, 1)).await.expect("a vote");
@@ -135,7 +135,7 @@ async fn a_state_without_its_log_is_refused() {
         thread: false,
         ..LogSettings::default()
     };
-    let on_fatal = Arc::new(|error: &str| panic!("{error}"));
+    let on_fatal = Arc::new(|error: &LogError| panic!("{error}"));
     let new = LogStore::open(Arc::new(SystemDisk), &log_directory, &settings, on_fatal).expect("a log");
     let opened = open_state(data.directory.path(), &data.components, 1 << 20, &new.handle());
     let error = opened.err().expect("refused").to_string();

@@ -11,7 +11,7 @@ use banyan_core::state::{Retention, StateSnapshot, TombstoneBounds};
 use banyan_peer::Peers;
 use banyan_runtime::clock::Clock;
 use banyan_storage::disk::Disk;
-use banyan_storage::fatal::{Fatal, FatalError};
+use banyan_storage::fatal::{DAMAGE_REMEDY, Fatal, FatalError};
 use banyan_storage::log::{LogError, LogSettings};
 use banyan_storage::{StoreOpenError, Stores};
 use openraft::errors::{InitializeError, RaftError};
@@ -26,6 +26,7 @@ use crate::apply::compaction;
 use crate::apply::opening::open_state;
 use crate::apply::state_machine::{ApplyObserver, SharedState, StateMachine};
 use crate::apply::topic_cache::load_topic_cache;
+use crate::apply::verification::verify_at_start;
 use crate::changes::ChangeRing;
 use crate::data_loss::ReplicaDataLossCheck;
 use crate::data_loss::witness::{self, Witness};
@@ -80,9 +81,7 @@ pub enum ReplicaOpenError {
     #[error(transparent)]
     Store(#[from] StoreOpenError),
     /// Log and store do not fit together, or contain contradictions.
-    #[error(
-        "log and state do not fit together: {0}; move the data directory aside and let the node join again under a new id"
-    )]
+    #[error("the data of this node is damaged: log and state do not fit together: {0}; {DAMAGE_REMEDY}")]
     Damaged(String),
     /// The cluster uses a feature level that this node does not support.
     #[error(transparent)]
@@ -125,14 +124,14 @@ impl Replica {
     ) -> Result<Arc<Self>, ReplicaOpenError> {
         let log_store = LogStore::open(Arc::clone(&components.disk), &directory.join("log"), &settings.log, {
             let fatal = fatal.clone();
-            Arc::new(move |error: &str| fatal.stop(FatalError::Storage(error.to_owned())))
+            Arc::new(move |error: &LogError| fatal.stop(error.into()))
         })?;
         let log = log_store.handle();
         let (mut state, mark) = open_state(directory, components, settings.cache_bytes, &log)?;
         state.feature_level().check(settings.feature_level_max)?;
         state.set_topic_cache_bytes(settings.topic_cache_bytes);
         let tasks = fatal.tasks();
-        tasks.spawn_finite(verify_digest(state.snapshot(), fatal.clone()));
+        let opened_state = state.snapshot();
         let opened_revision = state.revision();
         let restored_members = restored_members(&state.snapshot(), &log)?;
         let ring = Arc::new(ChangeRing::new(settings.change_ring_bytes));
@@ -144,6 +143,7 @@ impl Replica {
             settings.feature_level_max,
             fatal.clone(),
         );
+        verify_at_start(directory, &components.disk, &log, &shared, opened_state, &tasks).await?;
         load_topic_cache(&shared);
         let witness = Witness::open(&*components.disk, &directory.join("log"))
             .map_err(|error| FatalError::Storage(format!("log/{}: {error}", witness::FILE)))?;
@@ -313,22 +313,6 @@ fn restored_members(snapshot: &StateSnapshot, log: &LogHandle) -> Result<Option<
         .filter(|_| snapshot.position().is_founding() && purged == last);
     let members = row.map(|row| members_of_state(&row)).transpose();
     members.map_err(|error| ReplicaOpenError::Damaged(error.to_string()))
-}
-
-/// Recomputes the digest of the store's contents at the start, to detect rows that storage has lost or changed without
-/// an error. Runs in the background; the node stops if the digests differ.
-async fn verify_digest(snapshot: StateSnapshot, fatal: Fatal) {
-    let verified = banyan_runtime::blocking::run_in_background(move || match snapshot.full_digest() {
-        Ok(found) if found == snapshot.digest() => Ok(()),
-        Ok(found) => Err(format!(
-            "the stored state has digest {found}, its last checkpoint had {}",
-            snapshot.digest()
-        )),
-        Err(error) => Err(error.to_string()),
-    });
-    if let Err(error) = verified.await {
-        fatal.stop(FatalError::Storage(error));
-    }
 }
 
 fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigError> {

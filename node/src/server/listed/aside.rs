@@ -3,18 +3,20 @@
 //! The file `removed` moves last. Until then, each start continues the work in the same directory.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use banyan_consensus::apply::checkpoint_mark;
 use banyan_storage::data_dir::PARTS;
 use banyan_storage::disk::Disk;
 use banyan_storage::os_error::remedy;
+use banyan_storage::verdict::Verdict;
 
 use crate::server::founding::Record;
 use crate::server::{RunError, files};
 
 /// Other files stay: they may be the operator's, such as certificates.
-const FILES: [&str; 5] = [
+const FILES: [&str; 6] = [
+    Verdict::Damaged.file(),
     checkpoint_mark::FILE,
     files::NODE_ID,
     files::CLUSTER_ID,
@@ -22,16 +24,17 @@ const FILES: [&str; 5] = [
     files::BEGINS_WITH_RULES,
 ];
 
+/// The names of the directories for data that is moved aside, in the order of their use.
+pub(super) fn directories(data_dir: &Path) -> impl Iterator<Item = PathBuf> {
+    (1_u64..).map(|number| data_dir.join(format!("removed-{number}")))
+}
+
 /// Leaves an empty data directory with `nonce`, which can join a cluster but never founds one.
 pub(in crate::server) fn set_aside(disk: &dyn Disk, data_dir: &Path, nonce: u64) -> Result<(), RunError> {
-    let mut number = 1;
-    let aside = loop {
-        let aside = data_dir.join(format!("removed-{number}"));
-        if files::read(disk, &aside.join(files::REMOVED))?.is_none() {
-            break aside;
-        }
-        number += 1;
-    };
+    let is_used = |aside: &PathBuf| files::read(disk, &aside.join(files::REMOVED)).map(|removed| removed.is_some());
+    let unused =
+        directories(data_dir).find_map(|aside| is_used(&aside).map(|is_used| (!is_used).then_some(aside)).transpose());
+    let aside = unused.expect("the names never end")?;
     let move_all = |names: &[&str]| {
         move_durably(disk, data_dir, &aside, names).map_err(|error| {
             RunError::DataDirectory(format!(

@@ -9,12 +9,14 @@
 //! | `entry_rules`, `entry` | the next step of a node without a cluster, and its execution |
 //! | `member_rules`, `members` | the next change of the members, and its execution |
 //! | `aside` | moves the data of a removed node aside |
+//! | `repair` | replaces a node whose data is damaged |
 
 mod aside;
 mod entry;
 mod entry_rules;
 mod member_rules;
 mod members;
+mod repair;
 mod report;
 #[cfg(test)]
 mod rules_test;
@@ -37,6 +39,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::aside::set_aside;
+pub use self::repair::repair;
 pub(super) use self::report::Poll;
 use super::founding::Founder;
 

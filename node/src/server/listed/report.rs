@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use banyan_peer::{HandshakeRefusal, JoinError, Question, Topic};
+use banyan_runtime::net::Net;
+use banyan_runtime::random::Random;
 use banyan_service::drain::DrainState;
 use banyan_settings::node_list::JoinSecret;
 use bytes::Bytes;
@@ -101,33 +103,30 @@ impl Report {
 /// For each polled address, its report or the reason why there is none.
 pub(super) type Reports = BTreeMap<String, Result<Report, String>>;
 
-impl ListedNode {
-    /// Polls `addresses` concurrently. This node's own report needs no connection.
-    pub(super) async fn poll_all(&self, addresses: BTreeSet<&str>, nonce: Option<u64>) -> Reports {
-        let polls = addresses.into_iter().map(|address| async move {
-            let report = match address == self.address() {
-                true => self.report(None).await,
-                false => self.poll(address, nonce).await,
-            };
-            (address.to_owned(), report)
-        });
-        futures_util::future::join_all(polls).await.into_iter().collect()
-    }
+/// The sender of polls.
+pub(super) struct Poller<'a> {
+    pub(super) net: &'a dyn Net,
+    pub(super) secret: &'a JoinSecret,
+    pub(super) random: &'a dyn Random,
+    pub(super) node_id: u64,
+}
 
-    async fn poll(&self, address: &str, nonce: Option<u64>) -> Result<Report, String> {
-        let challenge = self.layers.components.random.next_u64();
+impl Poller<'_> {
+    /// Requests the report of the node at `address`, for the data directory with `nonce`.
+    pub(super) async fn poll(&self, address: &str, nonce: Option<u64>) -> Result<Report, String> {
+        let challenge = self.random.next_u64();
         let poll = Poll { challenge, nonce };
         let question = Question {
             topic: Topic::Founding,
             cluster_id: 0,
-            from: self.settings.node_id,
+            from: self.node_id,
             to: 0,
             address,
             timeout: ANSWER_TIMEOUT,
         };
         let request = serde_json::to_vec(&poll).expect("numbers are valid JSON");
         let reply = question
-            .ask(&*self.net, request.into())
+            .ask(self.net, request.into())
             .await
             .map_err(|error| match error {
                 JoinError::Refused(HandshakeRefusal::NotAHello) => "runs a version before 0.3: upgrade it".to_owned(),
@@ -137,7 +136,7 @@ impl ListedNode {
             .body
             .split_at_checked(JoinSecret::SIGNATURE_BYTES)
             .unwrap_or_default();
-        if !self.list.secret.has_signed(&poll.signed_bytes(report), signature) {
+        if !self.secret.has_signed(&poll.signed_bytes(report), signature) {
             return Err("has another `join_secret`: set the same on every node".to_owned());
         }
         let report = Report::parse(report).map_err(|error| format!("has sent an invalid answer: {error}"))?;
@@ -148,6 +147,26 @@ impl ListedNode {
             ));
         }
         Ok(report)
+    }
+}
+
+impl ListedNode {
+    /// Polls `addresses` concurrently. This node's own report needs no connection.
+    pub(super) async fn poll_all(&self, addresses: BTreeSet<&str>, nonce: Option<u64>) -> Reports {
+        let poller = &Poller {
+            net: &*self.net,
+            secret: &self.list.secret,
+            random: &*self.layers.components.random,
+            node_id: self.settings.node_id,
+        };
+        let polls = addresses.into_iter().map(|address| async move {
+            let report = match address == self.address() {
+                true => self.report(None).await,
+                false => poller.poll(address, nonce).await,
+            };
+            (address.to_owned(), report)
+        });
+        futures_util::future::join_all(polls).await.into_iter().collect()
     }
 
     /// Answers the poll of node `from`.

@@ -47,7 +47,7 @@ fn empty(cluster: &Cluster, index: usize) {
 }
 
 /// Runs `events` while clients write, and then finds every acknowledged write at every node.
-fn under_writes(cluster: &Cluster, events: impl FnOnce()) {
+pub(crate) fn under_writes(cluster: &Cluster, events: impl FnOnce()) {
     let options = LoadOptions {
         faithful_writers: 0,
         window: 1,
