@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use banyan_core::keyspace::meta::{POSITION_KEY, StatePosition};
 use banyan_core::state::{founding_id, founding_position};
 use banyan_core::store::{
-    Direction, MemoryStore, RangeIter, Replacement, Store, StoreError, StoreSnapshot, WriteBatch,
+    Direction, MemoryStore, OnDamage, RangeIter, Replacement, Scrub, Store, StoreError, StoreSnapshot, WriteBatch,
 };
 use banyan_storage::{IndexStores, StoreOpenError, Stores};
 use bytes::Bytes;
@@ -48,6 +49,7 @@ pub struct SimStores {
     begins_restored: bool,
     bug: Option<StoreBug>,
     indexes: Mutex<BTreeMap<PathBuf, MemoryStore>>,
+    is_rotten: Arc<AtomicBool>,
 }
 
 impl SimStores {
@@ -60,12 +62,25 @@ impl SimStores {
             begins_restored,
             bug,
             indexes: Mutex::default(),
+            is_rotten: Arc::default(),
         }
+    }
+
+    /// Flips a bit in a part of the state's files that only a scrub reads.
+    pub fn rot(&self) {
+        self.is_rotten.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the state has such a bit.
+    #[must_use]
+    pub fn is_rotten(&self) -> bool {
+        self.is_rotten.load(Ordering::Relaxed)
     }
 
     /// Resets the store to its contents before the node's first start.
     pub fn wipe(&self) {
         self.indexes.lock().clear();
+        self.is_rotten.store(false, Ordering::Relaxed);
         let emptied = self.store.begin_replacement().and_then(Replacement::install);
         let wiped = emptied.and_then(|()| self.store.write(first_rows(self.begins_restored)));
         wiped.expect("writes to memory do not fail");
@@ -89,6 +104,8 @@ impl Stores for SimStores {
             life: self.disk.life(),
             disk: self.disk.clone(),
             store: self.store.clone(),
+            is_rotten: Arc::clone(&self.is_rotten),
+            on_damage: Arc::default(),
         }))
     }
 }
@@ -105,6 +122,8 @@ impl IndexStores for SimStores {
             life: self.disk.life(),
             disk: self.disk.clone(),
             store,
+            is_rotten: Arc::default(),
+            on_damage: Arc::default(),
         }))
     }
 
@@ -129,6 +148,8 @@ struct SimStore {
     life: u64,
     disk: SimDisk,
     store: MemoryStore,
+    is_rotten: Arc<AtomicBool>,
+    on_damage: Arc<OnceLock<OnDamage>>,
 }
 
 impl SimStore {
@@ -184,6 +205,23 @@ impl Store for SimStore {
         batches
             .into_iter()
             .try_for_each(|batch| self.step(Point::Checkpoint, || self.store.write(batch)))
+    }
+
+    fn scrub(&self) -> Scrub {
+        let this = self.clone();
+        Scrub::of_file(0, move || {
+            match this.on_damage.get().filter(|_| this.is_rotten.load(Ordering::Relaxed)) {
+                None => Ok(None),
+                Some(on_damage) => {
+                    on_damage("a bit has flipped");
+                    Err(StoreError("a bit has flipped".to_owned()))
+                }
+            }
+        })
+    }
+
+    fn report_damage_to(&self, on_damage: OnDamage) {
+        let _ = self.on_damage.set(on_damage);
     }
 
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {

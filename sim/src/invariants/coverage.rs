@@ -134,6 +134,7 @@ pub const REQUIRED_OF_LISTED: &[&str] = &[
     LISTED_OLD_DISKS,
     LISTED_OVERLAPS,
     LISTED_REPLACEMENTS,
+    LISTED_REPAIRS,
     LISTED_ABSENCES,
     LISTED_ROLLING_RESTARTS,
     LISTED_RECOVERIES,
@@ -190,6 +191,8 @@ pub const LISTED_OLD_DISKS: &str = "returns with old data";
 pub const LISTED_OVERLAPS: &str = "overlapping lists";
 /// Minorities that lost their disks.
 pub const LISTED_REPLACEMENTS: &str = "replaced minorities";
+/// Minorities whose stored bytes rotted.
+pub const LISTED_REPAIRS: &str = "repaired minorities";
 /// Listed members that were down for long.
 pub const LISTED_ABSENCES: &str = "long absences";
 /// Restarts of all nodes with a drain, one at a time.

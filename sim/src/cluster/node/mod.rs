@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 
 use banyan_consensus::replica::ReplicaOpenError;
 use banyan_core::state::TombstoneBounds;
-use banyan_node::server::{Ending, RunError, Server};
+use banyan_node::server::{Ending, RunError, Server, repair};
 use banyan_service::components::Components;
 use banyan_settings::join_token::JoinToken;
 use banyan_settings::{Address, Entry, InitialMember, Settings};
@@ -351,10 +351,10 @@ impl SimNode {
         };
         self.prepare_listed_start(&mut settings);
         let was_removed = self.removals() > 0;
-        let exit = match Server::start(settings, components).await {
+        let exit = match Server::start(settings.clone(), components.clone()).await {
             Ok(_) if was_removed => panic!("node {} was removed, but starts again", self.id),
             Ok(server) => self.serve(server).await,
-            Err(error) => self.exit_of(&error),
+            Err(error) => self.exit_of(repair(&settings, &components, error).await),
         };
         if exit.is_refusal {
             *self.refused.lock() = Some(life);
@@ -378,10 +378,13 @@ impl SimNode {
             server.drain_before_stop().await;
         };
         let ending = tokio::select! {
-            error = server.fatal().wait() => return Exit {
-                is_refusal: matches!(error, FatalError::DataGone(_) | FatalError::Removed(_) | FatalError::RolledBack(_) | FatalError::Duplicate(_)),
-                reason: error.to_string(),
-                membership: MembershipOnExit::Unchanged,
+            error = server.fatal().wait() => return match error.is_damage() {
+                true => self.exit_of(server.fail(error).await),
+                false => Exit {
+                    is_refusal: matches!(error, FatalError::DataGone(_) | FatalError::Removed(_) | FatalError::RolledBack(_) | FatalError::Duplicate(_)),
+                    reason: error.to_string(),
+                    membership: MembershipOnExit::Unchanged,
+                },
             },
             () = server.removed() => server.mark_removed(),
             () = server.needs_restart() => Ok(Ending::Restart),
@@ -391,17 +394,20 @@ impl SimNode {
         if let Ok(server) = Arc::try_unwrap(server) {
             server.stop().await;
         }
-        match ending {
-            Ok(ending) => Exit {
-                reason: format!("{ending:?}"),
-                is_refusal: false,
-                membership: MembershipOnExit::Unchanged,
-            },
-            Err(error) => self.exit_of(&error),
-        }
+        self.exit_of(ending)
     }
 
-    fn exit_of(&self, error: &RunError) -> Exit {
+    fn exit_of(&self, ending: Result<Ending, RunError>) -> Exit {
+        let error = &match ending {
+            Err(error) => error,
+            Ok(ending) => {
+                return Exit {
+                    reason: format!("{ending:?}"),
+                    is_refusal: false,
+                    membership: MembershipOnExit::Unchanged,
+                };
+            }
+        };
         let is_outside = !self.is_first() && self.cluster_id_file().is_none();
         let membership = match error {
             RunError::Removed { .. } => MembershipOnExit::Removed,
@@ -422,7 +428,7 @@ fn is_refusal(error: &RunError) -> bool {
         RunError::Open(ReplicaOpenError::Log(error)) => error.is_damage(),
         RunError::Open(ReplicaOpenError::Store(_) | ReplicaOpenError::Damaged(_))
         | RunError::Refused(_)
-        | RunError::Fatal(FatalError::DataGone(_) | FatalError::RolledBack(_)) => true,
+        | RunError::Fatal(FatalError::DataGone(_) | FatalError::RolledBack(_) | FatalError::Damaged(_)) => true,
         _ => false,
     }
 }
@@ -477,6 +483,7 @@ fn node_settings(id: u64, ids: &[u64], knobs: &Knobs) -> Settings {
         connects_pending_max: 4,
         // The file is in memory here.
         disk_reserve_bytes: 4 * 1024,
+        scrub_s: 10,
         ..Settings::defaults(id, format!("/{}", host(id)))
     }
 }

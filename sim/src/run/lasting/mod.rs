@@ -49,10 +49,12 @@ enum Fault {
     SlowDisk,
     /// Syncs of its state hang, while its log is fine.
     HungState,
+    /// A bit flips in stored bytes that no client reads.
+    BitRot,
 }
 
 impl Fault {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::LossBySize,
         Self::Thin,
         Self::SingleLink,
@@ -60,6 +62,7 @@ impl Fault {
         Self::Isolated,
         Self::SlowDisk,
         Self::HungState,
+        Self::BitRot,
     ];
 
     /// Whether some leader can serve the victim too.
@@ -91,6 +94,9 @@ pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
         require_work(run, &clients, &sound, RESUME_US)?;
     }
     let is_served = fault.can_be_bypassed() || run.cluster.nodes()[&victim].check_readiness().is_ok();
+    if is_served && fault == Fault::BitRot {
+        return Err(run.violation(INVARIANT, format!("node {victim} is damaged, and still ready")));
+    }
     let working = if is_served {
         clients.keys().copied().collect()
     } else {
@@ -150,6 +156,7 @@ fn inject(run: &mut Run<'_>, clients: &Clients) -> (Fault, u64) {
         }
         Fault::SlowDisk => node.disk().set_latency(Some((60_000_000, 60_000_001))),
         Fault::HungState => simulation::hang_state(victim),
+        Fault::BitRot => node.stores().rot(),
         Fault::SingleLink | Fault::OneWay | Fault::Isolated => {}
     }
     (fault, victim)

@@ -1,9 +1,12 @@
 //! The events of the scenario. Each begins and ends with a cluster that matches its list.
 
+use std::sync::Arc;
+
 use rand::Rng;
 use rand::seq::SliceRandom;
 
-use super::{HOSTS, INVARIANT, Platform, ROUND_US};
+use super::{HOSTS, INVARIANT, LIVENESS_US, Platform, ROUND_US};
+use crate::cluster::links::Links;
 use crate::history::Violation;
 use crate::invariants::coverage as seen;
 
@@ -30,7 +33,7 @@ impl Platform<'_, '_> {
     }
 
     pub(super) fn any_event(&mut self) -> Result<(), Violation> {
-        match self.random.random_range(0..12) {
+        match self.random.random_range(0..14) {
             _ if self.size < 3 => self.grow(3),
             0..5 if self.size < HOSTS => self.grow(HOSTS),
             0..5 => self.shrink(),
@@ -38,6 +41,7 @@ impl Platform<'_, '_> {
             7 | 8 => self.change_lists_quickly(),
             9 => self.stay_away(),
             10 => self.restart_in_turn(),
+            11 | 12 => self.rot_minority(),
             _ => self.lose_majority(),
         }?;
         self.disturb()?;
@@ -116,6 +120,30 @@ impl Platform<'_, '_> {
         for host in lost.repeat(self.random.random_range(1..=3)) {
             self.empty(host);
             self.disturb()?;
+        }
+        Ok(())
+    }
+
+    /// The damaged nodes must replace themselves, with no operator.
+    fn rot_minority(&mut self) -> Result<(), Violation> {
+        self.begin(seen::LISTED_REPAIRS);
+        let hosts = self.shuffled(self.size);
+        let rotten = Vec::from_iter(
+            hosts[..(hosts.len() - 1) / 2]
+                .iter()
+                .map(|host| Arc::clone(&self.run.cluster.nodes()[host])),
+        );
+        rotten.iter().for_each(|node| node.stores().rot());
+        self.disturb()?;
+        self.run.cluster.change_links(Links::heal);
+        let until = self.run.cluster.now() + LIVENESS_US;
+        while let Some(node) = rotten.iter().find(|node| node.stores().is_rotten()) {
+            if self.run.cluster.now() >= until {
+                return Err(self
+                    .run
+                    .violation(INVARIANT, format!("n{} still has its damaged data", node.id())));
+            }
+            self.run_for(ROUND_US)?;
         }
         Ok(())
     }
