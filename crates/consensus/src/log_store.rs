@@ -199,7 +199,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         self.read(start..end, READ_BYTES_MAX)
     }
 
-    /// In steps, so that applying a long log holds only one step in memory.
+    /// In steps, so that a long log is never in memory twice. openraft collects the whole stream; `network/backlog.rs` bounds its size.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,

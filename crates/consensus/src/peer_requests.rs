@@ -10,7 +10,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::Replica;
 use crate::apply::state_machine::StateMachine;
 use crate::leader::intake::Submission;
-use crate::network::RaftServer;
+use crate::network::{RaftServer, UNAPPLIED_BYTES_MAX};
 use crate::requests::{OPEN_ORIGIN, READ_INDEX, RESET_TIME, WITNESSED};
 
 /// The refusal of a stopping replica. openraft would log an error for each request.
@@ -37,8 +37,16 @@ impl ReplicaRequests {
     pub fn new(replica: Arc<Replica>, load_rate_max: u64) -> Self {
         let check = Arc::clone(&replica.data_loss_check);
         let on_entry_lost = Arc::new(move |index| check.on_entry_lost(index));
+        let log = replica.log().clone();
+        let overdue_index = Arc::new(move || log.index_keeping_bytes(UNAPPLIED_BYTES_MAX));
         Self {
-            raft: RaftServer::new(replica.raft().clone(), replica.store(), load_rate_max, on_entry_lost),
+            raft: RaftServer::new(
+                replica.raft().clone(),
+                replica.store(),
+                load_rate_max,
+                overdue_index,
+                on_entry_lost,
+            ),
             replica,
         }
     }

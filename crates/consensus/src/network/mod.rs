@@ -38,7 +38,8 @@ use openraft::{BasicNode, OptionalSend, RPCTypes, Raft, RaftNetworkFactory, Raft
 use tokio::sync::Notify;
 
 use self::append::AppendStream;
-use self::backlog::Backlog;
+pub(crate) use self::backlog::UNAPPLIED_BYTES_MAX;
+use self::backlog::{Backlog, OverdueIndex};
 use crate::log_hold::LogHold;
 use crate::observe::ReplicaCounts;
 use crate::requests::{APPEND, PRE_VOTE, TRANSFER_LEADER, VOTE};
@@ -269,6 +270,7 @@ where
     snapshots: Arc<SnapshotInbox>,
     /// Wakes the streams of entries that wait in their [`Backlog`].
     heartbeats: Arc<Notify>,
+    overdue_index: OverdueIndex,
     on_entry_lost: OnEntryLost,
 }
 
@@ -283,12 +285,14 @@ where
         raft: Raft<TypeConfig, SM>,
         store: Arc<dyn Store>,
         load_rate_max: u64,
+        overdue_index: OverdueIndex,
         on_entry_lost: OnEntryLost,
     ) -> Self {
         Self {
             raft,
             snapshots: Arc::new(SnapshotInbox::new(store, load_rate_max)),
             heartbeats: Arc::default(),
+            overdue_index,
             on_entry_lost,
         }
     }
@@ -338,7 +342,11 @@ where
         let raft = self.raft.clone();
         match kind {
             kinds::APPEND_STREAM => {
-                let backlog = Backlog::new(raft.clone(), Arc::clone(&self.heartbeats));
+                let backlog = Backlog::new(
+                    raft.clone(),
+                    Arc::clone(&self.heartbeats),
+                    Arc::clone(&self.overdue_index),
+                );
                 TypeConfig::spawn(append::serve(raft, from, stream, backlog));
             }
             kinds::SNAPSHOT_STREAM => {

@@ -272,7 +272,13 @@ async fn start(id: u64, address: &str, log: MemoryLog, machine: Machine) -> Node
     let raft = Raft::new(id, config, network, log.clone(), machine.clone())
         .await
         .unwrap();
-    let server = RaftServer::new(raft.clone(), Arc::new(machine.store.clone()), 0, Arc::new(|_| {}));
+    let server = RaftServer::new(
+        raft.clone(),
+        Arc::new(machine.store.clone()),
+        0,
+        Arc::new(|| 0),
+        Arc::new(|_| {}),
+    );
     let (address, stop_listening) = listen(id, address, Arc::new(RaftHandler(server))).await;
     Node {
         raft,
@@ -416,7 +422,10 @@ async fn a_request_that_has_waited_continues_only_after_a_heartbeat() {
     tokio::time::timeout(LONG, is_committed).await.unwrap().unwrap();
 
     let heartbeats = Arc::new(Notify::new());
-    let mut backlog = Backlog::new(two.raft.clone(), Arc::clone(&heartbeats));
+    let mut large = Backlog::new(two.raft.clone(), Arc::clone(&heartbeats), Arc::new(|| u64::MAX));
+    let mut room_for_bytes = std::pin::pin!(large.wait_for_room());
+    assert_eq!(room_for_bytes.as_mut().now_or_never(), None);
+    let mut backlog = Backlog::new(two.raft.clone(), Arc::clone(&heartbeats), Arc::new(|| 0));
     for _ in 0..APPLY_QUEUE_LENGTH / 4 {
         assert_eq!(backlog.wait_for_room().now_or_never(), Some(()));
     }
@@ -427,6 +436,7 @@ async fn a_request_that_has_waited_continues_only_after_a_heartbeat() {
     assert_eq!(room.as_mut().now_or_never(), None);
     heartbeats.notify_waiters();
     assert_eq!(room.now_or_never(), Some(()));
+    assert_eq!(room_for_bytes.now_or_never(), Some(()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
