@@ -38,7 +38,7 @@ pub struct Watched {
 }
 
 pub(crate) fn start(alarms: Alarms, watched: Watched, tasks: &Tasks) {
-    tasks.spawn("quorum", follow_quorum(alarms.clone(), Arc::clone(&watched.replica)));
+    tasks.spawn("quorum", follow_quorum(alarms.clone(), watched.clone()));
     tasks.spawn(
         "status exchange",
         StatusExchange::new(alarms.clone(), watched.clone()).run(),
@@ -53,7 +53,7 @@ pub(crate) fn every(interval: Duration) -> tokio::time::Interval {
 }
 
 /// Watches whether there is a leader with a quorum, and contact with it.
-async fn follow_quorum(alarms: Alarms, replica: Arc<Replica>) {
+async fn follow_quorum(alarms: Alarms, Watched { replica, peers, .. }: Watched) {
     let node_id = replica.node_id();
     let mut lost = Settled::new(NO_QUORUM_AFTER, Duration::ZERO);
     let mut tick = every(QUORUM_INTERVAL);
@@ -61,6 +61,9 @@ async fn follow_quorum(alarms: Alarms, replica: Arc<Replica>) {
         tick.tick().await;
         let is_lost = lost.see(!replica.has_contact().await);
         let detail = || match replica.leadership().leader {
+            None if let Some(reason) = peers.identity().wait_reason() => {
+                format!("this node has not joined a cluster yet: {reason}")
+            }
             None if replica.members().is_empty() => "this node has not joined a cluster yet".to_owned(),
             None => "no leader is known".to_owned(),
             Some(leader) if leader == node_id => "this node is the leader, but no quorum answers".to_owned(),

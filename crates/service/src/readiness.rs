@@ -82,6 +82,10 @@ impl Readiness {
             if !self.replica.has_own_origin() {
                 return self.check();
             }
+            // Restored data has the rules, but may never become that of a cluster.
+            if self.peers.identity().ids().is_none() {
+                return if is_monitoring { Ok(()) } else { self.check() };
+            }
             self.is_hidden.store(false, Ordering::Release);
         }
         Ok(())

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use banyan_core::feature::{FeatureLevel, UnknownLevel};
 use banyan_core::state::{Retention, StateSnapshot, TombstoneBounds};
-use banyan_peer::Peers;
+use banyan_peer::{ClusterIdentity, Peers};
 use banyan_runtime::clock::Clock;
 use banyan_storage::disk::Disk;
 use banyan_storage::fatal::{DAMAGE_REMEDY, Fatal, FatalError};
@@ -42,7 +42,7 @@ use crate::timing::clock::RaftClock;
 use crate::timing::lost_leader::LostLeader;
 use crate::timing::paused_leader::PausedLeader;
 use crate::timing::timings::{Timings, TimingsKeeper};
-use crate::types::NodeId;
+use crate::types::{NodeId, TypeConfig};
 
 /// Settings of a replica.
 #[derive(Debug, Clone)]
@@ -191,6 +191,7 @@ impl Replica {
             .await
             .map_err(|error| ReplicaOpenError::Consensus(error.to_string()))?;
 
+        tasks.spawn_finite(elect_once_founded(raft.clone(), peers.identity().clone()));
         let _ = raft_once.set(raft.clone());
         let (members_sender, members) = watch::channel(members_of(&raft));
         let _ = data_loss_check.metrics.set(raft.metrics());
@@ -315,6 +316,13 @@ fn restored_members(snapshot: &StateSnapshot, log: &LogHandle) -> Result<Option<
     members.map_err(|error| ReplicaOpenError::Damaged(error.to_string()))
 }
 
+/// A restored node may be the only voter of its data. If it led while it waits for the other listed nodes, it would accept writes that they
+/// never see, and its next start would take it for founded.
+async fn elect_once_founded(raft: Raft<TypeConfig, StateMachine>, identity: ClusterIdentity) {
+    identity.founded().await;
+    raft.runtime_config().elect(true);
+}
+
 fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigError> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     openraft::Config {
@@ -333,6 +341,7 @@ fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigEr
         max_in_snapshot_log_to_keep: u64::MAX,
         purge_batch_size: 1,
         backoff: Some("20ms 40ms 80ms ..200ms".to_owned()),
+        enable_elect: false,
         enable_pre_vote: Some(true),
         // A follower that has lost entries stops itself (`data_loss`), except in earlier versions. Those get the entries again.
         allow_log_reversion: Some(true),

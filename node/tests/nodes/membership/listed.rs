@@ -135,6 +135,37 @@ fn emptied_nodes_wait_for_the_data_and_join_its_recovery() {
     assert_eq!(cluster.get(0, "/v1/topics/kept"), Some((200, "value".to_owned())));
 }
 
+#[test]
+fn a_restored_node_accepts_nothing_while_others_have_their_data() {
+    let cluster = start(3, 3);
+    wait_for_voters(&cluster, &[1, 2, 3]);
+    let file = cluster.nodes_file().with_extension("snapshot");
+    banyanctl::ok(&cluster, &[0], &format!("snapshot save {}", file.display()));
+    empty(&cluster, 0);
+    let (file, data_dir, peer) = (file.display(), cluster.data_dir(0), cluster.peer(0));
+    let restore = format!(
+        "snapshot restore {file} --data-dir {} --node-id 1 --member 1@{peer}",
+        data_dir.display()
+    );
+    banyanctl::ok(&cluster, &[0], &restore);
+    for start_count in 1..=2 {
+        cluster.spawn_listed(0, SECRET);
+        // The line comes after several election timeouts.
+        wait::until("a warning", READY_TIMEOUT, || {
+            (cluster
+                .log(0)
+                .lines()
+                .filter(|line| line.contains("waiting reason") && line.contains("has other data"))
+                .count()
+                == start_count)
+                .then_some(())
+        });
+        let answer = ureq::put(cluster.url(0, "/v1/topics/lost")).send("value");
+        assert!(matches!(answer, Err(ureq::Error::StatusCode(503))), "{answer:?}");
+        cluster.kill(0);
+    }
+}
+
 /// With `BANYAN_BEFORE`, the cluster begins with that program, as in `compatibility::mixed`.
 #[test]
 fn a_cluster_changes_to_a_list_one_node_at_a_time() {
