@@ -103,6 +103,18 @@ await withCluster('a single node boots behind and is then set', 1, async ([node]
 })
 
 for (const size of [1, 3])
+  await withCluster(`a cluster of ${size} loses nothing in a passing jump`, size, async (nodes) => {
+    for (const node of nodes) await boot(node, 0)
+    const leader = await leaderOf(nodes)
+    await eventually(() => publish(leader, { topic: 'lease', expiry_s: HOUR }))
+    for (const node of nodes) setClock(node, 30 * DAY)
+    await becomes(() => minutesAhead(leader), 30 * 24 * 60)
+    for (const node of nodes) setClock(node, 0)
+    await becomes(() => minutesAhead(leader), 0)
+    assert.equal(await leader.get('topics/lease'), 'x')
+  })
+
+for (const size of [1, 3])
   await withCluster(`a cluster of ${size} finds the way back`, size, async (nodes) => {
     await nodes[0].ctl('user add app --no-password')
     await nodes[0].ctl('token create --for app --allow monitor --expires 90d')

@@ -295,7 +295,9 @@ settings! {
              every node";
         NODE_LOST_S = node_lost_s: u64, number(10, 1..=86_400), example 10,
             "Time without contact to the leader after which the clients of a node count as disconnected, and the node \
-             ends its subscribers and feeds, seconds";
+             ends its subscribers and feeds, seconds; set the same value on every node";
+        CLOCK_JUMP_WAIT_S = clock_jump_wait_s: u64, number(300, 0..=86_400), example 300,
+            "Longest time for which sessions, values and messages do not expire after the clocks have jumped forward, seconds";
     }
     group "Sync" {
         SYNC_REMOTES = sync_remotes, list(&[]), example ["*.example.org", "10.0.0.0/8"],

@@ -170,6 +170,7 @@ pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSetti
         },
         retention: retention(settings),
         node_lost: Duration::from_secs(settings.node_lost_s),
+        clock_jump_wait: Duration::from_secs(settings.clock_jump_wait_s),
         feature_level_max: settings.feature_level_max,
     }
 }

@@ -52,7 +52,7 @@ impl Node {
         let clock = Arc::new(TestClock::default());
         let [node] = Self::cluster_on(
             // A command that is under way must outlast the skipped time.
-            |settings| settings.write_timeout_ms = 300_000,
+            |settings| (settings.write_timeout_ms, settings.clock_jump_wait_s) = (300_000, 0),
             |_| Components {
                 clock: clock.clone(),
                 ..components()

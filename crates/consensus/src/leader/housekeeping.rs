@@ -95,37 +95,27 @@ impl Housekeeper {
         }
         let now_us = self.round_us;
         let mut state = self.shared.state.lock().await;
-        // Members of every version can apply this item.
-        if is_new && std::mem::take(&mut self.announces_time) || state.next_expiry_us(now_us)?.is_some() {
-            entry.push_item(&Item::Expire {
-                limit: EXPIRY_CHUNK_TOPICS_MAX,
-            });
+        if clock.doubted_us() == 0 {
+            expire(&mut state, is_new, now_us, &mut entry)?;
         }
-        if (is_new || state.compaction_was_full()) && state.compaction_due()? {
-            entry.push_item(&Item::Compact {
-                limit: COMPACTION_CHUNK_TOMBSTONES_MAX,
-            });
-        }
-        if state.next_due_us().is_some_and(|at| at <= now_us) {
-            entry.push_item(&Item::EndDue {
-                limit: SESSION_CHUNK_MAX,
-            });
-        }
+        let retention = Retention {
+            keep_us: self.retention.keep_us.saturating_add(clock.doubted_us()),
+            ..self.retention
+        };
         let continues = state.trim_was_full();
         if (is_new || continues)
-            && state.trim_due(self.retention)?
-            && (continues
-                || !state.trim_can_wait(self.retention)
-                || !self.trim_pace.waits(now_us, state.message_bytes()))
+            && state.trim_due(retention)?
+            && (continues || !state.trim_can_wait(retention) || !self.trim_pace.waits(now_us, state.message_bytes()))
         {
             self.trim_pace.reset();
             entry.push_item(&Item::Trim {
                 limit: TRIM_CHUNK_MESSAGES_MAX,
-                keep_bytes: self.retention.keep_bytes,
-                keep_us: self.retention.keep_us,
+                keep_bytes: retention.keep_bytes,
+                keep_us: retention.keep_us,
             });
         }
-        if state.assign_due() || state.is_pause_ending(now_us) || state.is_idle_group_ending(now_us) {
+        let sure_us = now_us.saturating_sub(clock.doubted_us());
+        if state.assign_due() || state.is_pause_ending(sure_us) || state.is_idle_group_ending(sure_us) {
             entry.push_item(&Item::Assign {
                 limit: ASSIGN_CHUNK_MESSAGES_MAX,
             });
@@ -135,12 +125,6 @@ impl Housekeeper {
                 limit: RECEIPT_CHUNK_MAX,
             });
         }
-        if is_new && state.tending_due(now_us)? {
-            entry.push_item(&Item::TendDatabases);
-        }
-        if state.definitions().histories.need_trim(now_us, is_new) {
-            entry.push_item(&Item::TrimHistories);
-        }
         if state.is_presence_changing() {
             entry.push_item(&Item::SweepPresence);
         }
@@ -148,6 +132,10 @@ impl Housekeeper {
             entry.push_item(&Item::IndexNames);
         }
         self.lose_nodes(&state, clock.led_since, &mut entry);
+        // Members of every version can apply this item, and it changes nothing but the time.
+        if is_new && std::mem::take(&mut self.announces_time) {
+            entry.push_item(&Item::Expire { limit: 0 });
+        }
         Ok(entry)
     }
 
@@ -190,4 +178,30 @@ impl Housekeeper {
         last_contacts.insert(metrics.id, None);
         last_contacts
     }
+}
+
+/// Adds the items that discard data by its age at `now_us`.
+fn expire(state: &mut State, is_new: bool, now_us: u64, entry: &mut EntryBuilder) -> Result<(), StoreError> {
+    if state.next_expiry_us(now_us)?.is_some() {
+        entry.push_item(&Item::Expire {
+            limit: EXPIRY_CHUNK_TOPICS_MAX,
+        });
+    }
+    if (is_new || state.compaction_was_full()) && state.compaction_due()? {
+        entry.push_item(&Item::Compact {
+            limit: COMPACTION_CHUNK_TOMBSTONES_MAX,
+        });
+    }
+    if state.next_due_us().is_some_and(|at| at <= now_us) {
+        entry.push_item(&Item::EndDue {
+            limit: SESSION_CHUNK_MAX,
+        });
+    }
+    if is_new && state.tending_due(now_us)? {
+        entry.push_item(&Item::TendDatabases);
+    }
+    if state.definitions().histories.need_trim(now_us, is_new) {
+        entry.push_item(&Item::TrimHistories);
+    }
+    Ok(())
 }

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use banyan_core::command::{Batch, BatchId, EntryBuilder, Item, MemberChange};
 use banyan_core::feature::FeatureLevel;
+use banyan_core::feature::RESETS_TIME;
 use banyan_core::limits::ENTRY_BYTES_TARGET;
 use banyan_core::planted::{Bug, planted};
 use banyan_runtime::gather;
@@ -99,6 +100,7 @@ pub(crate) async fn run(
     mut submissions: mpsc::UnboundedReceiver<Queued>,
     reject: Reject,
     housekeeper: Housekeeper,
+    clock_jump_wait: Duration,
 ) {
     let mut intake = Intake {
         shared,
@@ -106,6 +108,7 @@ pub(crate) async fn run(
         clocks,
         reject,
         housekeeper,
+        clock_jump_wait,
         term: None,
         in_flight: FuturesUnordered::new(),
         housekeeping_since: None,
@@ -151,6 +154,7 @@ struct Intake {
     clocks: Arc<VoterClocks>,
     reject: Reject,
     housekeeper: Housekeeper,
+    clock_jump_wait: Duration,
     term: Option<Term>,
     /// Entries proposed and not yet applied here.
     in_flight: FuturesUnordered<Written>,
@@ -267,7 +271,7 @@ impl Intake {
                 self.term.as_ref().is_none_or(|former| former.leader.term < leader.term),
                 "this node leads in an earlier term again"
             );
-            let time = LogClock::new(self.shared.applied.borrow().time());
+            let time = LogClock::new(self.shared.applied.borrow().time(), self.clock_jump_wait);
             self.term = Some(Term {
                 leader,
                 expected: BTreeMap::new(),
@@ -476,6 +480,10 @@ impl Intake {
         let (Some(now_us), Some(Term { time, .. })) = (self.stamp().await, &self.term) else {
             return;
         };
+        if time.must_return(self.clocks.time()) && *self.shared.feature_level.borrow() >= RESETS_TIME {
+            tracing::warn!("clock jumped back; setting the cluster's time back");
+            return self.reset_time(oneshot::channel().0).await;
+        }
         let applied = self.shared.applied.borrow().time();
         if self.in_flight.is_empty() && (self.clocks.take_has_returned() || time.differs_from(applied)) {
             self.housekeeper.announce_time();
@@ -510,10 +518,13 @@ mod tests {
         Term {
             leader: Leader::new(1, 1),
             expected: BTreeMap::new(),
-            time: LogClock::new(Reading {
-                time_us: 0,
-                at: Instant::now(),
-            }),
+            time: LogClock::new(
+                Reading {
+                    time_us: 0,
+                    at: Instant::now(),
+                },
+                Duration::ZERO,
+            ),
         }
     }
 

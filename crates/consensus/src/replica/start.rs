@@ -67,6 +67,8 @@ pub struct ReplicaSettings {
     pub retention: Retention,
     /// Time without contact to the leader after which a node's connections are ended.
     pub node_lost: Duration,
+    /// The longest time for which expiry waits after the clocks have jumped forward.
+    pub clock_jump_wait: Duration,
     /// The highest feature level that this node supports.
     pub feature_level_max: FeatureLevel,
 }
@@ -219,6 +221,7 @@ impl Replica {
                     settings.retention,
                     settings.node_lost,
                 ),
+                settings.clock_jump_wait,
             ),
         );
         let (leadership_sender, leadership) = watch::channel(leadership_of(&raft));

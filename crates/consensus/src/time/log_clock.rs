@@ -1,16 +1,24 @@
 //! Log time within one term of a leader.
 //!
 //! It runs with the monotonic clock, and leaps forward only to a time that the voters have reached. If it is ahead of them, it runs a
-//! little slower. Only an operator sets it back.
+//! little slower.
+//!
+//! A large leap may be the mistake of a clock, and expiry cannot be undone. So log time follows only after seconds, and is then *in doubt* for
+//! minutes: the leader discards nothing by age, and sets the time back if the clocks return. Later only an operator does that.
+
+use std::time::Duration;
 
 use banyan_core::planted::{Bug, planted};
+use banyan_runtime::clock::format_rough;
 use tokio::time::Instant;
 
 use super::voter_clocks::VoterTime;
-use super::{NOISE_US, Reading};
+use super::{CLOCKS_APART_MAX_US, NOISE_US, Reading};
 
 /// A clock that is ahead loses one part in this many.
 const SLOWDOWN_DIVISOR: u64 = 20;
+/// Log time follows a large leap once it has lasted this long.
+const FOLLOW_AFTER: Duration = Duration::from_secs(5);
 
 /// The leader's clock.
 #[derive(Debug)]
@@ -20,16 +28,28 @@ pub(crate) struct LogClock {
     pub(crate) led_since: Instant,
     /// Log time has not leapt since then, so it measures durations.
     pub(crate) steady_since: Instant,
+    /// The longest time for which a leap is in doubt.
+    jump_wait: Duration,
+    /// Whether it has followed the voters in this term. The first leap is the time for which the cluster was stopped.
+    has_followed: bool,
+    /// Since when the voters are far ahead of it.
+    behind_since: Option<Instant>,
+    /// The size of the leaps that are in doubt, microseconds, and the end of the doubt.
+    doubt: Option<(u64, Instant)>,
 }
 
 impl LogClock {
     /// Continues from the log time that this node has `applied`.
-    pub(crate) fn new(applied: Reading) -> Self {
+    pub(crate) fn new(applied: Reading, jump_wait: Duration) -> Self {
         let now = Instant::now();
         Self {
             last: applied,
             led_since: now,
             steady_since: now,
+            jump_wait,
+            has_followed: false,
+            behind_since: None,
+            doubt: None,
         }
     }
 
@@ -47,11 +67,58 @@ impl LogClock {
             VoterTime::AtLeast(time_us) => time_us.max(steady_us),
             VoterTime::Unknown => steady_us,
         };
+        let time_us = if self.follows(time_us.saturating_sub(steady_us), now) {
+            time_us
+        } else {
+            steady_us
+        };
+        self.has_followed |= voters != VoterTime::Unknown;
         if time_us.saturating_sub(steady_us) > NOISE_US {
             self.steady_since = now;
         }
         self.last = Reading { time_us, at: now };
         time_us
+    }
+
+    /// Decides whether log time follows voters that are `leap_us` ahead of it.
+    fn follows(&mut self, leap_us: u64, now: Instant) -> bool {
+        if leap_us <= CLOCKS_APART_MAX_US || !self.has_followed {
+            if self.behind_since.take().is_some() {
+                tracing::warn!("clock jumped back; the cluster's time has not followed the jump");
+            }
+            return true;
+        }
+        let wait = self.jump_wait.min(Duration::from_micros(leap_us));
+        let since = *self.behind_since.get_or_insert_with(|| {
+            tracing::warn!(
+                by = format_rough(leap_us),
+                wait_s = wait.as_secs(),
+                "clock jumped forward; expiry waits until the jump has lasted"
+            );
+            now
+        });
+        if now - since < FOLLOW_AFTER.min(wait) {
+            return false;
+        }
+        self.behind_since = None;
+        let until = self.doubt.map_or(since + wait, |(_, until)| until.max(since + wait));
+        self.doubt = Some((self.doubted_us() + leap_us, until));
+        true
+    }
+
+    /// The part of log time that is in doubt, microseconds.
+    pub(crate) fn doubted_us(&self) -> u64 {
+        self.doubt
+            .filter(|(_, until)| self.last.at < *until)
+            .map_or(0, |(leap_us, _)| leap_us)
+    }
+
+    /// Whether the `voters` have taken back a leap that is in doubt.
+    pub(crate) fn must_return(&self, voters: VoterTime) -> bool {
+        self.doubted_us() > 0
+            && voters
+                .agreed_us()
+                .is_some_and(|time_us| time_us + CLOCKS_APART_MAX_US < self.last.time_us)
     }
 
     /// Whether nodes that estimate log time from the `applied` one are wrong, until they get another entry.
@@ -63,13 +130,12 @@ impl LogClock {
     pub(crate) fn set_back(&mut self, time_us: u64) {
         self.last = Reading::new(time_us);
         self.steady_since = self.last.at;
+        self.doubt = None;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::VoterTime::{Agreed, AtLeast};
     use super::*;
 
@@ -79,13 +145,40 @@ mod tests {
     async fn a_reset_by_the_previous_leader_holds() {
         let ahead = Reading::new(9_000 * S);
         tokio::time::advance(Duration::from_secs(1)).await;
-        assert_eq!(LogClock::new(ahead).stamp(Reading::new(S), Agreed(S)), S);
+        assert_eq!(
+            LogClock::new(ahead, Duration::ZERO).stamp(Reading::new(S), Agreed(S)),
+            S
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_leap_is_followed_late_and_stays_in_doubt() {
+        let applied = Reading::new(S);
+        let mut clock = LogClock::new(applied, Duration::from_secs(300));
+        for (passed_s, voters_s, expected_s, doubted_s, must_return) in [
+            (0, 1_000, 1_000, 0, false),
+            (1, 9_001, 1_001, 0, false),
+            (3, 1_004, 1_004, 0, false),
+            (6, 9_010, 1_010, 0, false),
+            (5, 9_015, 9_015, 8_000, false),
+            (280, 9_295, 9_295, 8_000, false),
+            (0, 1_295, 9_295, 8_000, true),
+            (20, 1_315, 9_314, 0, false),
+        ] {
+            tokio::time::advance(Duration::from_secs(passed_s)).await;
+            let voters = Agreed(voters_s * S);
+            assert_eq!(clock.stamp(applied, voters), expected_s * S);
+            assert_eq!(
+                (clock.doubted_us(), clock.must_return(voters)),
+                (doubted_s * S, must_return)
+            );
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn time_leaps_only_forward_and_only_with_the_voters() {
         let applied = Reading::new(1_000 * S);
-        let mut clock = LogClock::new(applied);
+        let mut clock = LogClock::new(applied, Duration::ZERO);
         for (voters, expected_s, differs, steady_s) in [
             (Agreed(1_020 * S), 1_020, false, 20),
             (AtLeast(S), 1_040, false, 40),

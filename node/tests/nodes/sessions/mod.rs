@@ -13,10 +13,12 @@
 //! | [`policies`] | workers that crash and hang; the order of keys; dead letters |
 //! | [`accounting`] | the fates of messages: restarts, failed deliveries, retries and counts |
 //! | [`cursors`] | the cursor and time of each message |
+//! | [`clock_jumps`] | expiry after a jump of the clock |
 //! | [`slow`] | connected clients that fall behind |
 //! | [`wills`] | when a will is published, and when not |
 
 mod accounting;
+mod clock_jumps;
 mod crowds;
 mod cursors;
 mod ends;

@@ -484,6 +484,7 @@ fn node_settings(id: u64, ids: &[u64], knobs: &Knobs) -> Settings {
         // The file is in memory here.
         disk_reserve_bytes: 4 * 1024,
         scrub_s: 10,
+        clock_jump_wait_s: 8,
         ..Settings::defaults(id, format!("/{}", host(id)))
     }
 }
