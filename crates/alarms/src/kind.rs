@@ -2,8 +2,8 @@
 
 use self::AlarmKind::{
     ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
-    MessagesDropped, NetworkSlow, NoQuorum, OtherCluster, SinkBehind, SinkGap, Takeovers, TimeAhead, Unreachable,
-    ViewBehind, WritesRefused,
+    MessagesDropped, NetworkSlow, NoQuorum, OtherCluster, SettingsDiffer, SinkBehind, SinkGap, Takeovers, TimeAhead,
+    Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -35,6 +35,8 @@ pub enum AlarmKind {
     Unreachable,
     /// The cluster has rules for clients, and a node accepts any other node.
     InsecurePeers,
+    /// A node has another value than most members for a setting that must be equal.
+    SettingsDiffer,
     /// A certificate or a long-lived token expires soon, or has expired.
     Expiring,
     /// The target of a sink lacks messages that cannot be sent any more.
@@ -55,7 +57,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -69,6 +71,7 @@ impl AlarmKind {
         Lagging,
         Unreachable,
         InsecurePeers,
+        SettingsDiffer,
         Expiring,
         SinkGap,
         MessagesDropped,
@@ -96,6 +99,7 @@ impl AlarmKind {
             Lagging => "lagging",
             Unreachable => "unreachable",
             InsecurePeers => "insecure-peers",
+            SettingsDiffer => "settings-differ",
             Expiring => "expiring",
             SinkGap => "sink-gap",
             MessagesDropped => "messages-dropped",
@@ -165,6 +169,10 @@ impl AlarmKind {
             InsecurePeers => {
                 "The cluster has users and rules, but the node accepts other nodes without certificates: any program \
                  that reaches its peer port can read and write everything."
+            }
+            SettingsDiffer => {
+                "A setting that must be equal on all nodes has another value on this one. Until that ends, the leader applies \
+                 the largest value of each limit among the voters."
             }
             Expiring => {
                 "A certificate or token expires soon, or has expired. New connections then fail. Open connections \
@@ -257,6 +265,9 @@ impl AlarmKind {
             InsecurePeers => {
                 "Set peer_certificate, peer_key and peer_ca on all nodes instead of insecure_peers (docs/operate/listeners.md, \
                  Between nodes). Until then only the nodes should reach this port."
+            }
+            SettingsDiffer => {
+                "Give every node the same value, and restart those that you have changed; the alarm then clears by itself."
             }
             Expiring => {
                 "Renew it, or remove it if it is no longer needed; nodes reload certificate files by themselves \

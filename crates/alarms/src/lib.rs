@@ -10,21 +10,24 @@
 //! | [`kind`](AlarmKind) | the kinds of alarms with their meanings and remedies |
 //! | `board` | the alarms raised by this node |
 //! | [`vitals`] | the status that members exchange |
-//! | `monitor`, `self_check`, `status_exchange` | the tasks: watch the quorum, check this node, request the status of the others |
+//! | `monitor`, `self_check`, `status_exchange`, `settings_exchange` | the tasks: watch the quorum, check this node, request status and settings of the others |
 //! | [`space`] | free disk space: floor and reserve |
 //! | `room` | decides whether client writes are accepted |
 //! | `slow` | slow disks |
 //! | `succession` | the choice of another leader |
 //! | `skew` | clocks |
+//! | [`common_settings`] | settings that must be equal |
 //! | `divergence` | states that differ |
 //! | this one | the API for the rest of the node |
 
 mod board;
+pub mod common_settings;
 mod divergence;
 mod kind;
 mod monitor;
 mod room;
 mod self_check;
+mod settings_exchange;
 mod skew;
 mod slow;
 pub mod space;
@@ -48,6 +51,7 @@ use tokio::time::Instant;
 
 pub use self::board::Alarm;
 use self::board::Board;
+use self::common_settings::CommonSettings;
 pub use self::kind::AlarmKind;
 pub use self::monitor::Watched;
 use self::skew::Offset;
@@ -75,6 +79,8 @@ pub struct AlarmSettings {
     pub disk_slow: Duration,
     /// The peer address, if other machines reach it and nodes need no certificate.
     pub insecure_peer: Option<String>,
+    /// The settings that must be equal on all nodes.
+    pub common: CommonSettings,
 }
 
 /// An alarm of the cluster, merged from all nodes that report it.
@@ -135,6 +141,12 @@ impl Alarms {
     /// Starts the tasks.
     pub fn start(&self, watched: Watched, tasks: &Tasks) {
         monitor::start(self.clone(), watched, tasks);
+    }
+
+    /// This node's values of the settings that must be equal.
+    #[must_use]
+    pub fn common_settings(&self) -> CommonSettings {
+        self.0.settings.common.clone()
     }
 
     /// The alarms of this node, the most severe first.

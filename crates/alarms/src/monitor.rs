@@ -15,7 +15,7 @@ use crate::room::Room;
 use crate::self_check::SelfCheck;
 use crate::status_exchange::StatusExchange;
 use crate::vitals::DiskSpace;
-use crate::{AlarmKind, Alarms, room};
+use crate::{AlarmKind, Alarms, room, settings_exchange};
 
 /// Interval at which a node checks itself and requests the status of the others.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
@@ -42,6 +42,10 @@ pub(crate) fn start(alarms: Alarms, watched: Watched, tasks: &Tasks) {
     tasks.spawn(
         "status exchange",
         StatusExchange::new(alarms.clone(), watched.clone()).run(),
+    );
+    tasks.spawn(
+        "settings exchange",
+        settings_exchange::run(alarms.clone(), watched.clone()),
     );
     tasks.spawn("self check", SelfCheck::new(alarms, watched).run());
 }

@@ -63,6 +63,8 @@ kinds! {
     DIVERGED = 0x61,
     /// A node announces that it stops, because its data is damaged.
     DAMAGED = 0x62,
+    /// Requests the settings that must be equal on all nodes.
+    COMMON_SETTINGS = 0x63,
     /// Requests a membership change from the leader.
     MEMBERS = 0x70,
     /// A node announces its address.

@@ -3,6 +3,7 @@
 use std::future::ready;
 use std::sync::{Arc, OnceLock};
 
+use banyan_alarms::common_settings::COMMON_SETTINGS;
 use banyan_alarms::vitals::{DAMAGED, DIVERGED, VITALS};
 use banyan_alarms::{AlarmKind, Alarms};
 use banyan_peer::{Response, kinds};
@@ -56,6 +57,7 @@ impl ServiceRequests {
                 self.alarms.on_stop(from, AlarmKind::Damaged, &reason);
                 ready(Ok(()))
             }),
+            kinds::COMMON_SETTINGS => COMMON_SETTINGS.answer(body, |()| ready(Ok(self.alarms.common_settings()))),
             kinds::STATUS => self.ask(|service| STATUS.answer(body, async move |()| Ok(service.status().of_node()))),
             kinds::FIRST_STATUS => {
                 self.ask(|service| FIRST_STATUS.answer(body, async move |()| Ok(service.status().of_node().into())))

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::AlarmSettings;
+use banyan_alarms::common_settings::CommonSettings;
 use banyan_alarms::space::SpaceSettings;
 use banyan_consensus::ReplicaSettings;
 use banyan_consensus::apply::checkpoint;
 use banyan_consensus::timing::timings::Timings;
+use banyan_core::control::Control;
 use banyan_core::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use banyan_core::state::Retention;
 use banyan_runtime::metrics::process;
@@ -111,6 +113,10 @@ fn http_origin(settings: &Settings, addresses: &Addresses) -> Option<String> {
 pub(super) fn alarm_settings(settings: &Settings) -> AlarmSettings {
     // Two segments, one of them being preallocated, and two checkpoints, one of them being compacted.
     let working_bytes = 2 * settings.log_segment_bytes + 2 * settings.checkpoint_bytes as u64;
+    let plain_names = Control::SHORT
+        .map(Control::name)
+        .into_iter()
+        .filter(|name| settings.control_names.meaning(name).is_none());
     AlarmSettings {
         data_dir: settings.data_dir.clone(),
         space: SpaceSettings {
@@ -121,6 +127,12 @@ pub(super) fn alarm_settings(settings: &Settings) -> AlarmSettings {
         },
         disk_slow: Duration::from_millis(settings.disk_slow_ms),
         insecure_peer: (settings.peer_tls.is_none() && !settings.peer.is_loopback()).then(|| settings.peer.to_string()),
+        common: CommonSettings {
+            message_keep_bytes: settings.message_keep_bytes,
+            message_keep_s: settings.message_keep_s,
+            node_lost_s: settings.node_lost_s,
+            plain_user_properties: plain_names.map(str::to_owned).collect(),
+        },
     }
 }
 
@@ -168,8 +180,6 @@ pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSetti
             election_max: Duration::from_millis(settings.election_timeout_max_ms),
             are_fixed: settings.timings_are_fixed,
         },
-        retention: retention(settings),
-        node_lost: Duration::from_secs(settings.node_lost_s),
         clock_jump_wait: Duration::from_secs(settings.clock_jump_wait_s),
         feature_level_max: settings.feature_level_max,
     }

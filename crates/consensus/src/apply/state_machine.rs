@@ -42,6 +42,7 @@ use super::topic_cache::load_topic_cache;
 use crate::changes::{ChangeBatch, ChangeRing};
 use crate::format;
 use crate::leader::feedback::Feedback;
+use crate::leader::housekeeping::DiscardLimits;
 use crate::log_hold::LogHold;
 use crate::log_store::LogHandle;
 use crate::observe::ReplicaCounts;
@@ -106,6 +107,8 @@ pub struct SharedState {
     pub(crate) applied: watch::Sender<Applied>,
     pub(crate) observer: OnceLock<Arc<dyn ApplyObserver>>,
     pub(crate) snapshot: Mutex<Option<CurrentSnapshot>>,
+    /// `None` until a majority of the voters has reported its settings.
+    pub(crate) discard_limits: Mutex<Option<DiscardLimits>>,
     /// Snapshots being sent to other nodes.
     pub(crate) unfinished: Arc<Unfinished>,
     /// The log that followers still need.
@@ -184,6 +187,7 @@ impl SharedState {
             ring,
             observer: OnceLock::new(),
             snapshot: Mutex::new(None),
+            discard_limits: Mutex::default(),
             unfinished: Arc::default(),
             log_hold: Arc::default(),
             store_writer: tokio::sync::Mutex::new(()),

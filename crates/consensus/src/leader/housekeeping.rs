@@ -33,12 +33,19 @@ pub enum Round {
     Continued,
 }
 
+/// The limits beyond which the leader discards something. They follow from the settings of all voters.
+#[derive(Debug, Clone, Copy)]
+pub struct DiscardLimits {
+    /// Limits for messages that sessions have not received yet.
+    pub retention: Retention,
+    /// Time without contact to the leader after which a node's connections are ended.
+    pub node_lost: Duration,
+}
+
 /// The leader's housekeeping.
 pub struct Housekeeper {
     shared: Arc<SharedState>,
     raft: Raft<TypeConfig, StateMachine>,
-    retention: Retention,
-    node_lost: Duration,
     skipped_ticks: u32,
     /// Log time at which the current round began.
     round_us: u64,
@@ -47,18 +54,11 @@ pub struct Housekeeper {
 }
 
 impl Housekeeper {
-    /// Applies `retention`, and ends the connections of nodes that have been unreachable for `node_lost`.
-    pub fn new(
-        shared: Arc<SharedState>,
-        raft: Raft<TypeConfig, StateMachine>,
-        retention: Retention,
-        node_lost: Duration,
-    ) -> Self {
+    /// Applies the [`DiscardLimits`] of `shared`, once it has any.
+    pub fn new(shared: Arc<SharedState>, raft: Raft<TypeConfig, StateMachine>) -> Self {
         Self {
             shared,
             raft,
-            retention,
-            node_lost,
             skipped_ticks: 0,
             round_us: 0,
             trim_pace: TrimPace::default(),
@@ -98,21 +98,22 @@ impl Housekeeper {
         if clock.doubted_us() == 0 {
             expire(&mut state, is_new, now_us, &mut entry)?;
         }
-        let retention = Retention {
-            keep_us: self.retention.keep_us.saturating_add(clock.doubted_us()),
-            ..self.retention
-        };
+        let limits = *self.shared.discard_limits.lock();
         let continues = state.trim_was_full();
-        if (is_new || continues)
-            && state.trim_due(retention)?
-            && (continues || !state.trim_can_wait(retention) || !self.trim_pace.waits(now_us, state.message_bytes()))
-        {
-            self.trim_pace.reset();
-            entry.push_item(&Item::Trim {
-                limit: TRIM_CHUNK_MESSAGES_MAX,
-                keep_bytes: retention.keep_bytes,
-                keep_us: retention.keep_us,
-            });
+        if let Some(DiscardLimits { mut retention, .. }) = limits.filter(|_| is_new || continues) {
+            retention.keep_us = retention.keep_us.saturating_add(clock.doubted_us());
+            if state.trim_due(retention)?
+                && (continues
+                    || !state.trim_can_wait(retention)
+                    || !self.trim_pace.waits(now_us, state.message_bytes()))
+            {
+                self.trim_pace.reset();
+                entry.push_item(&Item::Trim {
+                    limit: TRIM_CHUNK_MESSAGES_MAX,
+                    keep_bytes: retention.keep_bytes,
+                    keep_us: retention.keep_us,
+                });
+            }
         }
         let sure_us = now_us.saturating_sub(clock.doubted_us());
         if state.assign_due() || state.is_pause_ending(sure_us) || state.is_idle_group_ending(sure_us) {
@@ -131,7 +132,9 @@ impl Housekeeper {
         if state.names_due() {
             entry.push_item(&Item::IndexNames);
         }
-        self.lose_nodes(&state, clock.led_since, &mut entry);
+        if let Some(limits) = limits {
+            self.lose_nodes(&state, limits.node_lost, clock.led_since, &mut entry);
+        }
         // Members of every version can apply this item, and it changes nothing but the time.
         if is_new && std::mem::take(&mut self.announces_time) {
             entry.push_item(&Item::Expire { limit: 0 });
@@ -140,7 +143,7 @@ impl Housekeeper {
     }
 
     /// Ends the connections of nodes that are unreachable or no longer members.
-    fn lose_nodes(&self, state: &State, led_since: Instant, entry: &mut EntryBuilder) {
+    fn lose_nodes(&self, state: &State, node_lost: Duration, led_since: Instant, entry: &mut EntryBuilder) {
         let holders = state.holders();
         if holders.is_empty() {
             return;
@@ -153,7 +156,7 @@ impl Housekeeper {
                 Some(None) => Duration::ZERO,
                 Some(Some(silent)) => led_since.elapsed().min(*silent),
             };
-            if silent >= self.node_lost {
+            if silent >= node_lost {
                 tracing::warn!(node = node_id, "node unreachable: ending its connections");
                 entry.push_item(&Item::LoseNode {
                     node_id,

@@ -40,6 +40,7 @@ use crate::apply::digests::DigestMark;
 use crate::apply::state_machine::{Applied, SharedState, StateMachine};
 use crate::changes::ChangeRing;
 use crate::data_loss::ReplicaDataLossCheck;
+use crate::leader::housekeeping::DiscardLimits;
 use crate::leader::intake::Submission;
 use crate::leader::submissions::Submissions;
 use crate::log_store::LogHandle;
@@ -217,6 +218,11 @@ impl Replica {
     #[must_use]
     pub fn log(&self) -> &LogHandle {
         &self.log
+    }
+
+    /// Sets the limits that this node applies while it leads. Without any it discards nothing.
+    pub fn set_discard_limits(&self, limits: Option<DiscardLimits>) {
+        *self.shared.discard_limits.lock() = limits;
     }
 
     /// Tells whether this node's disk is low: then it holds less of its log for followers that catch up.

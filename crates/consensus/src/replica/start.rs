@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use banyan_core::feature::{FeatureLevel, UnknownLevel};
-use banyan_core::state::{Retention, StateSnapshot, TombstoneBounds};
+use banyan_core::state::{StateSnapshot, TombstoneBounds};
 use banyan_peer::{ClusterIdentity, Peers};
 use banyan_runtime::clock::Clock;
 use banyan_storage::disk::Disk;
@@ -63,10 +63,6 @@ pub struct ReplicaSettings {
     pub cache_bytes: u64,
     /// Heartbeats and elections.
     pub timings: Timings,
-    /// Limits for messages that sessions have not received yet.
-    pub retention: Retention,
-    /// Time without contact to the leader after which a node's connections are ended.
-    pub node_lost: Duration,
     /// The longest time for which expiry waits after the clocks have jumped forward.
     pub clock_jump_wait: Duration,
     /// The highest feature level that this node supports.
@@ -215,12 +211,7 @@ impl Replica {
                 Arc::clone(&voter_clocks),
                 submitted,
                 reject,
-                Housekeeper::new(
-                    Arc::clone(&shared),
-                    raft.clone(),
-                    settings.retention,
-                    settings.node_lost,
-                ),
+                Housekeeper::new(Arc::clone(&shared), raft.clone()),
                 settings.clock_jump_wait,
             ),
         );

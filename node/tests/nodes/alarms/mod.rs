@@ -5,12 +5,14 @@
 //! | [`disks`] | full or slow disks, simulated |
 //! | [`divergence`] | a state that differs on one node |
 //! | [`quorum`] | a node without a quorum |
+//! | [`settings`] | a node whose settings differ |
 //! | [`real_disks`] | full or slow real disks: long, needs root and a C compiler |
 
 mod disks;
 mod divergence;
 mod quorum;
 mod real_disks;
+mod settings;
 
 use std::time::Duration;
 

@@ -1,0 +1,51 @@
+//! The task that requests the [common settings](crate::common_settings) of the other members.
+
+use std::time::Duration;
+
+use banyan_peer::PeerError;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+
+use crate::common_settings::{COMMON_SETTINGS, Reported, difference, discard_limits};
+use crate::monitor::{INTERVAL, Watched};
+use crate::{AlarmKind, Alarms};
+
+/// Pause between two rounds once a majority has answered. Settings change only at a restart.
+const PAUSE: Duration = Duration::from_secs(5);
+/// Time limit for an answer, also of a distant member.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) async fn run(alarms: Alarms, Watched { replica, peers, .. }: Watched) {
+    let (node_id, peers) = (replica.node_id(), &peers);
+    let mut reported = Reported::from([(node_id, Some(alarms.common_settings()))]);
+    let mut changes = replica.follow_members();
+    loop {
+        let members = changes.borrow_and_update().clone();
+        reported.retain(|id, _| *id == node_id || members.iter().any(|member| member.node_id == *id));
+        let voters = Vec::from_iter(
+            members
+                .iter()
+                .filter(|member| member.voter)
+                .map(|member| member.node_id),
+        );
+        let others = members.iter().map(|member| member.node_id).filter(|id| *id != node_id);
+        let request = |id| async move { (id, COMMON_SETTINGS.send(peers, id, &(), REQUEST_TIMEOUT).await) };
+        let mut answers = FuturesUnordered::from_iter(others.map(request));
+        loop {
+            replica.set_discard_limits(discard_limits(&reported, &voters));
+            let Some((id, answer)) = answers.next().await else {
+                break;
+            };
+            if let Ok(_) | Err(PeerError::Failed(_) | PeerError::InvalidResponse(_)) = answer {
+                reported.insert(id, answer.ok());
+            }
+        }
+        alarms.set(AlarmKind::SettingsDiffer, node_id, difference(&reported, node_id));
+        let pause = discard_limits(&reported, &voters).map_or(INTERVAL / 4, |_| PAUSE);
+        tokio::select! {
+            biased;
+            Ok(()) = changes.changed() => {}
+            () = tokio::time::sleep(pause) => {}
+        }
+    }
+}
