@@ -83,8 +83,11 @@ pub struct AuthenticatorSettings {
 
 /// The cluster, which may have newer information than this node about credentials that seem wrong.
 pub trait Cluster: Send + Sync {
-    /// Waits until this node has applied everything that is committed, as far as that is possible.
-    fn catch_up(&self) -> BoxFuture<'_, ()>;
+    /// Waits until this node has applied everything that is committed, as far as that is possible. Returns whether it has.
+    fn catch_up(&self) -> BoxFuture<'_, bool>;
+
+    /// Whether this node has lost contact with a leader that has a quorum.
+    fn is_cut_off(&self) -> bool;
 
     /// Waits until this node has the keys that the provider of `issuer` publishes. The error is a text for operators.
     fn renew_keys(&self, issuer: Arc<str>) -> BoxFuture<'_, Result<(), String>>;
@@ -155,16 +158,29 @@ impl Authenticator {
     /// # Errors
     /// It is not.
     pub async fn admit_later(&self, login: &Login) -> Admitted {
-        let mut proved = self.prove(login, Attempt::First).await;
+        let (proved, _) = self.prove_by_latest_rules(login).await;
+        self.admit(proved, login, &self.rules.directory())
+    }
+
+    /// As [`admit_later`](Self::admit_later), for a decision that lasts as long as a connection. `None` if this node does not know the
+    /// credentials, and cannot catch up to be sure of that.
+    pub async fn admit_surely(&self, login: &Login) -> Option<Admitted> {
+        let (proved, is_current) = self.prove_by_latest_rules(login).await;
+        (is_current || proved.is_ok()).then(|| self.admit(proved, login, &self.rules.directory()))
+    }
+
+    /// Also returns whether the rules of this node were recent enough.
+    async fn prove_by_latest_rules(&self, login: &Login) -> (Result<Proved, LoginError>, bool) {
+        let (mut proved, mut is_current) = (self.prove(login, Attempt::First).await, true);
         if self.may_be_new(&proved, login, &self.rules.directory()) {
-            self.cluster.catch_up().await;
+            is_current = self.cluster.catch_up().await;
             if let Some(text) = login.credentials.jwt() {
                 // The leader logs a failure.
                 let _ = self.renew_keys_for(text).await;
             }
             proved = self.prove(login, Attempt::Again).await;
         }
-        self.admit(proved, login, &self.rules.directory())
+        (proved, is_current)
     }
 
     async fn renew_keys_for(&self, jwt: &str) -> Result<(), String> {
@@ -272,12 +288,10 @@ impl Authenticator {
         directory.mode() == Mode::Enforce || self.settings.requires_credentials || self.is_waiting_for(directory)
     }
 
-    /// Whether it matters that this node may not know the credentials yet. With an MQTT connection the result is kept, and decides
-    /// whether it lasts when the rules are switched on. Clients of a cluster without accounts need not wait, but a token suggests that
-    /// this node has missed the first ones.
+    /// Whether to wait for credentials that this node may not know yet. Even in an open cluster they name the author of a write, and decide
+    /// whether an MQTT connection lasts when the rules are switched on. There, a node without a quorum serves local reads at once.
     fn must_catch_up(&self, login: &Login, directory: &Directory) -> bool {
-        let has_token = login.credentials.token().is_some();
-        self.is_strict(directory) || login.client_id.is_some() && (has_token || directory.revision() > 0)
+        self.is_strict(directory) || login.client_id.is_some() || !self.cluster.is_cut_off()
     }
 
     /// Whether only valid credentials are accepted, even while no rules apply.

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use banyan_alarms::{AlarmKind, Alarms};
 use banyan_consensus::Replica;
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::security::{Directory, Issuer};
@@ -50,6 +51,7 @@ pub struct IssuerKeys(Arc<Inner>);
 struct Inner {
     replica: Arc<Replica>,
     peers: Peers,
+    alarms: Alarms,
     writer: Writer,
     directory: watch::Receiver<Arc<Directory>>,
     read_timeout: Duration,
@@ -73,6 +75,7 @@ impl IssuerKeys {
         Self(Arc::new(Inner {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
+            alarms: layers.alarms.clone(),
             writer: Writer::new(layers),
             directory: layers.replica.follow_directory(),
             read_timeout,
@@ -200,13 +203,16 @@ impl IssuerKeys {
 }
 
 impl Cluster for IssuerKeys {
-    fn catch_up(&self) -> BoxFuture<'_, ()> {
-        // Without a quorum the rules of this node decide.
+    fn catch_up(&self) -> BoxFuture<'_, bool> {
         self.0
             .replica
             .catch_up(Instant::now() + self.0.read_timeout)
-            .map(drop)
+            .map(|caught_up| caught_up.is_ok())
             .boxed()
+    }
+
+    fn is_cut_off(&self) -> bool {
+        self.0.alarms.is_raised(AlarmKind::NoQuorum)
     }
 
     fn renew_keys(&self, name: Arc<str>) -> BoxFuture<'_, Renewed> {

@@ -85,9 +85,10 @@ impl HeldConnects {
                 return Decided::Unavailable(reason);
             }
             let left = HOLD_MAX.saturating_sub(began.elapsed());
-            let access = match service.authenticator().admit_later(&login).await {
-                Ok(access) => access,
-                Err(diagnosis) => return Decided::Refused(diagnosis),
+            let access = match service.authenticator().admit_surely(&login).await {
+                Some(Ok(access)) => access,
+                Some(Err(diagnosis)) => return Decided::Refused(diagnosis),
+                None => return Decided::Unavailable("this node lags, and may not know the credentials yet".to_owned()),
             };
             // Otherwise each new connection would have a will and a message for free.
             match access.wait().filter(|wait| !wait.is_zero()) {
