@@ -246,12 +246,12 @@ pub(super) fn sync_validities(sync_ca: Option<&str>) -> Vec<Validity> {
 }
 
 fn report_to(disconnects: Arc<Recorder>) -> ReportFailure {
-    Arc::new(move |peer, step, detail| {
+    Arc::new(move |peer, name, step, detail| {
         let cause = match step {
             Step::ProxyHeader => Cause::Refused,
             Step::ClientHello | Step::Handshake => Cause::Tls,
         };
-        disconnects.record_attempt(peer, cause, detail);
+        disconnects.record_attempt(peer, name, cause, detail);
     })
 }
 

@@ -18,6 +18,7 @@ use tokio_rustls::LazyConfigAcceptor;
 use super::network::Network;
 use super::settled::Settled;
 use super::tls::certificate::ClientCertificate;
+use super::tls::claim::with_claimed_name;
 use super::tls::refusal;
 use super::{BoxStream, Listener, Peer, proxy};
 use crate::log_limit::LogLimit;
@@ -33,8 +34,8 @@ const ENTERING_MAX: usize = 12_000;
 /// Returns the TLS configuration for the next connection, since certificates may be replaced.
 pub type PickConfig = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
 
-/// Receives a client that has failed, with the step and an explanation.
-pub type ReportFailure = Arc<dyn Fn(&Peer, Step, String) + Send + Sync>;
+/// Receives a client that has failed, with the name in its refused certificate, the step and an explanation.
+pub type ReportFailure = Arc<dyn Fn(&Peer, Option<String>, Step, String) + Send + Sync>;
 
 /// The progress of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,7 +130,7 @@ impl Entrance {
     }
 }
 
-type Entered = (Peer, Step, io::Result<BoxStream>);
+type Entered = (Peer, Option<String>, Step, io::Result<BoxStream>);
 
 struct Guarded {
     listener: Box<dyn Listener>,
@@ -143,16 +144,18 @@ impl Guarded {
         let entrance = Arc::clone(&self.entrance);
         self.entering.spawn(async move {
             let (mut client, mut step) = (peer, Step::ProxyHeader);
-            let passed = tokio::time::timeout(entrance.timeout(), entrance.pass(stream, &mut client, &mut step)).await;
+            let passing = tokio::time::timeout(entrance.timeout(), entrance.pass(stream, &mut client, &mut step));
+            let (passed, name) = with_claimed_name(passing).await;
             (
                 client,
+                name,
                 step,
                 passed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
             )
         });
     }
 
-    fn refused(&self, client: &Peer, step: Step, error: &io::Error) {
+    fn refused(&self, client: &Peer, name: Option<String>, step: Step, error: &io::Error) {
         use io::ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof};
         let has_left = matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe);
         match &self.entrance.report {
@@ -170,7 +173,7 @@ impl Guarded {
                     Step::ClientHello => format!("no usable ClientHello; check that the client uses TLS: {error}"),
                     Step::ProxyHeader | Step::Handshake => error.to_string(),
                 };
-                report(client, step, detail);
+                report(client, name, step, detail);
             }
             // Port checks disconnect like this.
             _ if has_left => tracing::debug!(%client, %error, "connection ended before it was served"),
@@ -195,8 +198,8 @@ impl Listener for Guarded {
                 tokio::select! {
                     biased;
                     Some(entered) = self.entering.join_next() => match entered {
-                        Ok((client, _, Ok(stream))) => return Ok((stream, client)),
-                        Ok((client, step, Err(error))) => self.refused(&client, step, &error),
+                        Ok((client, .., Ok(stream))) => return Ok((stream, client)),
+                        Ok((client, name, step, Err(error))) => self.refused(&client, name, step, &error),
                         Err(error) => tracing::error!(%error, "panic while accepting a connection"),
                     },
                     accepted = self.listener.accept(), if self.entering.len() < entering_max => {

@@ -95,10 +95,10 @@ impl Recorder {
     }
 
     /// Records an attempt that has failed before the client could send CONNECT.
-    pub fn record_attempt(&self, peer: &Peer, cause: Cause, detail: String) {
+    pub fn record_attempt(&self, peer: &Peer, claimed_user: Option<String>, cause: Cause, detail: String) {
         self.record(End {
             client_id: None,
-            user: None,
+            user: claimed_user,
             address: Some(peer.canonical_address()),
             node_id: self.node_id,
             cause,

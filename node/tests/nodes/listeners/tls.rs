@@ -315,6 +315,13 @@ fn client_certificates_optional_and_required() {
         assert!(!connects(&required, Some(identity)), "a certificate that is {what}");
         assert!(!connects(&optional, Some(identity)), "a certificate that is {what}");
     }
+    wait::until("the expired certificate under its name", READY_TIMEOUT, || {
+        required
+            .node
+            .get("/v1/disconnects?user=client")
+            .1
+            .find("certificate expired")
+    });
     // With TLS 1.2 the client receives the error during the handshake.
     let config = required.authority.client(None, &[&TLS12], &[]);
     tunnel::run(tunnel::tls(required.mqtts(), config)).unwrap_err();

@@ -10,6 +10,7 @@ use rustls::{InconsistentKeys, ServerConfig};
 use x509_parser::parse_x509_certificate;
 use x509_parser::x509::X509Version;
 
+use super::claim::RecordingVerifier;
 use super::files::Contents;
 use super::validity::{TLS_CERTIFICATE, TLS_CLIENT_CA, Validity};
 use super::{TlsError, TlsFiles, provider};
@@ -47,13 +48,11 @@ impl ClientConfigs {
             .map_err(TlsError::Pair)?;
         let roots = Arc::new(files.roots(contents)?);
         let verifier = || WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
-        let builder = match certificates {
-            ClientCertificates::Off => builder.with_no_client_auth(),
-            ClientCertificates::Optional => {
-                builder.with_client_cert_verifier(verifier().allow_unauthenticated().build()?)
-            }
-            ClientCertificates::Required => builder.with_client_cert_verifier(verifier().build()?),
-        };
+        let builder = builder.with_client_cert_verifier(match certificates {
+            ClientCertificates::Off => WebPkiClientVerifier::no_client_auth(),
+            ClientCertificates::Optional => Arc::new(RecordingVerifier(verifier().allow_unauthenticated().build()?)),
+            ClientCertificates::Required => Arc::new(RecordingVerifier(verifier().build()?)),
+        });
         let certified = certified_key(files.chain(contents)?, files.key(contents)?).map_err(TlsError::Pair)?;
         let config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
         let speaking = |protocols: &[&str]| {

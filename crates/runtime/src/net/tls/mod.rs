@@ -12,6 +12,7 @@
 //! | [`validity`] | the ends of certificates |
 
 pub mod certificate;
+pub(super) mod claim;
 pub mod clients;
 mod files;
 pub mod peers;
