@@ -2,8 +2,8 @@
 
 use self::AlarmKind::{
     ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
-    MessagesDropped, NetworkSlow, NoQuorum, OtherCluster, SettingsDiffer, SinkBehind, SinkGap, Takeovers, TimeAhead,
-    Unreachable, ViewBehind, WritesRefused,
+    MessagesDropped, NetworkSlow, NoQuorum, OtherCluster, RunningOut, SettingsDiffer, SinkBehind, SinkGap, Takeovers,
+    TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -21,6 +21,8 @@ pub enum AlarmKind {
     Damaged,
     /// A node's disk is nearly full.
     DiskSpace,
+    /// A node has nearly used up its memory, open files or inodes.
+    RunningOut,
     /// A node's disk takes long to sync the log.
     DiskSlow,
     /// The round trip between a node and a quorum is longer than the heartbeat and election timeouts allow.
@@ -57,13 +59,14 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
         Divergence,
         Damaged,
         DiskSpace,
+        RunningOut,
         DiskSlow,
         NetworkSlow,
         TimeAhead,
@@ -92,6 +95,7 @@ impl AlarmKind {
             Divergence => "divergence",
             Damaged => "damaged",
             DiskSpace => "disk-space",
+            RunningOut => "running-out",
             DiskSlow => "disk-slow",
             NetworkSlow => "network-slow",
             TimeAhead => "time-ahead",
@@ -144,6 +148,10 @@ impl AlarmKind {
             DiskSpace => {
                 "The disk of the node's data directory has less free space than required. The node stops when the \
                  disk is full; the cluster refuses writes when too few voters for a quorum have enough free space."
+            }
+            RunningOut => {
+                "The node has nearly used up its memory, its open files, or the inodes of its file system. Without memory or \
+                 inodes it stops; without files it accepts no more clients."
             }
             DiskSlow => {
                 "Syncs of the node's Raft log are slow. A leader with a slow disk hands over to a voter with a faster \
@@ -238,6 +246,10 @@ impl AlarmKind {
             DiskSpace => {
                 "Free disk space or enlarge the file system; the alarm then clears by itself. Deleting topics frees \
                  space only after the next compaction. The limits are disk_free_min_bytes and disk_free_min_percent."
+            }
+            RunningOut => {
+                "Move clients to other nodes, or raise the limit (MemoryMax=, LimitNOFILE=); the alarm then clears by itself. \
+                 For inodes, delete the files of other programs."
             }
             DiskSlow => {
                 "Check for other programs that use the disk, and for a failing disk; the alarm clears by itself when \

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -266,6 +267,23 @@ impl Cluster {
     pub fn use_program(&self, index: usize, program: impl Into<PathBuf>) {
         let mut used = self.nodes[index].program.lock().unwrap_or_else(PoisonError::into_inner);
         *used = Some(program.into());
+    }
+
+    /// From its next start, the node has this hard limit of open files, and half of it as the soft limit.
+    pub fn limit_open_files(&self, index: usize, limit: u32) {
+        let program = self.data_dir(index).with_extension("sh");
+        let (soft, banyan) = (limit / 2, programs::banyan());
+        let script = format!(
+            "#!/bin/sh\nulimit -Sn {soft}\nulimit -Hn {limit}\nexec '{}' \"$@\"\n",
+            banyan.display()
+        );
+        fs::write(&program, script).expect("a script");
+        fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).expect("a program");
+        // A process that another test starts meanwhile may still have the file open for writing.
+        wait::until("the script to run", READY_TIMEOUT, || {
+            Command::new(&program).arg("-V").output().ok()
+        });
+        self.use_program(index, program);
     }
 
     /// Starts node `index` with a new peer address, and does not wait for it.

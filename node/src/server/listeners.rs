@@ -51,6 +51,8 @@ pub(super) struct ClientListeners {
     pub(super) connections: ConnectionGauges,
     /// Records the ends of MQTT connections.
     pub(super) disconnects: Arc<Recorder>,
+    /// The open files that they share; `None` in a simulation.
+    pub(super) files: Option<Arc<ClientFiles>>,
 }
 
 impl Listeners {
@@ -99,6 +101,7 @@ impl Listeners {
             https: opening(ClientListener::Https).await?,
             connections: connections.clone(),
             disconnects: Arc::clone(&disconnects),
+            files: guards.as_ref().map(|(files, _)| Arc::clone(files)),
         };
         Ok(Self {
             peer,

@@ -26,6 +26,7 @@ mod lost_administrator;
 mod membership;
 mod part_settings;
 mod peer_requests;
+mod resources;
 mod run;
 mod scrub;
 
@@ -315,6 +316,17 @@ impl Connected {
         if !simulation::is_active() {
             let watch = FileWatch::new(Arc::clone(&layers.replica), settings.data_dir.clone());
             tasks.spawn_finite(watch.run(fatal.clone()));
+        }
+        if let Some(files) = listeners.files.clone() {
+            tasks.spawn(
+                "resources",
+                resources::watch(
+                    layers.alarms.clone(),
+                    settings.node_id,
+                    files,
+                    settings.data_dir.clone(),
+                ),
+            );
         }
         let service = Service::new(
             service_settings(&settings, &listeners, first_password.is_some()),

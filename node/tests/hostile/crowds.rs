@@ -3,12 +3,11 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt;
 
 use banyan_mqtt::packet::QoS;
 use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::cluster::Cluster;
-use banyan_testing::{programs, wait};
+use banyan_testing::wait;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
@@ -25,20 +24,8 @@ fn begin(address: std::net::SocketAddr, request: &[u8]) -> TcpStream {
 
 #[test]
 fn idle_clients_leave_open_files_to_the_node() {
-    let dir = tempfile::tempdir_in(programs::temporary_folder()).expect("a directory");
-    let program = dir.path().join("banyan");
-    let script = format!(
-        "#!/bin/sh\nulimit -Sn 200\nulimit -Hn 400\nexec '{}' \"$@\"\n",
-        programs::banyan().display()
-    );
-    fs::write(&program, script).expect("a script");
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("a program");
-    // A process that another test starts meanwhile may still have the file open for writing.
-    wait::until("the script to run", PATIENCE, || {
-        std::process::Command::new(&program).arg("-V").output().ok()
-    });
     let cluster = Cluster::new(1, &[]);
-    cluster.use_program(0, &program);
+    cluster.limit_open_files(0, 400);
     cluster.start_all();
     let limits = fs::read_to_string(format!("/proc/{}/limits", cluster.pid(0).expect("it runs"))).expect("limits");
     let line = limits.lines().find(|line| line.starts_with("Max open files"));

@@ -33,6 +33,13 @@ pub fn disk_space(directory: &Path) -> Option<(u64, u64)> {
     ))
 }
 
+/// The number of files that the file system of `directory` can still create, if it has a fixed number of them.
+#[must_use]
+pub fn free_inodes(directory: &Path) -> Option<u64> {
+    let status = rustix::fs::statvfs(directory).ok()?;
+    (status.f_files > 0).then_some(status.f_favail)
+}
+
 /// Resident memory of this process, bytes.
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {

@@ -75,6 +75,17 @@ impl ClientFiles {
         })
     }
 
+    /// The number of open connections of clients, and the most that the limit allows.
+    #[must_use]
+    pub fn usage(&self) -> (u64, u64) {
+        let connections = self.connections.read();
+        let beside_others = self.limit.saturating_sub(self.count_others(connections) + FREE_MIN);
+        (
+            connections,
+            self.unreserved().min(beside_others).max(2 * HTTP_ONLY) - HTTP_ONLY,
+        )
+    }
+
     fn unreserved(&self) -> u64 {
         let reserved = (self.limit / 8).clamp(RESERVED_MIN, RESERVED_MAX);
         self.limit - reserved.min(self.limit / 2)

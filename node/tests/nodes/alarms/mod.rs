@@ -5,6 +5,7 @@
 //! | [`disks`] | full or slow disks, simulated |
 //! | [`divergence`] | a state that differs on one node |
 //! | [`quorum`] | a node without a quorum |
+//! | [`resources`] | a node near its limit of open files |
 //! | [`settings`] | a node whose settings differ |
 //! | [`real_disks`] | full or slow real disks: long, needs root and a C compiler |
 
@@ -12,6 +13,7 @@ mod disks;
 mod divergence;
 mod quorum;
 mod real_disks;
+mod resources;
 mod settings;
 
 use std::time::Duration;
