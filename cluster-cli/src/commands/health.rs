@@ -10,12 +10,21 @@ use serde::Serialize;
 use super::concern::has_quorum;
 use crate::client::{Call, Client};
 use crate::error::CliError;
-use crate::output::Output;
+use crate::output::{Output, printable};
 
 /// Exit code while there are alarms.
 const ALARMS: u8 = 1;
 const UNAVAILABLE: u8 = 4;
-/// Maximum characters per line.
+/// The kinds of alarms that explain why a member has no quorum, or lags.
+const MEMBER_CAUSES: [&str; 6] = [
+    "damaged",
+    "divergence",
+    "running-out",
+    "disk-slow",
+    "network-slow",
+    "unreachable",
+];
+/// Maximum characters per line, except for the first.
 const LINE_CHARACTERS: usize = 100;
 
 /// The JSON output.
@@ -27,6 +36,9 @@ struct Health<'a> {
     node_id: u64,
     /// The leader known to that node.
     leader: Option<u64>,
+    /// The problem to solve first, unless the cluster is healthy.
+    #[serde(flatten)]
+    cause: Option<&'a Cause>,
     /// The current alarms.
     alarms: &'a [Alarm],
     /// Time of the last backup, microseconds since the Unix epoch.
@@ -34,7 +46,50 @@ struct Health<'a> {
     last_backup_at: Option<u64>,
 }
 
-/// Queries any node and prints the alarms. Fails with 1 while there are alarms, with 4 while the answering node can
+/// A problem with its mildest remedy.
+#[derive(Debug, Serialize)]
+struct Cause {
+    cause: String,
+    remedy: String,
+}
+
+impl Cause {
+    /// The most severe problem that does not follow from another one. A member is unwell for seconds before it has an alarm.
+    fn of(status: &ClusterStatus) -> Option<Self> {
+        let is_symptom = |alarm: &&Alarm| matches!(alarm.kind.as_str(), "no-quorum" | "lagging");
+        let is_of_member = |alarm: &&Alarm| MEMBER_CAUSES.contains(&alarm.kind.as_str());
+        let first = status.alarms.first();
+        let behind_symptom = first.filter(is_symptom).and(status.alarms.iter().find(is_of_member));
+        if let Some(alarm) = behind_symptom.or(first) {
+            let remedy = alarm.action.split_inclusive(';').next().unwrap_or_default();
+            return Some(Self {
+                cause: format!("{} at node {}: {}", alarm.kind, alarm.node_id, alarm.detail),
+                remedy: remedy
+                    .split(". ")
+                    .next()
+                    .unwrap_or_default()
+                    .trim_end_matches([';', '.'])
+                    .to_owned(),
+            });
+        }
+        status.members.iter().find_map(|member| {
+            let (cause, remedy) = match &member.not_ready {
+                _ if !member.reachable => ("does not answer".to_owned(), "Start the node, or repair the network"),
+                Some(reason) => (
+                    format!("is not ready: {reason}"),
+                    "Wait, and read its log if this lasts",
+                ),
+                None => return None,
+            };
+            Some(Self {
+                cause: format!("node {} {cause}", member.id),
+                remedy: remedy.to_owned(),
+            })
+        })
+    }
+}
+
+/// Queries any node and prints the alarms. Fails with 1 while there are alarms or a member does not work, with 4 while the answering node can
 /// serve neither writes nor linearizable reads.
 #[expect(clippy::disallowed_methods, reason = "people want to know how long ago it began")]
 pub(super) fn run(client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
@@ -48,7 +103,8 @@ pub(super) fn run(client: &Client, output: &mut Output<'_>) -> Result<(), CliErr
 
 fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Result<(), CliError> {
     let is_unavailable = !has_quorum(status);
-    let name = match (is_unavailable, status.alarms.is_empty()) {
+    let cause = Cause::of(status);
+    let name = match (is_unavailable, cause.is_none()) {
         (true, _) => "unavailable",
         (false, false) => "alarms",
         (false, true) => "healthy",
@@ -58,6 +114,7 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
             status: name,
             node_id: status.node_id,
             leader: status.leader,
+            cause: cause.as_ref(),
             alarms: &status.alarms,
             last_backup_at: status.last_backup_at,
         })?;
@@ -68,9 +125,11 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
             None => "no leader with a quorum".to_owned(),
         };
         let count = status.members.len();
+        let cause = cause.map(|Cause { cause, remedy }| format!("; {cause}. {remedy}."));
         output.line(&format!(
-            "{name}: {answering} of {count} members answer, {leader}, according to node {}",
-            status.node_id
+            "{name}: {answering} of {count} members answer, {leader}, according to node {}{}",
+            status.node_id,
+            printable(&cause.unwrap_or_default())
         ))?;
         if let Some(at) = status.last_backup_at {
             output.line(&format!(
@@ -189,9 +248,30 @@ mod tests {
 
     #[test]
     fn healthy_is_one_line() {
-        let (text, code) = shown(Format::Table, &status(Some(2), vec![]));
-        assert_eq!(text, "healthy: 2 of 3 members answer, leader 2, according to node 1\n");
+        let mut status = status(Some(2), vec![]);
+        status.members[2].reachable = true;
+        let (text, code) = shown(Format::Table, &status);
+        assert_eq!(text, "healthy: 3 of 3 members answer, leader 2, according to node 1\n");
         assert_eq!(code, 0);
+    }
+
+    #[test]
+    fn the_first_line_has_the_cause_and_the_mildest_remedy() {
+        let cause = |status: &ClusterStatus| {
+            let (text, code) = shown(Format::Table, status);
+            assert_eq!(code, 1);
+            text.lines().next().unwrap().split_once("; ").unwrap().1.to_owned()
+        };
+        let mut status = status(Some(2), vec![]);
+        assert_eq!(
+            cause(&status),
+            "node 3 does not answer. Start the node, or repair the network."
+        );
+        status.members[1].not_ready = Some("it lags".into());
+        assert!(cause(&status).starts_with("node 2 is not ready: it lags. Wait"));
+        status.alarms = vec![alarm("no-quorum", 3, &[3]), alarm("unreachable", 3, &[1])];
+        status.alarms[1].action = "Repair the link; then wait. If it is lost, replace it.".into();
+        assert_eq!(cause(&status), "unreachable at node 3: 1.0 MiB free. Repair the link.");
     }
 
     #[test]
@@ -204,7 +284,7 @@ mod tests {
         assert!(lines[5].starts_with("  means  long long"), "{text}");
         assert!(lines[6].starts_with("         long"), "{text}");
         assert_eq!(lines[7], "  do     Make room.");
-        assert!(lines.iter().all(|line| line.len() <= LINE_CHARACTERS), "{text}");
+        assert!(lines[1..].iter().all(|line| line.len() <= LINE_CHARACTERS), "{text}");
         assert_eq!(code, 1);
     }
 
