@@ -3,12 +3,14 @@
 use std::io::IsTerminal;
 use std::time::Duration;
 
+use banyan_api::cluster::ClusterStatus;
 use banyan_api::drain::Drain;
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 
 use super::plural::plural;
 use crate::client::{Call, Client};
+use crate::complain;
 use crate::error::CliError;
 use crate::output::{Output, or_dash};
 use crate::pace::parse_rate;
@@ -63,8 +65,18 @@ pub(crate) struct DrainNode {
 impl DrainNode {
     fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         let mut drain = self.request(client, self.method())?;
-        if self.dry_run && !output.is_json() {
-            return plan(&drain, output);
+        if self.dry_run {
+            // The right to drain does not include that to read the status.
+            let status = client.fetch(&Call {
+                path: "/v1/cluster",
+                ..Call::default()
+            });
+            let warning = status.ok().and_then(|status| last_way_back(drain.node_id, &status));
+            if !output.is_json() {
+                plan(&drain, output)?;
+                return warning.map_or(Ok(()), |warning| output.line(&format!("warning     {warning}")));
+            }
+            warning.inspect(|warning| complain(&format_args!("warning: {warning}")));
         }
         if self.wait {
             drain = self.wait_until_ready(client, drain)?;
@@ -172,6 +184,24 @@ fn pace(rate: u32) -> String {
     }
 }
 
+/// Warns if `node_id` alone holds the feature level back: its upgrade is the step that cannot be undone.
+fn last_way_back(node_id: u64, status: &ClusterStatus) -> Option<String> {
+    let level = status
+        .members
+        .iter()
+        .find(|member| member.id == node_id)?
+        .feature_level_max?;
+    let others = status.members.iter().filter(|member| member.id != node_id);
+    let next = others
+        .map(|member| member.feature_level_max)
+        .min()?
+        .filter(|next| *next > level)?;
+    Some(format!(
+        "only node {node_id} holds the cluster at feature level {level}. Once it supports level {next}, no node can return to the former \
+         version. Take a backup first, or start it with feature_level_max = {level}"
+    ))
+}
+
 /// Prints the effects of a drain.
 fn plan(drain: &Drain, output: &mut Output<'_>) -> Result<(), CliError> {
     let clients = match drain.rate {
@@ -218,6 +248,31 @@ mod tests {
             voters_left: 2,
             objections: Vec::new(),
         }
+    }
+
+    #[test]
+    fn only_the_last_node_of_an_upgrade_gets_a_warning() {
+        let warns = |levels: &[Option<u16>]| {
+            let member = |(id, level): (u64, &Option<u16>)| banyan_api::cluster::Member {
+                id,
+                feature_level_max: *level,
+                ..Default::default()
+            };
+            let members = (1..).zip(levels).map(member).collect();
+            last_way_back(
+                1,
+                &ClusterStatus {
+                    members,
+                    ..Default::default()
+                },
+            )
+            .is_some()
+        };
+        assert!(warns(&[Some(5), Some(6), Some(6)]));
+        for others in [[Some(5), Some(6)], [None, Some(6)], [Some(5), Some(5)]] {
+            assert!(!warns(&[Some(5), others[0], others[1]]));
+        }
+        assert!(!warns(&[Some(5)]));
     }
 
     #[test]
