@@ -11,6 +11,7 @@ use super::Import;
 use super::input::Input;
 use super::lines::Lines;
 use super::revisions::Revisions;
+use super::snapshot::Snapshot;
 use super::source::{Item, Position, Source};
 use super::summary::Summary;
 use super::table::Table;
@@ -90,6 +91,14 @@ pub(super) fn import(
 
 /// Selects the reader for the format of `input`.
 fn open(input: Input, options: &Import, summary: &mut Summary) -> Result<Box<dyn Source>, CliError> {
+    if input.is_snapshot {
+        if options.filter.is_none() || options.names_format() {
+            let text = "the source is a snapshot: select the values to copy from it with --filter alone, or make a new cluster of all of it \
+                        with `banyanctl snapshot restore`";
+            return Err(CliError::Usage(text.to_owned()));
+        }
+        return Ok(Box::new(Snapshot::open(input.reader)?));
+    }
     if !input.is_table && !options.names_format() {
         return Ok(Box::new(Lines::new(input)));
     }

@@ -30,6 +30,8 @@ pub(super) struct Input {
     pub(super) is_stream: bool,
     /// Whether its name or its first line is that of a table.
     pub(super) is_table: bool,
+    /// Whether it is a backup of a cluster.
+    pub(super) is_snapshot: bool,
 }
 
 impl Input {
@@ -50,9 +52,6 @@ impl Input {
         })?;
         let mut sample = Vec::new();
         let is_stream = is_stream(&mut input.reader, &mut sample).map_err(|error| refused(&error))?;
-        if sample.starts_with(b"banyan\0S") {
-            return Err(refused(&"it is a snapshot; use `banyanctl snapshot restore`"));
-        }
         // The signature of `.xls`.
         if sample.starts_with(b"\xd0\xcf\x11\xe0") {
             return Err(refused(&WORKBOOK));
@@ -64,6 +63,7 @@ impl Input {
         let begins_with_topic = first_cell.is_some_and(|cell| cell.trim_ascii().eq_ignore_ascii_case(TOPIC.as_bytes()));
         Ok(Self {
             is_table: !is_json && (begins_with_topic || matches!(extension, Some("csv" | "tsv"))),
+            is_snapshot: sample.starts_with(b"banyan\0S"),
             reader: Box::new(Cursor::new(sample).chain(input.reader)),
             is_converted: input.is_converted,
             is_stream,

@@ -5,7 +5,7 @@
 //! | `from_file`, `from_broker` | the two sources |
 //! | `input`, `source` | opening a file, and the interface of its readers |
 //! | `lines`, `stream`, `line`, `mosquitto_sub` | JSON objects: splitting the input into values, and parsing one |
-//! | `table`, `tree` | CSV and TSV; nested JSON |
+//! | `table`, `tree`, `snapshot` | CSV and TSV; nested JSON; a backup |
 //! | `value` | a value, and the requests that write it |
 //! | `target` | version and limits of the cluster |
 //! | `writer`, `revisions` | batches, repetitions and their results |
@@ -18,6 +18,7 @@ mod line;
 mod lines;
 mod mosquitto_sub;
 mod revisions;
+mod snapshot;
 mod source;
 mod stream;
 mod summary;
@@ -50,7 +51,7 @@ use crate::pace::parse_rate;
     has none. Exit code 1 if values are rejected or the source is incomplete; all others are imported."
 )]
 pub(crate) struct Import {
-    /// A file (JSON objects, CSV, TSV or a JSON tree; also with gzip), or a broker as mqtt://USER@HOST:PORT or mqtts://…; if it
+    /// A file (JSON objects, CSV, TSV, a JSON tree or a snapshot; also with gzip), or a broker as mqtt://USER@HOST:PORT or mqtts://…; if it
     /// is - or omitted, standard input
     source: Option<PathBuf>,
     /// Only topics that match this topic filter

@@ -6,6 +6,7 @@ mod files;
 mod interruptions;
 mod proxies;
 mod saved_files;
+mod snapshots;
 mod support;
 mod tables;
 mod views;
