@@ -1,21 +1,19 @@
 // Networks and disks that fail in part. Arguments select the checks whose names contain them.
 
 import assert from 'node:assert/strict'
-import { rmSync, writeFileSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 
-import { eventually, step, ticks } from '../support/check.mjs'
+import { eventually, range, step, ticks } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
-import { directory, run } from '../support/sandbox.mjs'
-import { hosts } from './hosts.mjs'
+import { hosts, startAll } from './hosts.mjs'
 
 /** @typedef {typeof hosts[number]} Host */
 
 /** The longest time without a write at a sound node. */
 const RESUME_S = 15
-const library = join(directory, 'hang.so')
-await run('cc', ['-shared', '-fPIC', '-o', library, join(import.meta.dirname, 'hang.c')])
 let writeCount = 0
 
 /** @type {(host: Host, bytes: number) => Promise<boolean>} */
@@ -52,7 +50,7 @@ const isReady = async ({ url }) => (await fetch(`${url}/health/ready`)).ok
 async function check(name, action) {
   if (process.argv.length > 2 && !process.argv.slice(2).some((part) => name.includes(part))) return
   await step(name, async () => {
-    await Promise.all(hosts.map((host) => host.start(name.replaceAll(/\W+/g, '-'), library)))
+    await startAll(name.replaceAll(/\W+/g, '-'))
     const before = await statusAt(hosts[0])
     const [leader, followers] = [hosts[before.leader - 1], hosts.filter(({ id }) => id !== before.leader)]
     const figures = await action(leader, ...followers)
@@ -133,6 +131,33 @@ await check('a node that is cut off ends its feed', async (leader, follower, thi
   assert((await feed.text()).split('progress').length <= 2)
   for (const other of [leader, third]) follower.cutFrom(other, false)
   return `after ${((Date.now() - start) / 1000).toFixed(1)} s`
+})
+
+await check('a bit flips in the log of the leader', async (leader, ...followers) => {
+  const path = join(leader.dataDir, 'log/0000000000000001.log')
+  const start = readFileSync(path).subarray(0, 4200)
+  start[4150] ^= 1
+  writeFileSync(path, start, { flag: 'r+' })
+  const figures = await keepWriting(followers, 15)
+  assert.equal(leader.process?.exitCode, 3)
+  assert.equal((await statusAt(followers[0])).alarms[0].kind, 'damaged')
+  return figures
+})
+
+await check('ten minutes of overload', async () => {
+  const [end, body, counts] = [Date.now() + 600_000, randomBytes(100_000), { acknowledged: 0, failed: 0 }]
+  const writers = range(900).map(async (number) => {
+    while (Date.now() < end) {
+      const response = await fetch(`${hosts[number % 3].url}/v1/topics/load/${number}`, { method: 'PUT', body }).catch(
+        () => undefined,
+      )
+      await response?.text()
+      counts[response?.ok ? 'acknowledged' : 'failed']++
+    }
+  })
+  await Promise.all(writers)
+  for (const host of hosts) await eventually(async () => assert(await write(host, 2000)))
+  return `${counts.acknowledged} writes of 100 kB acknowledged, ${counts.failed} failed`
 })
 
 process.exit()

@@ -17,6 +17,8 @@ const SWITCH = `${PREFIX}-switch`
 /** @type {(program: string, parameters: string) => string} */
 const command = (program, parameters) => execFileSync(program, parameters.split(' '), { encoding: 'utf8' })
 
+const library = join(directory, 'faults.so')
+command('cc', `-shared -fPIC -o ${library} ${join(import.meta.dirname, 'faults.c')}`)
 command('ip', `netns add ${SWITCH}`)
 process.on('exit', () => command('ip', `netns delete ${SWITCH}`))
 command('ip', `-n ${SWITCH} link add br0 up type bridge`)
@@ -24,6 +26,7 @@ command('ip', `-n ${SWITCH} link add br0 up type bridge`)
 class Host {
   /** @type {import('node:child_process').ChildProcess | undefined} */
   process
+  dataDir = ''
 
   /** @param {number} id */
   constructor(id) {
@@ -51,16 +54,24 @@ class Host {
     return command('ip', `-n ${this.namespace} ${parameters}`)
   }
 
-  /** @type {(name: string, library: string) => Promise<void>} */
-  async start(name, library) {
-    const settings = [
-      `--node-id=${this.id} --data-dir=${name}-${this.id} --bootstrap --members=${IDS.map((id) => `${id}@198.18.0.${id}:7400`)}`,
+  /**
+   * @param {string} name of the cluster
+   * @param {{ settings?: string, variables?: Record<string, string>, cgroup?: string }} [options] the variables of `faults.c`, and the
+   *   directory of a control group to run in
+   */
+  async start(name, { settings = '--checkpoint-bytes=1048576 --scrub-s=10', variables, cgroup } = {}) {
+    this.dataDir = join(directory, `${name}-${this.id}`)
+    const line = [
+      cgroup ? `echo $$ > ${cgroup}/cgroup.procs &&` : '',
+      // `ip netns exec` would hide the control group.
+      `exec nsenter --net=/run/netns/${this.namespace} banyan ${settings}`,
+      `--node-id=${this.id} --data-dir=${this.dataDir} --bootstrap --members=${IDS.map((id) => `${id}@198.18.0.${id}:7400`)}`,
       `--peer=198.18.0.${this.id}:7400 --http=${this.address}:8080 --mqtt=${this.address}:1883`,
-      '--allow-anonymous --insecure-peers --disk-reserve-bytes=0 --checkpoint-bytes=1048576',
+      '--allow-anonymous --insecure-peers --disk-reserve-bytes=0',
     ]
-    const parameters = `netns exec ${this.namespace} banyan ${settings.join(' ')}`.split(' ')
-    this.process = launch('ip', parameters, logTo(`${name}-${this.id}`), { LD_PRELOAD: library, HANG_WHILE: this.hangFile })
-    await eventually(() => call('GET', `${this.url}/health/ready`))
+    const environment = { LD_PRELOAD: library, HANG_WHILE: this.hangFile, ...variables }
+    this.process = launch('sh', ['-c', line.join(' ')], logTo(`${name}-${this.id}`), environment)
+    await eventually(() => call('GET', `${this.url}/health/live`))
   }
 
   kill() {
@@ -93,3 +104,9 @@ class Host {
 }
 
 export const hosts = IDS.map((id) => new Host(id))
+
+/** Starts a new cluster. @type {(name: string, settings?: string) => Promise<void>} */
+export async function startAll(name, settings) {
+  await Promise.all(hosts.map((host) => host.start(name, { settings })))
+  for (const { url } of hosts) await eventually(() => call('GET', `${url}/health/ready`))
+}
