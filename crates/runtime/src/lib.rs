@@ -19,6 +19,7 @@
 //! | [`log_limit`] | a limit for repeated log lines |
 //! | [`log_queue`] | log lines on their way to standard error |
 //! | [`escape`] | clients' text in logs and terminals |
+//! | [`secrets`] | removes tokens from text for operators |
 
 pub mod backoff;
 pub mod blocking;
@@ -33,6 +34,7 @@ pub mod metrics;
 pub mod net;
 pub mod processors;
 pub mod random;
+pub mod secrets;
 pub mod simulation;
 pub mod swept_map;
 pub mod tasks;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use banyan_runtime::secrets;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -67,8 +68,11 @@ impl Refusals {
     /// Counts a refusal, and logs it if it is the first of its kind. `has_effect`: the client was refused indeed.
     pub(crate) fn record(&self, mut refusal: Refusal, now_us: u64, has_effect: bool) {
         self.total.fetch_add(1, Ordering::Relaxed);
-        let optional = [&mut refusal.client, &mut refusal.topic].into_iter().flatten();
+        let optional = [&mut refusal.client, &mut refusal.user, &mut refusal.topic]
+            .into_iter()
+            .flatten();
         for text in optional.chain([&mut refusal.reason]) {
+            *text = secrets::hide(text).into_owned();
             text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
         }
         let mut known = self.known.lock();

@@ -1,11 +1,11 @@
 //! Writes log lines to standard error, as text or JSON. All fields are [escaped](escape) here, so any of them may contain a
-//! client's text.
+//! client's text. [Tokens](secrets) are removed from each line.
 
 mod former_targets;
 
 use std::{fmt, io};
 
-use banyan_runtime::{escape, log_queue};
+use banyan_runtime::{escape, log_queue, secrets};
 use banyan_settings::LogFormat;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
@@ -46,10 +46,12 @@ struct Lines(LogFormat);
 
 impl io::Write for Lines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        let text = String::from_utf8_lossy(line);
+        let text = secrets::hide(&text);
         match self.0 {
-            LogFormat::Text => log_queue::push(line),
+            LogFormat::Text => log_queue::push(text.as_bytes()),
             // Its encoder escapes only the characters below U+0020.
-            LogFormat::Json => log_queue::push(escape::in_document(&String::from_utf8_lossy(line)).as_bytes()),
+            LogFormat::Json => log_queue::push(escape::in_document(&text).as_bytes()),
         }
         Ok(line.len())
     }

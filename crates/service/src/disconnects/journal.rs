@@ -1,10 +1,12 @@
 //! The latest ends of connections at one node, within bounds that no client can exceed.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use banyan_core::cause::Cause;
+use banyan_runtime::secrets;
 use tokio::time::Instant;
 
 const ENTRIES_MAX: usize = 20_000;
@@ -118,6 +120,9 @@ impl Journal {
     pub(super) fn add(&mut self, mut end: End, now_us: u64, now: Instant) -> Option<Line> {
         let optional = [&mut end.client_id, &mut end.user].into_iter().flatten();
         for text in optional.chain([&mut end.detail]) {
+            if let Cow::Owned(hidden) = secrets::hide(text) {
+                *text = hidden;
+            }
             text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
             text.shrink_to_fit();
         }

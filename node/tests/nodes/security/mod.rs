@@ -25,6 +25,7 @@
 //! | [`resets`] | copies of subscribers whose rights change |
 //! | [`revocation`] | rights that end while they are used |
 //! | [`ends`] | the true reason of a refused login |
+//! | [`secrets`] | tokens in the wrong field |
 //! | [`sessions`] | sessions belong to their users |
 //! | [`sign_in`] | tokens in exchange for credentials |
 //! | [`streams`] | searches, feeds with several filters, and message streams |
@@ -57,6 +58,7 @@ mod rebinding;
 mod requests;
 mod resets;
 mod revocation;
+mod secrets;
 mod sessions;
 mod shadow;
 mod sign_in;
