@@ -28,6 +28,7 @@
 //! | [`secrets`] | tokens in the wrong field |
 //! | [`sessions`] | sessions belong to their users |
 //! | [`sign_in`] | tokens in exchange for credentials |
+//! | [`sinks`] | errors of sinks that quote messages |
 //! | [`streams`] | searches, feeds with several filters, and message streams |
 //! | [`switch`] | the rules are switched on under load |
 //! | [`views`] | rows by the right to their topics, groups by the right to the whole view |
@@ -62,6 +63,7 @@ mod secrets;
 mod sessions;
 mod shadow;
 mod sign_in;
+mod sinks;
 mod streams;
 mod switch;
 mod tap;

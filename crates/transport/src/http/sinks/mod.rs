@@ -13,7 +13,7 @@ use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::sync::Sink;
 use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
-use banyan_core::topic::TopicName;
+use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::Consistency;
 use banyan_service::sinks::{Definition, Report, command};
 
@@ -188,9 +188,16 @@ async fn describe(http: &Caller, snapshot: &StateSnapshot, only: Option<String>)
         .map_err(|error| Failure::unavailable(&error.to_string()))?;
     let is_hidden =
         |topic: &mut String| !TopicName::parse(topic).is_ok_and(|topic| http.access.permissions().may_read(&topic));
-    for progress in sinks.iter_mut().map(|sink| &mut sink.progress) {
+    let reads_all =
+        |filter: &String| TopicFilter::parse(filter).is_ok_and(|filter| http.access.among(&filter).is_none());
+    for sink in &mut sinks {
+        let progress = &mut sink.progress;
+        // A batch has failed, which may have any item of the sink.
+        let is_of_any = progress.failing.is_none()
+            && (sink.waiting > 0 || progress.sent > 0)
+            && !sink.settings.filters.iter().all(reads_all);
         let items = [&mut progress.refused, &mut progress.failing].into_iter().flatten();
-        if items.filter_map(|item| item.topic.take_if(is_hidden)).count() > 0 {
+        if items.filter_map(|item| item.topic.take_if(is_hidden)).count() > 0 || is_of_any {
             // The answer of the target may quote the item.
             let error = match progress.refused {
                 Some(_) => "the target refuses an item that you may not read",
