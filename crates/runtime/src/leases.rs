@@ -1,5 +1,6 @@
 //! The snapshots that cursors read: kept for some time after their last use, and limited in number.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,12 +8,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::party::Party;
 use crate::tasks;
 
 /// Snapshots by key. Cheap to clone; clones share them.
 ///
-/// A snapshot prevents replaced data from being freed, in memory and on disk. So there are at most `count_max` of them (the
-/// least recently used is dropped first), and a task drops each one that was not used for `idle`.
+/// A snapshot prevents replaced data from being freed, in memory and on disk. So there are at most `count_max` of them: the
+/// [party](Party) that has most loses its least recently used one. A task drops each one that was not used for `idle`.
 #[derive(Clone)]
 pub struct Leases<K, V> {
     idle: Duration,
@@ -21,10 +23,27 @@ pub struct Leases<K, V> {
 }
 
 struct Table<K, V> {
-    /// Each with the time of its last use.
-    kept: BTreeMap<K, (V, Instant)>,
+    kept: BTreeMap<K, Lease<V>>,
     /// Whether the task that drops idle snapshots is running. It ends when there are none.
     sweeping: bool,
+}
+
+struct Lease<V> {
+    snapshot: V,
+    used_at: Instant,
+    /// Of several parties that have kept it, the one that had fewest.
+    owner: Party,
+}
+
+impl<K: Ord + Copy, V> Table<K, V> {
+    /// The number of leases of each party. The higher it is, the sooner the party gives way.
+    fn weights(&self) -> BTreeMap<Party, usize> {
+        let mut weights = BTreeMap::new();
+        for lease in self.kept.values() {
+            *weights.entry(lease.owner).or_default() += usize::from(lease.owner != Party::Administrator);
+        }
+        weights
+    }
 }
 
 impl<K: Ord + Copy + Send + 'static, V: Clone + Send + 'static> Leases<K, V> {
@@ -41,14 +60,33 @@ impl<K: Ord + Copy + Send + 'static, V: Clone + Send + 'static> Leases<K, V> {
         }
     }
 
-    /// Keeps a snapshot, so that cursors can name `key`.
-    pub fn keep(&self, key: K, snapshot: V) {
+    /// Keeps a snapshot, so that cursors of `party` can name `key`.
+    pub fn keep(&self, key: K, snapshot: V, party: Party) {
         let mut table = self.table.lock();
-        table.kept.insert(key, (snapshot, Instant::now()));
-        if table.kept.len() > self.count_max
-            && let Some((&oldest, _)) = table.kept.iter().min_by_key(|(_, (_, used))| *used)
-        {
-            table.kept.remove(&oldest);
+        let former = table
+            .kept
+            .get(&key)
+            .map(|lease| lease.owner)
+            .filter(|owner| *owner != party);
+        let owner = former.filter(|owner| {
+            let weights = table.weights();
+            weights[owner] <= weights.get(&party).copied().unwrap_or(0) && party != Party::Administrator
+        });
+        let (owner, used_at) = (owner.unwrap_or(party), Instant::now());
+        table.kept.insert(
+            key,
+            Lease {
+                snapshot,
+                used_at,
+                owner,
+            },
+        );
+        if table.kept.len() > self.count_max {
+            let weights = table.weights();
+            let others = table.kept.iter().filter(|(other, _)| **other != key);
+            if let Some((&first, _)) = others.max_by_key(|(_, lease)| (weights[&lease.owner], Reverse(lease.used_at))) {
+                table.kept.remove(&first);
+            }
         }
         if !std::mem::replace(&mut table.sweeping, true) {
             tasks::spawn(self.clone().sweep());
@@ -58,9 +96,9 @@ impl<K: Ord + Copy + Send + 'static, V: Clone + Send + 'static> Leases<K, V> {
     /// The snapshot of `key`, if it is still kept. Counts as a use.
     pub fn get(&self, key: K) -> Option<V> {
         let mut table = self.table.lock();
-        let (snapshot, used) = table.kept.get_mut(&key)?;
-        *used = Instant::now();
-        Some(snapshot.clone())
+        let lease = table.kept.get_mut(&key)?;
+        lease.used_at = Instant::now();
+        Some(lease.snapshot.clone())
     }
 
     /// Drops the snapshots whose key is not `kept`.
@@ -82,9 +120,9 @@ impl<K: Ord + Copy + Send + 'static, V: Clone + Send + 'static> Leases<K, V> {
     /// Returns when the next snapshot becomes idle.
     fn drop_idle(&self) -> Option<Instant> {
         let mut table = self.table.lock();
-        table.kept.retain(|_, (_, used)| used.elapsed() < self.idle);
+        table.kept.retain(|_, lease| lease.used_at.elapsed() < self.idle);
         table.sweeping = !table.kept.is_empty();
-        table.kept.values().map(|(_, used)| *used + self.idle).min()
+        table.kept.values().map(|lease| lease.used_at + self.idle).min()
     }
 }
 
@@ -95,21 +133,36 @@ mod tests {
     #[tokio::test]
     async fn the_least_recently_used_goes_first() {
         let snapshots = Leases::new(Duration::from_secs(3600), 2);
-        snapshots.keep(1, ());
-        snapshots.keep(2, ());
+        snapshots.keep(1, (), Party::Client(1));
+        snapshots.keep(2, (), Party::Client(1));
         assert!(snapshots.get(1).is_some());
-        snapshots.keep(3, ());
+        snapshots.keep(3, (), Party::Client(1));
         assert!(snapshots.get(2).is_none());
         assert!(snapshots.get(1).is_some() && snapshots.get(3).is_some());
-        snapshots.keep(3, ());
+        snapshots.keep(3, (), Party::Client(1));
         assert_eq!(snapshots.count(), 2, "one view per revision");
+    }
+
+    #[tokio::test]
+    async fn the_party_with_most_gives_way() {
+        let snapshots = Leases::new(Duration::from_secs(3600), 6);
+        let (modest, greedy) = (Party::Client(1), Party::Client(2));
+        (0..3).for_each(|key| snapshots.keep(key, (), Party::Administrator));
+        for (key, party) in [(3, modest), (4, greedy), (3, greedy)] {
+            snapshots.keep(key, (), party);
+        }
+        (5..70).for_each(|key| snapshots.keep(key, (), greedy));
+        assert_eq!(
+            Vec::from_iter((0..70).filter(|key| snapshots.get(*key).is_some())),
+            [0, 1, 2, 3, 68, 69]
+        );
     }
 
     #[tokio::test]
     async fn idle_snapshots_are_dropped_without_being_asked_for() {
         let snapshots = Leases::new(Duration::ZERO, 2);
         for revision in 1..3 {
-            snapshots.keep(revision, ());
+            snapshots.keep(revision, (), Party::Client(1));
             while snapshots.count() > 0 {
                 tokio::task::yield_now().await;
             }

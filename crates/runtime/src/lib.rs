@@ -19,6 +19,7 @@
 //! | [`log_limit`] | a limit for repeated log lines |
 //! | [`log_queue`] | log lines on their way to standard error |
 //! | [`escape`] | clients' text in logs and terminals |
+//! | [`party`] | the unit of fairness between clients |
 //! | [`secrets`] | removes tokens from text for operators |
 
 pub mod backoff;
@@ -32,6 +33,7 @@ pub mod log_limit;
 pub mod log_queue;
 pub mod metrics;
 pub mod net;
+pub mod party;
 pub mod processors;
 pub mod random;
 pub mod secrets;

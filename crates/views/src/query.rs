@@ -178,7 +178,9 @@ impl Reading {
     #[must_use]
     pub fn cursor(&self) -> Option<String> {
         if let Some(snapshot) = self.snapshot.as_ref().filter(|_| self.has_more) {
-            self.views.leases.keep(self.cursor.id.key(), Arc::clone(snapshot));
+            self.views
+                .leases
+                .keep(self.cursor.id.key(), Arc::clone(snapshot), self.access.party());
         }
         self.has_more.then(|| opaque::encode(&self.name, &self.cursor))
     }

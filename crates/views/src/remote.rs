@@ -6,6 +6,7 @@ use std::sync::Arc;
 use banyan_core::topic::TopicFilter;
 use banyan_index::{Chunk, Query};
 use banyan_peer::{Codec, Lane, Request, Response, kinds};
+use banyan_runtime::party::Party;
 use banyan_security::Access;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -91,8 +92,8 @@ impl Views {
             }
             Source::Fresh(name, revision) => self.choose(&Access::free(), &name, revision).await?,
         };
-        // The member may end its page anywhere in the chunk.
-        self.leases.keep(id.key(), Arc::clone(&snapshot));
+        // The member may end its page anywhere in the chunk. The clients of other members count as one party.
+        self.leases.keep(id.key(), Arc::clone(&snapshot), Party::Client(0));
         Ok(ChunkAnswer {
             id,
             filter: snapshot.filter.to_string(),

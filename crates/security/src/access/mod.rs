@@ -13,6 +13,7 @@ use banyan_core::keyspace::Scan;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, is_covered};
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
+use banyan_runtime::party::Party;
 use parking_lot::{Mutex, RwLock};
 
 use crate::jwt::SPLIT_ADVICE;
@@ -295,6 +296,18 @@ impl Access {
     #[must_use]
     pub fn user(&self) -> Option<Arc<str>> {
         self.credential().map(|credential| credential.user)
+    }
+
+    /// The party for which its use of shared things counts.
+    #[must_use]
+    pub fn party(&self) -> Party {
+        match (self.permissions(), self.credential(), self.address) {
+            (Permissions::Limited(rights), ..) if rights.is_admin() => Party::Administrator,
+            (_, Some(credential), _) => Party::Client(credential.user_key()),
+            (.., Some(IpAddr::V4(address))) => Party::Client(address.to_ipv6_mapped().to_bits()),
+            (.., Some(IpAddr::V6(address))) => Party::Client(address.to_bits()),
+            (.., None) => Party::Administrator,
+        }
     }
 
     /// Changes with the rules, if they apply.

@@ -409,7 +409,9 @@ impl List {
     fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
         let is_earlier = self.snapshot.as_ref().is_some_and(StateSnapshot::is_earlier);
         if let Some(snapshot) = self.snapshot.as_ref().filter(|_| !is_earlier) {
-            self.lists.leases.keep(snapshot.revision, snapshot.clone());
+            self.lists
+                .leases
+                .keep(snapshot.revision, snapshot.clone(), self.access.party());
         }
         let position = ListPosition {
             revision: self.revision,

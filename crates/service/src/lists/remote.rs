@@ -186,6 +186,7 @@ mod tests {
     use banyan_core::keyspace::Selection;
     use banyan_core::state::State;
     use banyan_core::store::{Direction, MemoryStore};
+    use banyan_runtime::party::Party;
 
     use super::super::cursor::Listing;
     use super::super::node_topics::record;
@@ -235,7 +236,7 @@ mod tests {
         let snapshot = State::open(std::sync::Arc::new(MemoryStore::new())).unwrap().snapshot();
         let mut kept = position();
         kept.revision = snapshot.revision;
-        snapshots.keep(snapshot.revision, snapshot);
+        snapshots.keep(snapshot.revision, snapshot, Party::Administrator);
         for (request, is_expired) in [
             (encode_request(1, 1, None, &kept), false),
             (encode_request(1, 1, None, &position()), true),

@@ -18,6 +18,7 @@
 //! | [`limits`] | the sessions and rates that roles permit |
 //! | [`matrix`] | which requests each kind of client may send, as `docs/reference/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
+//! | [`neighbours`] | users who share a cluster |
 //! | [`passwords`] | connections after a new password or narrower limits |
 //! | [`program`] | `banyanctl`, as an administrator uses it |
 //! | [`rebinding`] | browsers under foreign host names |
@@ -53,6 +54,7 @@ mod lagging;
 mod limits;
 mod matrix;
 mod mistakes;
+mod neighbours;
 mod passwords;
 mod program;
 mod rebinding;

@@ -63,8 +63,8 @@ impl From<ListError> for Failure {
             ),
             ListError::Expired => Self::new(
                 ProblemKind::CursorExpired,
-                "Cursors expire when they are not used for some time (setting view_lease_s). Start the list again \
-                 without cursor.",
+                "Cursors expire when they are not used for some time (setting view_lease_s), or when the node has too many \
+                 and most of them are of this user. Start the list again without cursor.",
             ),
             ListError::RulesChanged => Self::new(
                 ProblemKind::Forbidden,

@@ -1,0 +1,36 @@
+//! A careless user takes nothing from the others.
+
+use serde_json::json;
+
+use super::{By, add_user, get, put, secured};
+
+#[test]
+fn unfinished_lists_end_only_the_cursors_of_their_user() {
+    let node = secured();
+    let first_page = |user: &str| {
+        for topic in ["1", "2"] {
+            put(
+                &node,
+                By::User(user),
+                &format!("/v1/topics/{user}/{topic}"),
+                &json!("x"),
+            )
+            .ok();
+        }
+        let page = get(&node, By::User(user), &format!("/v1/topics?filter={user}/%23&limit=1"))
+            .ok()
+            .json();
+        format!("/v1/topics?cursor={}", page["next"].as_str().unwrap())
+    };
+    for user in ["a", "b"] {
+        add_user(&node, user, &["allow read,write %u/#"]);
+    }
+    let (of_a, of_b) = (first_page("a"), Vec::from_iter((0..70).map(|_| first_page("b"))));
+    get(&node, By::User("a"), &of_a).ok();
+    assert!(
+        get(&node, By::User("b"), &of_b[0])
+            .problem(410)
+            .1
+            .contains("most of them are of this user")
+    );
+}
