@@ -106,12 +106,12 @@ impl Rights {
     /// are narrowed.
     ///
     /// # Errors
-    /// A part of the filter may not be read.
+    /// A part of the filter may not be read, or not in a group.
     pub fn authorize_shared(&self, filter: &SubscriptionFilter) -> Result<(), Denied> {
         match filter {
-            SubscriptionFilter::Shared(_) if !self.permit_all(Action::Read, filter.filter()) => {
-                Err(denied(Action::Read, filter.filter()))
-            }
+            SubscriptionFilter::Shared(_) => self
+                .authorize_all(&[Action::Read, Action::Join], filter.filter())
+                .map(drop),
             _ => Ok(()),
         }
     }

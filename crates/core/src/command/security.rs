@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::body::Body;
 use super::{Condition, Operation};
-use crate::feature::{HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_ROLE_LIMITS, Need};
+use crate::feature::{DENIES_JOINING, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_ROLE_LIMITS, Need};
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
 };
@@ -132,6 +132,11 @@ impl SecurityChange {
                 IMPORTED_USER
             }
             Self::Rehash(_) => IMPORTED_USER,
+            Self::PutRole { rules, .. }
+            | Self::AddToken {
+                token: Token { rules, .. },
+                ..
+            } if rules.iter().any(Rule::denies_joining) => Need::of(DENIES_JOINING, "a rule with `join`"),
             Self::PutRole { limits: Some(_), .. } => Need::of(HAS_ROLE_LIMITS, "a role with `limits`"),
             _ => return None,
         })

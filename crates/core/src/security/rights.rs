@@ -76,7 +76,11 @@ impl RuleSet {
     }
 
     fn allow(&mut self, filter: TopicFilter, position: usize, actions: Actions) {
-        self.allowed.insert(&filter, position, actions);
+        let joins = actions
+            .contains(Action::Join.allowed_by())
+            .then_some(Action::Join.into());
+        self.allowed
+            .insert(&filter, position, actions.with(joins.unwrap_or_default()));
         if actions.contains(Action::Put) || actions.contains(Action::Delete) {
             self.writable.push(filter.clone());
         }
@@ -191,8 +195,8 @@ pub fn deciding_rule<'a>(
     let rules = rules.into_iter();
     let decides = |rule: &&Rule, wanted: Effect| match rule {
         Rule::Cluster(rights) => {
-            let is_status =
-                action == Action::Read && TopicFilter::parse(STATUS_FILTER).is_ok_and(|all| all.matches(topic));
+            let is_status = action.allowed_by() == Action::Read
+                && TopicFilter::parse(STATUS_FILTER).is_ok_and(|all| all.matches(topic));
             wanted == Effect::Allow && is_status && rights.include(ClusterRight::Monitor)
         }
         Rule::Topics {
@@ -205,7 +209,12 @@ pub fn deciding_rule<'a>(
                     .fill(subject, *effect)
                     .is_some_and(|filter| filter.matches(topic))
             };
-            *effect == wanted && actions.contains(action) && matches()
+            let named = if wanted == Effect::Allow {
+                action.allowed_by()
+            } else {
+                action
+            };
+            *effect == wanted && actions.contains(named) && matches()
         }
     };
     let is_admin = |rule: &&Rule| matches!(rule, Rule::Cluster(rights) if rights.include(ClusterRight::Admin));
@@ -300,10 +309,18 @@ mod tests {
     }
 
     fn rule() -> impl Strategy<Value = Rule> {
-        let actions = prop::sample::select(vec!["read", "write", "put", "read,delete", "event", "put,delete"]);
+        let actions = prop::sample::select(vec![
+            "read",
+            "write",
+            "put",
+            "read,delete",
+            "event",
+            "put,delete",
+            "join",
+        ]);
         let filter = prop_oneof![4 => filter_text(), 1 => Just("%u/#".to_owned()), 1 => Just("a/%c".to_owned())];
         let topics = (any::<bool>(), actions, filter).prop_map(|(denies, actions, filter)| {
-            let effect = if denies && !actions.contains("read") {
+            let effect = if denies && !actions.contains("read") || actions == "join" {
                 "deny"
             } else {
                 "allow"
@@ -328,7 +345,7 @@ mod tests {
             let rights = Rights::new(compiled.next().unwrap(), compiled.collect());
             let name = TopicName::parse(&topic).unwrap();
             let asked = TopicFilter::parse(&filter).unwrap();
-            for action in Action::ALL {
+            for action in Action::ALL.into_iter().chain([Action::Join]) {
                 let permits = |rules: &&Vec<Rule>| {
                     let rule = deciding_rule(*rules, &subject, action, &name);
                     rule.is_some_and(|rule| !rule.is_denial())

@@ -17,6 +17,8 @@ pub enum Action {
     Delete,
     /// Publish a message that is not stored.
     Event,
+    /// Receive it as a member of a shared subscription, which takes it from the other members. Readers may, unless it is denied.
+    Join,
 }
 
 /// A set of actions.
@@ -75,6 +77,12 @@ impl Rule {
         }
     }
 
+    /// Whether it names [`Action::Join`], which members of earlier versions cannot read.
+    #[must_use]
+    pub const fn denies_joining(&self) -> bool {
+        matches!(self, Self::Topics { actions, .. } if actions.contains(Action::Join))
+    }
+
     /// Whether it takes something away.
     #[must_use]
     pub const fn is_denial(&self) -> bool {
@@ -99,15 +107,18 @@ pub enum RuleError {
     NoAction,
     /// An unknown action.
     #[error(
-        "`{0}` is no action; there are read, write, put, delete and event, and without a topic monitor, operate, mint and admin"
+        "`{0}` is no action; there are read, write, put, delete, event and join, and without a topic monitor, operate, mint and admin"
     )]
     Action(String),
     /// Actions on topics together with rights over the cluster.
     #[error("`{0}` takes no topic: give it a rule of its own")]
     Mixed(ClusterRight),
     /// A denied right to read.
-    #[error("`deny` is for put, delete and event; to keep topics from being read, allow only the others")]
+    #[error("`deny` is for put, delete, event and join; to keep topics from being read, allow only the others")]
     DenyRead,
+    /// An allowed right to join.
+    #[error("`allow read` permits to join groups too; `join` is only for `deny`")]
+    AllowJoin,
     /// A denied right over the cluster.
     #[error("`deny` is for topics; leave out the rule that allows `{0}`")]
     DenyCluster(ClusterRight),
@@ -126,8 +137,25 @@ pub enum RuleError {
 }
 
 impl Action {
-    /// All actions, in the order of texts.
+    /// The actions that rules allow, in the order of texts.
     pub const ALL: [Self; 4] = [Self::Read, Self::Put, Self::Delete, Self::Event];
+
+    /// The action with this name in rules.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL
+            .into_iter()
+            .chain([Self::Join])
+            .find(|action| action.name() == name)
+    }
+
+    /// The action that a rule must allow for it.
+    pub(super) const fn allowed_by(self) -> Self {
+        match self {
+            Self::Join => Self::Read,
+            other => other,
+        }
+    }
 
     /// Its name in rules.
     #[must_use]
@@ -137,6 +165,7 @@ impl Action {
             Self::Put => "put",
             Self::Delete => "delete",
             Self::Event => "event",
+            Self::Join => "join",
         }
     }
 }
@@ -145,7 +174,7 @@ impl Actions {
     /// `write`: everything but reading.
     pub const WRITE: Self = Self(0b1110);
     /// Every action.
-    pub const ALL: Self = Self(0b1111);
+    pub const ALL: Self = Self(0b1_1111);
 
     /// Whether `action` is among them.
     #[must_use]
@@ -254,6 +283,7 @@ impl FromStr for Rule {
             (Some(right), Effect::Allow) if !filter.is_empty() => Err(RuleError::NeedlessFilter(right)),
             (Some(_), Effect::Allow) => Ok(Self::Cluster(rights)),
             (None, Effect::Deny) if actions.contains(Action::Read) => Err(RuleError::DenyRead),
+            (None, Effect::Allow) if actions.contains(Action::Join) => Err(RuleError::AllowJoin),
             (None, _) if filter.is_empty() => Err(RuleError::NoFilter),
             (None, _) => Ok(Self::Topics {
                 effect,
@@ -272,7 +302,7 @@ fn parse_actions(text: &str) -> Result<(Actions, ClusterRights), RuleError> {
     for word in text.split(',') {
         if word == "write" {
             actions = actions.with(Actions::WRITE);
-        } else if let Some(action) = Action::ALL.into_iter().find(|action| action.name() == word) {
+        } else if let Some(action) = Action::named(word) {
             actions = actions.with(action.into());
         } else if let Some(right) = ClusterRight::ALL.into_iter().find(|right| right.name() == word) {
             rights = rights.with(right.into());
@@ -288,6 +318,7 @@ impl fmt::Display for Actions {
         let is_write = self.0 & Self::WRITE.0 == Self::WRITE.0;
         let names = Action::ALL
             .into_iter()
+            .chain([Action::Join])
             .filter(|action| self.contains(*action) && !(is_write && Self::WRITE.contains(*action)))
             .map(Action::name);
         let names: Vec<_> = names.chain(is_write.then_some("write")).collect();
@@ -330,6 +361,7 @@ mod tests {
             ("allow read plant/#", "allow read plant/#"),
             ("allow write plant/%u/#", "allow write plant/%u/#"),
             ("deny put,delete plant/+/limits", "deny put,delete plant/+/limits"),
+            ("deny write,join a", "deny join,write a"),
             ("allow monitor", "allow monitor"),
             ("allow mint,monitor", "allow monitor,mint"),
             ("  allow  event,delete,put,read   a b/c  \r\n", "allow read,write a b/c"),
@@ -350,6 +382,7 @@ mod tests {
             ("allow reed a", RuleError::Action("reed".to_owned())),
             ("allow read,monitor a", RuleError::Mixed(ClusterRight::Monitor)),
             ("deny read a", RuleError::DenyRead),
+            ("allow join a", RuleError::AllowJoin),
             ("deny write,read a", RuleError::DenyRead),
             ("deny admin", RuleError::DenyCluster(ClusterRight::Admin)),
             ("allow read", RuleError::NoFilter),

@@ -31,8 +31,8 @@ pub(in crate::http) async fn post(caller: Caller, body: JsonBody<Check>) -> Answ
         let required = caller.access.require_administrator();
         required.map_err(|refused| Failure::refused(&caller.access, &refused))?;
     }
-    let action = Action::ALL.into_iter().find(|action| action.name() == check.action);
-    let action = action.ok_or_else(|| invalid("action: write read, put, delete or event."))?;
+    let action = Action::named(&check.action);
+    let action = action.ok_or_else(|| invalid("action: write read, put, delete, event or join."))?;
     let topic = TopicName::parse(&check.topic)?;
     let client_id = check.client_id.clone().unwrap_or_default();
     let mut note = None;
