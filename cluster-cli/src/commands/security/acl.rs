@@ -24,7 +24,7 @@ pub(crate) enum Acl {
 pub(crate) struct Question {
     /// The user; ISSUER:SUBJECT for one of an issuer
     user: String,
-    /// read, put, delete or event
+    /// read, put, delete, event or join
     action: String,
     /// The topic
     topic: String,
