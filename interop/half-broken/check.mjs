@@ -134,9 +134,12 @@ await check('a node that is cut off ends its feed', async (leader, follower, thi
 })
 
 await check('a bit flips in the log of the leader', async (leader, ...followers) => {
+  // Each append writes the last block again, which would repair it.
+  assert(await write(leader, 20_000))
   const path = join(leader.dataDir, 'log/0000000000000001.log')
   const start = readFileSync(path).subarray(0, 4200)
   start[4150] ^= 1
+  leader.process?.removeAllListeners('exit')
   writeFileSync(path, start, { flag: 'r+' })
   const figures = await keepWriting(followers, 15)
   assert.equal(leader.process?.exitCode, 3)
