@@ -34,7 +34,7 @@ pub(super) fn check(cluster: &Cluster) {
     }
 }
 
-pub(super) fn has_names(cluster: &Cluster) -> bool {
+fn has_names(cluster: &Cluster) -> bool {
     let (_, metrics) = cluster.get(0, "/metrics").expect("an answer");
     metrics.contains("\nbanyan_names_indexed 1")
 }

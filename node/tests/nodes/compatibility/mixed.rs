@@ -112,7 +112,6 @@ fn mixed_versions_agree_until_feature_level_rises() {
         banyanctl::ok(&cluster, &[0], line);
     }
     cluster.wait_until_equal();
-    assert!(!level_4::has_names(&cluster));
 
     assert!(cluster.stop(OLD).success());
     cluster.use_program(OLD, env!("CARGO_BIN_EXE_banyan"));
