@@ -2,8 +2,8 @@
 
 use self::AlarmKind::{
     ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
-    MessagesDropped, NetworkSlow, NoQuorum, OtherCluster, RunningOut, SettingsDiffer, SinkBehind, SinkGap, Takeovers,
-    TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    LoginService, MessagesDropped, NetworkSlow, NoQuorum, OtherCluster, RunningOut, SettingsDiffer, SinkBehind,
+    SinkGap, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -39,6 +39,8 @@ pub enum AlarmKind {
     InsecurePeers,
     /// A node has another value than most members for a setting that must be equal.
     SettingsDiffer,
+    /// A call of an issuer's login service has failed in the last minute.
+    LoginService,
     /// A certificate or a long-lived token expires soon, or has expired.
     Expiring,
     /// The target of a sink lacks messages that cannot be sent any more.
@@ -59,7 +61,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -75,6 +77,7 @@ impl AlarmKind {
         Unreachable,
         InsecurePeers,
         SettingsDiffer,
+        LoginService,
         Expiring,
         SinkGap,
         MessagesDropped,
@@ -104,6 +107,7 @@ impl AlarmKind {
             Unreachable => "unreachable",
             InsecurePeers => "insecure-peers",
             SettingsDiffer => "settings-differ",
+            LoginService => "login-service",
             Expiring => "expiring",
             SinkGap => "sink-gap",
             MessagesDropped => "messages-dropped",
@@ -181,6 +185,10 @@ impl AlarmKind {
             SettingsDiffer => {
                 "A setting that must be equal on all nodes has another value on this one. Until that ends, the leader applies \
                  the largest value of each limit among the voters."
+            }
+            LoginService => {
+                "The service that checks passwords fails or answers wrongly. Only clients that it has accepted before can log \
+                 in."
             }
             Expiring => {
                 "A certificate or token expires soon, or has expired. New connections then fail. Open connections \
@@ -281,6 +289,7 @@ impl AlarmKind {
             SettingsDiffer => {
                 "Give every node the same value, and restart those that you have changed; the alarm then clears by itself."
             }
+            LoginService => "Repair the service. `banyanctl issuer check --user NAME` shows its answer.",
             Expiring => {
                 "Renew it, or remove it if it is no longer needed; nodes reload certificate files by themselves \
                  (docs/operate/production.md, Renew the certificates). The alarm then clears by itself."

@@ -51,6 +51,12 @@ impl RemoteUrl {
         )
     }
 
+    /// Whether the network between two machines can read and change the requests.
+    #[must_use]
+    pub fn is_exposed(&self) -> bool {
+        !self.has_tls && !["localhost", "127.0.0.1", "[::1]"].contains(&self.host.as_str())
+    }
+
     fn parse_or(text: &str, form: &'static str) -> Result<Self, &'static str> {
         let uri: Uri = text.parse().map_err(|_| form)?;
         let (authority, path) = (uri.authority().ok_or(form)?, uri.path_and_query().ok_or(form)?);

@@ -46,7 +46,7 @@ pub const LEVELS: [LevelInfo; 6] = [
     LevelInfo {
         level: FeatureLevel(6),
         version: "0.5",
-        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups",
+        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service",
     },
 ];
 
@@ -171,6 +171,9 @@ pub const RETRIES_LETTERS: FeatureLevel = FeatureLevel(6);
 
 /// A transaction's deletes by filter reach their limits, or it is refused.
 pub const DELETES_WHOLE: FeatureLevel = FeatureLevel(6);
+
+/// An issuer may have a service that checks passwords.
+pub const HAS_LOGIN_SERVICES: FeatureLevel = FeatureLevel(6);
 
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);

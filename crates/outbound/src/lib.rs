@@ -6,12 +6,16 @@
 //! | [`sinks`] | webhooks and PostgreSQL |
 //! | `supervisor` | runs the jobs and sinks that the leader has given to this node |
 //! | [`provider`] | fetching the keys of an identity provider |
+//! | [`login_service`] | asking a service about a password |
+//! | [`signature`] | the signature of requests to webhooks and login services |
 //! | `connection` | TLS and HTTP/1.1 over the node's network, and through a proxy |
 //! | [`spool`] | HTTP bodies of any size |
 
 mod connection;
 pub mod jobs;
+pub mod login_service;
 pub mod provider;
+pub mod signature;
 pub mod sinks;
 pub mod spool;
 mod supervisor;

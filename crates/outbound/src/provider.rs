@@ -76,8 +76,11 @@ async fn fetch(service: &Service, url: &str, iss: &str) -> Result<String> {
 }
 
 async fn get(service: &Service, url: &RemoteUrl) -> Result<Document> {
-    let connector = Connector::new(service, url.clone(), Ca::System).map_err(advise)?;
-    let mut connection = connector.connect(&Remotes::default()).await.map_err(advise)?;
+    let connector = Connector::new(service, url.clone(), Ca::System).map_err(ConnectError::for_issuers)?;
+    let mut connection = connector
+        .connect(&Remotes::default())
+        .await
+        .map_err(ConnectError::for_issuers)?;
     let request = Request::get(&url.path)
         .header(ACCEPT, "application/json")
         .header(USER_AGENT, "banyan");
@@ -91,14 +94,4 @@ async fn get(service: &Service, url: &RemoteUrl) -> Result<Document> {
     }
     let body = to_bytes(response.into_body(), BYTES_MAX).await?;
     serde_json::from_slice(&body).map_err(|_| "it is neither a JSON Web Key Set nor a discovery document".into())
-}
-
-fn advise(error: ConnectError) -> String {
-    match error {
-        ConnectError::NotPermitted => "link-local addresses are not permitted".to_owned(),
-        ConnectError::Tls(error) => {
-            format!("TLS: {error}; for a private CA, start the nodes with the variable SSL_CERT_FILE")
-        }
-        other => other.with_settings_of_jobs(),
-    }
 }

@@ -57,6 +57,8 @@ kinds! {
     DISCONNECTS = 0x58,
     /// Requests the open MQTT connections of a node.
     CONNECTIONS = 0x59,
+    /// Requests the answers that a node has of login services.
+    LOGIN_ANSWERS = 0x5A,
     /// Requests the status of a node, for alarms.
     VITALS = 0x60,
     /// A node announces that it stops, because its state differs from that of the others.

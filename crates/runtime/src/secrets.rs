@@ -22,6 +22,12 @@ pub fn hide(text: &str) -> Cow<'_, str> {
     })
 }
 
+/// Whether `text` contains a token of Banyan.
+#[must_use]
+pub fn has_own_token(text: &str) -> bool {
+    FORMS[..2].iter().any(|form| hide_form(text, *form).is_some())
+}
+
 /// `None` if `text` has no token of this form.
 fn hide_form(text: &str, (prefix, separator, separator_count): (&str, char, usize)) -> Option<String> {
     let is_of_token = |one: char| one.is_ascii_alphanumeric() || matches!(one, '_' | '-') || one == separator;

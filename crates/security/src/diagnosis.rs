@@ -4,6 +4,7 @@
 use banyan_core::security::{Directory, is_name};
 
 use crate::jwt::{Cause, Verdict};
+use crate::login_service::Addressee;
 use crate::proof::Proved;
 use crate::token::check_token;
 use crate::{Login, LoginError, TokenText, authorities, is_jwt};
@@ -35,6 +36,13 @@ impl Diagnosis {
             let (token, checked) = check_token(text, directory, now_us);
             user = token.map(|token| token.user.to_string()).or(user);
             checked.err().unwrap_or(OTHER_NETWORK).to_owned()
+        } else if let Some(addressee) = Addressee::of(login, directory) {
+            user = Some(format!("{}:{}", addressee.name, addressee.subject));
+            match addressee.is_denied() {
+                true => "the issuer denies the user",
+                false => "the login service refuses the user or its password",
+            }
+            .to_owned()
         } else if let Some(verdict) = &verdict {
             verdict.refusal().unwrap_or_else(|| OTHER_NETWORK.to_owned())
         } else if credentials.user.as_ref().is_some_and(|name| !name.is_empty()) {

@@ -20,6 +20,7 @@
 //! | [`sign_in`] | tokens that a client gets in exchange for its credentials |
 //! | `token` | tokens as text |
 //! | `jwt` | JSON Web Tokens of other systems |
+//! | [`login_service`] | passwords that the service of an issuer checks |
 //! | `authorities` | certificates of CAs that are issuers |
 //! | `client_validities` | the client certificates that expire first |
 //! | `uses` | which tokens are in use |
@@ -39,6 +40,7 @@ mod imported_hash;
 mod jwt;
 mod keyed_semaphore;
 mod login;
+pub mod login_service;
 mod password;
 mod password_cache;
 mod proof;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use banyan_api::security::CheckedJwt;
+use banyan_api::security::{CheckedJwt, CheckedLogin};
 use banyan_core::command::Rehash;
 use banyan_core::security::{Credential, Directory, EVERYONE, Mode, USER_NAME_BYTES_MAX, is_imported_hash};
 use banyan_runtime::log_limit::LogLimit;
@@ -22,6 +22,7 @@ use crate::client_validities::ClientValidities;
 use crate::diagnosis::Diagnosis;
 use crate::jwt::{Cause, Verdict};
 use crate::keyed_semaphore::KeyedSemaphore;
+use crate::login_service::{Addressee, LoginServices};
 use crate::password::{Passwords, Presented};
 use crate::proof::{Means, Proved};
 use crate::rehash::RehashQueue;
@@ -61,6 +62,9 @@ pub enum LoginError {
     /// Too many attempts have failed.
     #[error("too many failed attempts with this user name from this address; wait a minute")]
     TooManyAttempts,
+    /// The service that checks the password does not answer.
+    #[error("the login service is unavailable, so the password cannot be checked; try again later")]
+    Unavailable,
 }
 
 /// The access of a client that is let in, or the reason why it is not.
@@ -108,6 +112,7 @@ pub struct Authenticator {
     client_validities: Mutex<ClientValidities>,
     exposed: LogLimit,
     rehashes: RehashQueue,
+    services: LoginServices,
     cluster: Arc<dyn Cluster>,
 }
 
@@ -116,7 +121,7 @@ impl Authenticator {
     #[must_use]
     pub fn new(rules: Rules, settings: AuthenticatorSettings, random: &dyn Random, cluster: Arc<dyn Cluster>) -> Self {
         Self {
-            rules,
+            rules: rules.clone(),
             settings,
             passwords: Passwords::new(settings.password_checks_max, random),
             attempts: Attempts::default(),
@@ -127,6 +132,7 @@ impl Authenticator {
             client_validities: Mutex::default(),
             exposed: LogLimit::fading(),
             rehashes: RehashQueue::default(),
+            services: LoginServices::new(rules, random.next_u64()),
             cluster,
         }
     }
@@ -137,6 +143,12 @@ impl Authenticator {
         &self.rules
     }
 
+    /// The services that check the passwords of issuers' users.
+    #[must_use]
+    pub const fn services(&self) -> &LoginServices {
+        &self.services
+    }
+
     /// Decides at once, if neither a password has to be checked nor anything to be waited for.
     #[must_use]
     pub fn admit_now(&self, login: &Login) -> Option<Admitted> {
@@ -145,7 +157,7 @@ impl Authenticator {
             Proof::None => Err(LoginError::Required),
             Proof::Settled(Some(proved)) => within_bounds(proved, login, &directory),
             Proof::Settled(None) => Err(LoginError::Invalid),
-            Proof::Password(_) => return None,
+            Proof::Password(_) | Proof::Service(_) => return None,
         };
         match self.may_be_new(&proved, login, &directory) {
             true => None,
@@ -178,7 +190,7 @@ impl Authenticator {
                 // The leader logs a failure.
                 let _ = self.renew_keys_for(text).await;
             }
-            proved = self.prove(login, Attempt::Again).await;
+            proved = self.prove(login, Attempt::Again { is_current }).await;
         }
         (proved, is_current)
     }
@@ -209,6 +221,12 @@ impl Authenticator {
         checked
     }
 
+    /// Asks a login service as a login does, and explains the result.
+    pub async fn explain_login(&self, login: &Login) -> CheckedLogin {
+        self.cluster.catch_up().await;
+        self.services.explain(login).await
+    }
+
     /// Waits until users with imported hashes have logged in, and returns the hashes to store instead.
     pub async fn next_rehashes(&self, random: &dyn Random) -> Vec<Rehash> {
         self.rehashes.next(&self.rules, &self.passwords, random).await
@@ -226,8 +244,8 @@ impl Authenticator {
 
     fn refuse(&self, login: &Login, error: LoginError, directory: &Directory) -> Box<Diagnosis> {
         let diagnosis = Diagnosis::of(login, error, directory, self.rules.log_time_us());
-        self.failures
-            .fetch_add(u64::from(error != LoginError::Required), Ordering::Relaxed);
+        let is_wrong = !matches!(error, LoginError::Required | LoginError::Unavailable);
+        self.failures.fetch_add(is_wrong.into(), Ordering::Relaxed);
         self.unknown_keys
             .fetch_add(diagnosis.has_unknown_key.into(), Ordering::Relaxed);
         self.rules.refuse(Refusal {
@@ -378,6 +396,13 @@ impl Authenticator {
         let proved = match self.proof(login, &directory) {
             Proof::None => return Err(LoginError::Required),
             Proof::Settled(proved) => proved.ok_or(LoginError::Invalid)?,
+            Proof::Service(addressee) => match attempt {
+                // The name may be that of a stored user whom this node does not know yet.
+                Attempt::First => return Err(LoginError::Invalid),
+                Attempt::Again { is_current } => {
+                    Proved::by_token(Box::pin(self.services.decide(addressee, &directory, is_current)).await?)
+                }
+            },
             Proof::Password(presented) => {
                 if presented.hash.is_none() && !self.is_strict(&directory) {
                     return Err(LoginError::Invalid);
@@ -426,6 +451,7 @@ impl Authenticator {
             match verdict.result {
                 // An imported password may begin like a token.
                 Err(Cause::Malformed) => {}
+                Err(Cause::Issuer(_)) if Addressee::of(login, directory).is_some() => {}
                 result => {
                     return Proof::Settled(
                         result
@@ -434,6 +460,12 @@ impl Authenticator {
                     );
                 }
             }
+        }
+        if let Some(addressee) = Addressee::of(login, directory) {
+            return match self.services.recent(addressee, directory) {
+                None if !addressee.is_denied() => Proof::Service(addressee),
+                credential => Proof::Settled(credential.map(Proved::by_token)),
+            };
         }
         match (user, password) {
             (None, None) => login
@@ -509,7 +541,10 @@ fn within_bounds(proved: Proved, login: &Login, directory: &Directory) -> Result
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Attempt {
     First,
-    Again,
+    /// After the node has tried to catch up.
+    Again {
+        is_current: bool,
+    },
 }
 
 /// What credentials prove.
@@ -520,4 +555,6 @@ enum Proof<'a> {
     Settled(Option<Proved>),
     /// This password has to be checked.
     Password(Presented<'a>),
+    /// This service has to be asked.
+    Service(Addressee<'a>),
 }

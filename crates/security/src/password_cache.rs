@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 /// Number of remembered verdicts of each kind: one for each user, and some for changed passwords.
 const VERDICTS_MAX: usize = 200_000;
@@ -15,7 +16,7 @@ const VERDICTS_MAX: usize = 200_000;
 const PAGE: usize = 1_000;
 
 /// Stands for a password that a user has presented.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Fingerprint([u8; 32]);
 
 impl Fingerprint {

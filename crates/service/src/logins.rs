@@ -1,16 +1,19 @@
-//! Exchanges refusals and the results of password checks with the other members, and stores new hashes.
+//! Exchanges refusals, the results of password checks and the answers of login services with the other members, and stores new hashes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_alarms::{AlarmKind, Alarms};
 use banyan_consensus::Replica;
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_peer::wire::WireError;
 use banyan_peer::{Codec, Peers, Request, kinds};
 use banyan_runtime::random::Random;
+use banyan_security::login_service::{AnswersCursor, AnswersPage, CallService};
 use banyan_security::{Access, Authenticator, Occurrence, PasswordCacheCursor, Refusal};
 use bytes::Bytes;
+use futures_util::future::{join, join_all};
 use tokio::time::MissedTickBehavior;
 
 use crate::layers::Layers;
@@ -32,12 +35,17 @@ pub(crate) const PASSWORD_CHECKS: Request<PasswordCacheCursor, Bytes> = Request:
     Codec::RAW,
 );
 
+/// The response is `None` if the receiver shares no answers.
+pub(crate) const LOGIN_ANSWERS: Request<AnswersCursor, Option<AnswersPage>> =
+    Request::new(kinds::LOGIN_ANSWERS, Codec::JSON, Codec::JSON);
+
 type Refusals = Vec<(Refusal, Occurrence)>;
 
 /// The logins at all members.
 pub struct Logins {
     replica: Arc<Replica>,
     peers: Peers,
+    alarms: Alarms,
     writer: Writer,
     random: Arc<dyn Random>,
     authenticator: Arc<Authenticator>,
@@ -48,6 +56,7 @@ impl Logins {
         Self {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
+            alarms: layers.alarms.clone(),
             writer: Writer::new(layers),
             random: Arc::clone(&layers.components.random),
             authenticator: Arc::clone(authenticator),
@@ -77,9 +86,23 @@ impl Logins {
         }
     }
 
-    /// Copies the password checks of the other members, while there are users; never returns.
+    /// Lets logins use `call` from now on. The result raises the alarm while a service fails; it never returns.
+    pub fn call_services(&self, call: CallService) -> impl Future<Output = ()> + use<> {
+        let (call, services) = (Arc::new(call), self.authenticator.services().clone());
+        let (alarms, node_id) = (self.alarms.clone(), self.replica.node_id());
+        services.call_with(&call);
+        async move {
+            let _call = call;
+            loop {
+                tokio::time::sleep(PASSWORDS_INTERVAL).await;
+                alarms.set(AlarmKind::LoginService, node_id, services.failures());
+            }
+        }
+    }
+
+    /// Copies the password checks and login answers of the other members, while there are users; never returns.
     pub(crate) async fn follow_password_checks(self: Arc<Self>) {
-        let mut cursors: BTreeMap<u64, PasswordCacheCursor> = BTreeMap::new();
+        let mut cursors: BTreeMap<u64, (PasswordCacheCursor, AnswersCursor)> = BTreeMap::new();
         let mut tick = tokio::time::interval(PASSWORDS_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -93,10 +116,23 @@ impl Logins {
                 .filter(|id| *id != self.replica.node_id())
                 .map(|id| (id, cursors.get(&id).copied().unwrap_or_default()))
                 .collect();
-            let copies = cursors
-                .iter_mut()
-                .map(|(id, cursor)| self.copy_password_checks(*id, cursor));
-            futures_util::future::join_all(copies).await;
+            let copies = cursors.iter_mut().map(|(id, (checks, answers))| {
+                join(self.copy_password_checks(*id, checks), self.copy_answers(*id, answers))
+            });
+            join_all(copies).await;
+        }
+    }
+
+    async fn copy_answers(&self, node_id: u64, cursor: &mut AnswersCursor) {
+        let services = self.authenticator.services();
+        let mut has_more = services.are_in_use();
+        while has_more
+            && let Ok(Some(page)) = LOGIN_ANSWERS
+                .send(&self.peers, node_id, cursor, PASSWORDS_INTERVAL)
+                .await
+        {
+            (*cursor, has_more) = (page.next, page.has_more);
+            services.learn(page);
         }
     }
 

@@ -16,7 +16,7 @@ use crate::disconnects::DISCONNECTS;
 use crate::drainer::DRAIN;
 use crate::issuer_keys::ISSUER_KEYS;
 use crate::lists::PAGE;
-use crate::logins::{PASSWORD_CHECKS, REFUSALS};
+use crate::logins::{LOGIN_ANSWERS, PASSWORD_CHECKS, REFUSALS};
 use crate::members::{ADDRESS, MEMBERS};
 use crate::status::{FIRST_STATUS, STATUS};
 
@@ -86,6 +86,14 @@ impl ServiceRequests {
                         .authenticator()
                         .password_checks_after(cursor)
                         .unwrap_or_default())
+                })
+            }),
+            kinds::LOGIN_ANSWERS => self.ask(|service| {
+                LOGIN_ANSWERS.answer(body, async move |cursor| {
+                    let authenticator = service.authenticator();
+                    Ok(authenticator
+                        .shares_password_checks()
+                        .then(|| authenticator.services().page(cursor)))
                 })
             }),
             kinds::ISSUER_KEYS => self.ask(|service| {

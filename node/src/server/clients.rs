@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Extension;
 use banyan_outbound::jobs::JobParts;
-use banyan_outbound::{jobs, provider, sinks};
+use banyan_outbound::{jobs, login_service, provider, sinks};
 use banyan_runtime::blocking;
 use banyan_runtime::tasks::Tasks;
 use banyan_security::OwnNames;
@@ -57,6 +57,8 @@ pub(super) fn serve_clients(
     service.start_chores(&chores);
     let keys = service.issuer_keys().clone().follow(provider::fetcher(service.clone()));
     chores.spawn("keys of issuers", keys);
+    let logins = service.logins().call_services(login_service::caller(service.clone()));
+    chores.spawn("login services", logins);
     let recovery = lost_administrator::follow_requests(service.clone(), Arc::clone(disk), settings.data_dir.clone());
     chores.spawn("administrator recovery", recovery);
     if settings.sys_interval_s > 0 {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// An authority whose JSON Web Tokens or client certificates are accepted, as set with `PUT /v1/security/issuers/{name}`. It has either
-/// `issuer` and `audience` with `keys` or `keys_url`, or `ca`.
+/// An authority whose JSON Web Tokens, client certificates or passwords are accepted, as set with `PUT /v1/security/issuers/{name}`. It
+/// has either `issuer` and `audience` with `keys` or `keys_url`, or `ca`, or `login_url`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IssuerSettings {
@@ -41,6 +41,19 @@ pub struct IssuerSettings {
     /// The certificates of its CAs, as PEM. The listeners must trust them too (`tls_client_ca`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
+    /// The URL of a service that checks the passwords of names that are no stored users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login_url: Option<String>,
+    /// The secret with which requests to `login_url` are signed, as for a webhook. It is never shown; a `PUT` without it keeps it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login_secret: Option<String>,
+    /// While that service fails, its last answer for a client counts until this many seconds after its expiry; by default 3600. With 0,
+    /// no earlier answer counts then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login_grace_s: Option<u64>,
+    /// Permits a `login_url` without TLS on another machine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub login_insecure: bool,
     /// The users that are refused: common names of certificates, or subjects of tokens. A `PUT` without this member keeps
     /// the list, so that a program that does not know it admits nobody by accident.
     #[serde(default, skip_serializing_if = "Option::is_none")]

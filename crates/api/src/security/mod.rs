@@ -1,6 +1,7 @@
 //! Users, roles, tokens, issuers, and the mode of security.
 
 mod issuer;
+mod login;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -9,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::issuer::{CheckJwt, CheckedJwt, Issuer, IssuerSettings, Jwk, Jwks};
+pub use self::login::{CheckLogin, CheckedLogin, LoginAnswer, LoginRequest};
 
 /// Maximum number of users, roles or tokens per page, and the default.
 pub const LIMIT_MAX: usize = 1_000;

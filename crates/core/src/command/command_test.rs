@@ -340,7 +340,7 @@ fn sync_changes() -> impl Iterator<Item = SyncChange> {
     others.into_iter().chain(writes).chain(jobs)
 }
 
-fn security_changes() -> [SecurityChange; 13] {
+fn security_changes() -> [SecurityChange; 14] {
     let user = User {
         roles: ["plant".into()].into(),
         password: Some("hash".into()),
@@ -388,6 +388,19 @@ fn security_changes() -> [SecurityChange; 13] {
                 ..Issuer::default()
             },
             clears_denied: false,
+            login_secret: String::new(),
+        },
+        SecurityChange::PutIssuer {
+            name: "fleet".into(),
+            issuer: Issuer {
+                login: Some(crate::security::LoginService {
+                    url: "https://app.example.org/login".to_owned(),
+                    grace_us: 6,
+                }),
+                ..Issuer::default()
+            },
+            clears_denied: false,
+            login_secret: "secret".to_owned(),
         },
         SecurityChange::DeleteIssuer("idp".into()),
         SecurityChange::UseTokens(vec!["t".into()]),

@@ -86,6 +86,8 @@ pub enum SecurityChange {
         issuer: Issuer,
         /// Whether an existing issuer forgets its denied names if `issuer` has none. Otherwise it keeps them.
         clears_denied: bool,
+        /// The secret for the login service of `issuer`, if it has one; empty: the stored secret stays.
+        login_secret: String,
     },
     /// Deletes an issuer.
     DeleteIssuer(Arc<str>),
@@ -121,6 +123,9 @@ impl SecurityChange {
         const ISSUER: &str = "an issuer with `ca`, `deny`, `keys_url` or its own claims";
         const IMPORTED_USER: Need = Need::of(HAS_IMPORTED_USERS, "a user with such a name, or with `password_hash`");
         Some(match self {
+            Self::PutIssuer { issuer, .. } if issuer.login.is_some() => {
+                Need::of(issuer.feature_level(), "an issuer with `login_url`")
+            }
             Self::PutIssuer {
                 clears_denied: true, ..
             } => Need::of(HAS_CA_ISSUERS, ISSUER),
@@ -170,18 +175,24 @@ impl SecurityChange {
             Self::DeleteUser(name) | Self::DeleteRole(name) | Self::DeleteToken(name) | Self::DeleteIssuer(name) => {
                 is_short(name)
             }
-            Self::PutIssuer { name, issuer, .. } => {
+            Self::PutIssuer {
+                name,
+                issuer,
+                login_secret,
+                ..
+            } => {
                 let roles = issuer
                     .roles
                     .iter()
                     .chain(&issuer.claim_roles)
                     .chain(&issuer.denied)
                     .map(AsRef::as_ref);
-                let mut texts = roles.chain([&**name, &issuer.issuer, &issuer.audience]);
+                let mut texts = roles.chain([&**name, &issuer.issuer, &issuer.audience, login_secret]);
                 issuer.roles.len().max(issuer.claim_roles.len()) <= SECURITY_LIST_MAX
                     && texts.all(is_short)
                     && issuer.keys.len().max(issuer.ca.as_ref().map_or(0, String::len)) <= ISSUER_KEYS_BYTES_MAX
                     && issuer.denied.len() <= ISSUER_DENIED_MAX
+                    && issuer.login.iter().all(|login| is_short(&login.url))
                     && issuer.claims.texts().count() <= SECURITY_LIST_MAX
                     && issuer.claims.texts().chain(issuer.keys_url.as_deref()).all(is_short)
             }
@@ -251,6 +262,7 @@ impl Body for ChangeSecurity {
                 name,
                 issuer,
                 clears_denied,
+                login_secret,
             } => {
                 put_name(
                     if *clears_denied {
@@ -262,6 +274,9 @@ impl Body for ChangeSecurity {
                     out,
                 );
                 issuer.encode(out);
+                if issuer.login.is_some() {
+                    put_field(out, login_secret.as_bytes());
+                }
             }
             SecurityChange::DeleteIssuer(name) => put_name(DELETE_ISSUER, name, out),
             SecurityChange::UseTokens(ids) => {
@@ -311,11 +326,16 @@ impl Body for ChangeSecurity {
                 token: Token::decode(reader)?,
             },
             DELETE_TOKEN => SecurityChange::DeleteToken(reader.text()?.into()),
-            kind @ (PUT_ISSUER | PUT_ISSUER_CLEARING) => SecurityChange::PutIssuer {
-                name: reader.text()?.into(),
-                issuer: Issuer::decode(reader)?,
-                clears_denied: kind == PUT_ISSUER_CLEARING,
-            },
+            kind @ (PUT_ISSUER | PUT_ISSUER_CLEARING) => {
+                let (name, issuer) = (reader.text()?.into(), Issuer::decode(reader)?);
+                let login_secret = issuer.login.as_ref().map(|_| reader.text()).transpose()?;
+                SecurityChange::PutIssuer {
+                    name,
+                    issuer,
+                    clears_denied: kind == PUT_ISSUER_CLEARING,
+                    login_secret: login_secret.unwrap_or_default(),
+                }
+            }
             DELETE_ISSUER => SecurityChange::DeleteIssuer(reader.text()?.into()),
             USE_TOKENS => SecurityChange::UseTokens(reader.list(|reader| reader.text().map(Into::into))?),
             SET_KEYS => SecurityChange::SetKeys {

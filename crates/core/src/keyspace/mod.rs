@@ -26,7 +26,7 @@
 //! | 0x24 Message | revision (u64), ordinal (u32) | [`Message`] | a session may still wait for it | [`message`] |
 //! | 0x30 Receipt | 0x01; 0x02, key; 0x03, log time (u64), key | totals; request and outcome; empty | a command with an idempotency key or a number was applied in the last ten minutes | [`receipt`] |
 //! | 0x40 Sync | table (u8), and its key | databases, documents, attachments | a database has them | [`sync`] |
-//! | 0x41 Secret | name of a job or sink | its credentials | it has some | [`sync`] |
+//! | 0x41 Secret | name of a job, sink or issuer | its credentials | it has some | [`sync`] |
 //! | 0x50 History | table (u8), and its key | definitions, changes, earlier values | a history has them | [`history`] |
 //!
 //! A *stored topic* is a topic name with `/` as 0x00; see [`topic`] for the reason. [`scan`] reads topics by filter,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{ClusterRight, Limits, Rule};
-use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_PROVIDERS, HAS_SECURITY, SPLITS_ROLES};
+use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_LOGIN_SERVICES, HAS_PROVIDERS, HAS_SECURITY, SPLITS_ROLES};
 
 /// Whether the rules apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -89,8 +89,10 @@ pub struct Token {
 
 /// The attribute of a user with the certificate of an issuer: its common name.
 pub const COMMON_NAME: &str = "cn";
+/// The attribute with which a login service vouches for a client identifier.
+pub(super) const CLIENT_ID: &str = "client_id";
 
-/// An authority whose JSON Web Tokens, or whose client certificates, are accepted.
+/// An authority whose JSON Web Tokens or client certificates are accepted, or whose service checks passwords.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Issuer {
     /// The value of the claim `iss`.
@@ -107,6 +109,8 @@ pub struct Issuer {
     pub splits_roles: Option<bool>,
     /// Instead of all these: the certificates of its CAs, as PEM.
     pub ca: Option<String>,
+    /// Instead of tokens and certificates: the service that checks the passwords of its users.
+    pub login: Option<LoginService>,
     /// The subjects or common names that are refused.
     pub denied: BTreeSet<Arc<str>>,
     /// The roles of all its users.
@@ -119,6 +123,15 @@ pub struct Issuer {
     pub created: u64,
     /// Revision of its last change.
     pub revision: u64,
+}
+
+/// A service that checks passwords. The secret with which its requests are signed has [a row of its own](crate::keyspace::sync).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LoginService {
+    /// The URL to which logins are posted.
+    pub url: String,
+    /// While the service fails, an expired answer counts for this much longer, microseconds. With 0, no earlier answer counts then.
+    pub grace_us: u64,
 }
 
 /// Paths to the claims in the tokens of an issuer.
@@ -146,7 +159,9 @@ impl Issuer {
     /// The level at which members can read it.
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
-        if self.splits_roles.is_some() {
+        if self.login.is_some() {
+            HAS_LOGIN_SERVICES
+        } else if self.splits_roles.is_some() {
             SPLITS_ROLES
         } else if self.keys_url.is_some() || self.claims != ClaimPaths::default() {
             HAS_PROVIDERS

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 
+use super::account::CLIENT_ID;
 use super::{
     Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Limits, Mode, Rights, Role, Rule, RuleSet, Subject,
     Token, User, deciding_rule,
@@ -399,7 +400,8 @@ impl<'a> Account<'a> {
                 user.bounds.name_client(client_id) || token.is_some_and(|token| token.bounds.name_client(client_id))
             }
             Self::Vouched(issuer, claims) => {
-                issuer.ca.is_some() && claims.attributes.get(COMMON_NAME).is_some_and(|name| name == client_id)
+                let is_named = |attribute| claims.attributes.get(attribute).is_some_and(|name| name == client_id);
+                issuer.ca.is_some() && is_named(COMMON_NAME) || issuer.login.is_some() && is_named(CLIENT_ID)
             }
         }
     }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::security::{Bounds, ClaimPaths, Claims, Credential, Issuer, Limits, Mode, Role, Rule, Token, User};
+use crate::security::{
+    Bounds, ClaimPaths, Claims, Credential, Issuer, Limits, LoginService, Mode, Role, Rule, Token, User,
+};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const CERTIFICATE: u8 = 0b001;
@@ -23,6 +25,9 @@ const KEYS_URL: u8 = 0b0_1000;
 const CLAIM_PATHS: u8 = 0b1_0000;
 const SPLIT_ROLES: u8 = 0b10_0000;
 const WHOLE_ROLES: u8 = 0b100_0000;
+/// A second byte of flags follows the fields of the first.
+const MORE: u8 = 0b1000_0000;
+const LOGIN: u8 = 0b1;
 const BY_TOKEN: u8 = 0b01;
 const BY_CLAIMS: u8 = 0b10;
 
@@ -147,7 +152,8 @@ impl Issuer {
                 | flag(self.keys_url.is_some(), KEYS_URL)
                 | flag(self.claims != ClaimPaths::default(), CLAIM_PATHS)
                 | flag(self.splits_roles == Some(true), SPLIT_ROLES)
-                | flag(self.splits_roles == Some(false), WHOLE_ROLES),
+                | flag(self.splits_roles == Some(false), WHOLE_ROLES)
+                | flag(self.login.is_some(), MORE),
         );
         out.extend_from_slice(&self.created.to_be_bytes());
         out.extend_from_slice(&self.revision.to_be_bytes());
@@ -169,10 +175,16 @@ impl Issuer {
         if self.claims != ClaimPaths::default() {
             self.claims.encode(out);
         }
+        if let Some(login) = &self.login {
+            out.push(LOGIN);
+            put_field(out, login.url.as_bytes());
+            out.extend_from_slice(&login.grace_us.to_be_bytes());
+        }
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(NOT_BEFORE | CA | DENIED | KEYS_URL | CLAIM_PATHS | SPLIT_ROLES | WHOLE_ROLES)?;
+        let flags =
+            reader.flags(NOT_BEFORE | CA | DENIED | KEYS_URL | CLAIM_PATHS | SPLIT_ROLES | WHOLE_ROLES | MORE)?;
         Ok(Self {
             splits_roles: match flags & (SPLIT_ROLES | WHOLE_ROLES) {
                 0 => None,
@@ -202,7 +214,20 @@ impl Issuer {
                     .filter(|claims| *claims != ClaimPaths::default())
                     .ok_or(DecodeError::Flags(flags))?,
             },
+            login: (flags & MORE != 0).then(|| LoginService::decode(reader)).transpose()?,
         })
+    }
+}
+
+impl LoginService {
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        match reader.u8()? {
+            LOGIN => Ok(Self {
+                url: reader.text()?,
+                grace_us: reader.u64()?,
+            }),
+            flags => Err(DecodeError::Flags(flags)),
+        }
     }
 }
 

@@ -32,6 +32,8 @@ use tokio_util::task::AbortOnDropHandle;
 use self::dial::Tls;
 use self::proxy::{Forwarding, HttpProxy};
 
+/// A connection that was unused for longer is not used again. Common servers close theirs after 2 to 5 s, which could cross a request.
+pub(crate) const IDLE_TIME_MAX: Duration = Duration::from_millis(1_500);
 /// Longest `Retry-After` that is observed.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 
@@ -156,6 +158,17 @@ impl Connection {
 }
 
 impl ConnectError {
+    /// Its text for the provider or login service of an issuer.
+    pub(crate) fn for_issuers(self) -> String {
+        match self {
+            Self::NotPermitted => "link-local addresses are not permitted".to_owned(),
+            Self::Tls(error) => {
+                format!("TLS: {error}; for a private CA, start the nodes with the variable SSL_CERT_FILE")
+            }
+            other => other.to_string(),
+        }
+    }
+
     /// Its text for a job.
     pub(crate) fn with_settings_of_jobs(&self) -> String {
         match self {

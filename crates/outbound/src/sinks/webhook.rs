@@ -7,29 +7,24 @@ use axum::extract::Request;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use banyan_api::messages::MessageItem;
-use banyan_api::record::{decode_base64, encode_base64};
 use banyan_api::sink::{SinkCredential, SinkItem, SinkItemContent};
 use banyan_api::url::RemoteUrl;
 use banyan_service::Service;
 use banyan_service::record::{self, Shown};
 use banyan_service::sinks::{Content, Definition, Item, Secrets};
 use futures_util::StreamExt;
-use ring::hmac;
 use tokio::time::{Instant, timeout};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::Permitted;
 use super::target::{Blame, TargetError};
-use crate::connection::{Connection, Connector, excerpt, retry_after};
+use crate::connection::{Connection, Connector, IDLE_TIME_MAX, excerpt, retry_after};
+use crate::signature::{SigningKey, sign};
 
-/// A connection that was unused for longer is not used again. Common servers close theirs after 2 to 5 s, which could cross a request.
-const IDLE_TIME_MAX: Duration = Duration::from_millis(1_500);
 /// The most of a response that is read, bytes.
 const BODY_BYTES_MAX: usize = 16 * 1024;
 /// Time for the body of a response. The status alone decides.
 const BODY_TIME: Duration = Duration::from_secs(1);
-/// Shortest key, as the standard demands, bytes.
-const KEY_BYTES_MIN: usize = 24;
 
 /// Headers that belong to the connection or to the sink.
 const RESERVED_HEADERS: [&str; 13] = [
@@ -50,7 +45,7 @@ const RESERVED_HEADERS: [&str; 13] = [
 
 enum Proof {
     None,
-    Signature(Box<hmac::Key>),
+    Signature(Box<SigningKey>),
     Token(String),
 }
 
@@ -87,7 +82,11 @@ impl Webhook {
         }
         let proof = match definition.credential.zip(secrets.credential.as_deref()) {
             None => Proof::None,
-            Some((SinkCredential::Secret, secret)) => Proof::Signature(key_of(secret)?.into()),
+            Some((SinkCredential::Secret, secret)) => Proof::Signature(
+                SigningKey::parse(secret)
+                    .map_err(|advice| format!("secret: {advice}"))?
+                    .into(),
+            ),
             Some((SinkCredential::Token, token)) if token.bytes().all(|byte| byte.is_ascii_graphic()) => {
                 Proof::Token(token.to_owned())
             }
@@ -187,29 +186,17 @@ impl Webhook {
         let mut hash = Xxh3::new();
         hash.update(self.sink_id.as_bytes());
         hash.update(&body);
-        let (id, time_s) = (
-            format!("msg_{:032x}", hash.digest128()),
-            self.service.now_us() / 1_000_000,
-        );
+        let id = format!("msg_{:032x}", hash.digest128());
         let request = Request::post(&self.url.path)
             .header(CONTENT_TYPE, "application/json")
             .header(USER_AGENT, "banyan")
-            .header("banyan-sink", &self.sink_name)
-            .header("webhook-id", &id)
-            .header("webhook-timestamp", time_s);
-        let request = match &self.proof {
-            Proof::None => request,
-            Proof::Token(token) => request.header(AUTHORIZATION, format!("Bearer {token}")),
-            Proof::Signature(key) => {
-                let mut signed = hmac::Context::with_key(key);
-                signed.update(format!("{id}.{time_s}.").as_bytes());
-                signed.update(&body);
-                request.header(
-                    "webhook-signature",
-                    format!("v1,{}", encode_base64(signed.sign().as_ref())),
-                )
-            }
+            .header("banyan-sink", &self.sink_name);
+        let (request, key) = match &self.proof {
+            Proof::None => (request, None),
+            Proof::Token(token) => (request.header(AUTHORIZATION, format!("Bearer {token}")), None),
+            Proof::Signature(key) => (request, Some(&**key)),
         };
+        let request = sign(request, &id, self.service.now_us(), &body, key);
         let mut request = request.body(Body::from(body)).map_err(TargetError::new)?;
         request.headers_mut().extend(self.headers.clone());
         Ok(request)
@@ -232,15 +219,6 @@ fn headers_of(secrets: &Secrets, proof: &Proof) -> Result<HeaderMap, String> {
         }
     }
     Ok(headers)
-}
-
-fn key_of(secret: &str) -> Result<hmac::Key, String> {
-    match decode_base64(secret.strip_prefix("whsec_").unwrap_or(secret)) {
-        Ok(key) if key.len() >= KEY_BYTES_MIN => Ok(hmac::Key::new(hmac::HMAC_SHA256, &key)),
-        _ => Err(format!(
-            "secret: write at least {KEY_BYTES_MIN} bytes in base64, such as the output of `echo whsec_$(openssl rand -base64 32)`"
-        )),
-    }
 }
 
 /// Returns whether `body` has ended.

@@ -17,7 +17,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use self::keys::PublicKey;
 pub use self::keys::usable_keys;
 use self::payload::Payload;
-pub(crate) use self::payload::SPLIT_ADVICE;
+pub(crate) use self::payload::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, SPLIT_ADVICE, attribute};
 
 /// How nearly every token begins: `{"` in base64.
 const PREFIX: &str = "eyJ";
@@ -122,7 +122,7 @@ impl<'a> Verdict<'a> {
         for (name, issuer) in directory
             .issuers()
             .iter()
-            .filter(|(_, issuer)| issuer.ca.is_none() && issuer.issuer == iss)
+            .filter(|(_, issuer)| issuer.ca.is_none() && issuer.login.is_none() && issuer.issuer == iss)
         {
             match token.check_origin(issuer) {
                 // No later issuer may admit a user whom this one denies.

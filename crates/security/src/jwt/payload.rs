@@ -16,9 +16,9 @@ const LISTS: [&str; 3] = ["scope", "scp", "roles"];
 /// Claims with a companion `…_verified`.
 const VERIFIABLE: [&str; 2] = ["email", "phone_number"];
 /// Number of claims that are attributes under their own names.
-const ATTRIBUTES_MAX: usize = 32;
+pub(crate) const ATTRIBUTES_MAX: usize = 32;
 /// Longest value of an attribute, bytes.
-const ATTRIBUTE_BYTES_MAX: usize = 256;
+pub(crate) const ATTRIBUTE_BYTES_MAX: usize = 256;
 
 /// Follows a refusal if [`Payload::has_unsplit_roles`].
 pub(crate) const SPLIT_ADVICE: &str = "a word in the token's claim is a role, but the claim is read as one value; if spaces separate its \
@@ -176,7 +176,8 @@ fn is_unused(name: &str, issuer: &Issuer) -> bool {
     !REGISTERED.contains(&name) && !issuer.claims.attributes.contains_key(name)
 }
 
-fn attribute(value: &Value) -> Option<String> {
+/// `value` as the text for a placeholder.
+pub(crate) fn attribute(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => (text.len() <= ATTRIBUTE_BYTES_MAX).then(|| text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),

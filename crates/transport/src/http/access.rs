@@ -384,6 +384,7 @@ async fn admit(http: &Http, needs: Needs, login: &Login) -> Result<Arc<Access>, 
             LoginError::Invalid | LoginError::ClientId => ProblemKind::InvalidCredentials,
             LoginError::Required => ProblemKind::CredentialsRequired,
             LoginError::TooManyAttempts => ProblemKind::TooManyRequests,
+            LoginError::Unavailable => return Failure::unavailable(&error.to_string()),
         };
         let needs_first =
             authenticator.requires_credentials() && authenticator.rules().directory().administrators().is_empty();

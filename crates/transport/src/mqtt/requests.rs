@@ -255,6 +255,7 @@ impl Task {
                     LoginError::Required => ReasonCode::NotAuthorized,
                     LoginError::ClientId => ReasonCode::ClientIdentifierNotValid,
                     LoginError::TooManyAttempts => ReasonCode::ConnectionRateExceeded,
+                    LoginError::Unavailable => ReasonCode::ServerUnavailable,
                 };
                 self.refuse(reason, error.to_string());
             }

@@ -14,7 +14,7 @@ use super::{ADMIN, By, PASSWORD, ask_at, basic, login, secured_cluster};
 use crate::sinks::hook::Hook;
 
 /// Routes that write no more than single topics and documents, or nothing. All others but reads need a request in [`CHANGES`].
-const WITHOUT_LINE: [&str; 15] = [
+const WITHOUT_LINE: [&str; 16] = [
     "PUT /v1/topics",
     "PATCH /v1/topics",
     "PUT /v1/topics/",
@@ -28,6 +28,7 @@ const WITHOUT_LINE: [&str; 15] = [
     "POST /couch/{*path}",
     "POST /v1/security/check",
     "POST /v1/security/check-jwt",
+    "POST /v1/security/check-login",
     // These two are below.
     "POST /couch/_session",
     "DELETE /couch/_session",

@@ -189,6 +189,7 @@ const REQUESTS: &[Request] = &[
         .with(r#"{"user":"other","action":"read","topic":"plant/1"}"#)
         .note("about others"),
     to("POST", "/v1/security/check-jwt").with(r#"{"token":""}"#),
+    to("POST", "/v1/security/check-login").with(r#"{"user":"x","password":"y"}"#),
     to("GET", "/v1/security/refusals"),
     to("GET", "/v1/security/users"),
     to("GET", "/v1/security/users/{name}").at("/v1/security/users/other"),

@@ -16,8 +16,10 @@
 //! limits  sessions u64 | writes a second u64 | bytes a second u64; 0: none
 //! token   flags u8: bit 0 expires, 1 parent, 2 minted, 3 ends by disuse, 4 was used | hash, 32 bytes | revision u64 | created_at_us u64
 //!         | expires_at_us u64 if bit 0 | parent if bit 1 | idle_us u64 if bit 3 | last_used_us u64 if bit 4 | bounds | user | note | rule*
-//! issuer  flags u8: bit 0 not_before, 1 CA, 2 denies, 3 URL, 4 paths | created u64 | revision u64 | not_before_us u64 if bit 0 | issuer
-//!         | audience | keys | role* | claimed role* | CA if bit 1 | denied name* if bit 2 | URL of the keys if bit 3 | paths if bit 4
+//! issuer  flags u8: bit 0 not_before, 1 CA, 2 denies, 3 URL, 4 paths, 5 splits roles, 6 does not, 7 more | created u64 | revision u64
+//!         | not_before_us u64 if bit 0 | issuer | audience | keys | role* | claimed role* | CA if bit 1 | denied name* if bit 2
+//!         | URL of the keys if bit 3 | paths if bit 4 | more if bit 7
+//! more    flags u8: bit 0 login service | its URL | grace_us u64
 //! paths   of the audience* | of roles* | (value | role)* | (attribute | path)*
 //! credential  flags u8: bit 0 token, 1 claims | created u64 | user | token if bit 0 | claims if bit 1
 //! claims  issued_at_us u64 | expires_at_us u64 | role* | (attribute | value)*
@@ -178,6 +180,10 @@ mod tests {
         let issuer = Issuer {
             keys_url: Some("https://id.example.org/keys".to_owned()),
             splits_roles: Some(true),
+            login: Some(crate::security::LoginService {
+                url: "https://app.example.org/login".to_owned(),
+                grace_us: 9,
+            }),
             claims: crate::security::ClaimPaths {
                 audience: vec!["azp".to_owned()],
                 roles: vec!["a.b".to_owned()],

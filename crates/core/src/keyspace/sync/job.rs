@@ -41,6 +41,12 @@ pub fn sink_secret_key(name: &str) -> Bytes {
     secret_key(&format!("sink/{name}"))
 }
 
+/// Key of the secret for the login service of the issuer `name`.
+#[must_use]
+pub fn login_secret_key(name: &str) -> Bytes {
+    secret_key(&format!("issuer/{name}"))
+}
+
 /// Key of the secret of the job `name`.
 #[must_use]
 pub fn secret_key(name: &str) -> Bytes {

@@ -30,7 +30,7 @@ use bytes::Bytes;
 pub use self::blob::{Blob, blob_key, piece_key};
 pub use self::database::{Database, Phase, Subtree};
 pub use self::document::{Document, LostEdit, change_key, content_key, position_of_key};
-pub use self::job::{Job, secret_key, sink_secret_key};
+pub use self::job::{Job, login_secret_key, secret_key, sink_secret_key};
 pub use self::local::{Local, local_age_key};
 pub use self::sink::{Sink, SinkQueue, own_backlog};
 use super::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic, topic_of_stored};

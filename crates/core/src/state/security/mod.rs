@@ -8,18 +8,21 @@ mod upkeep;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::work::ROW_WORK;
-use super::{OpenError, Outcome, State};
-use crate::command::ChangeSecurity;
+use super::{OpenError, Outcome, State, StateSnapshot};
+use crate::command::{ChangeSecurity, SecurityChange};
 use crate::keyspace::KeyKind;
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
+use crate::keyspace::sync::login_secret_key;
 use crate::limits::{
     ISSUER_KEYS_BYTES_MAX, RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX, SECURITY_ISSUERS_MAX, SECURITY_LIST_MAX,
     SECURITY_ROLES_MAX, SECURITY_TEXT_BYTES_MAX, SECURITY_TOKENS_MAX, SECURITY_USERS_MAX,
 };
 use crate::planted::{Bug, planted};
 use crate::security::{Directory, Mode};
-use crate::store::{Direction, StoreSnapshot};
+use crate::store::{Direction, StoreError, StoreSnapshot};
 
 /// Why a change of security is not possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -121,9 +124,35 @@ impl State {
         let settings = SecurityRow::Settings(next.settings());
         let old = (former.revision() > 0).then(|| SecurityRow::Settings(former.settings()).value());
         self.replace_row(settings.key(), old.flatten(), settings.value());
+        self.store_login_secret(&request.change, &former, &next);
         self.position.revision = revision;
         self.definitions.directory = Arc::new(next);
         Outcome::SecurityChanged { revision, revokes }
+    }
+
+    /// An issuer has a secret only as long as it has a login service.
+    fn store_login_secret(&mut self, change: &SecurityChange, former: &Directory, next: &Directory) {
+        let (name, secret) = match change {
+            SecurityChange::PutIssuer { name, login_secret, .. } => (name, login_secret.as_str()),
+            SecurityChange::DeleteIssuer(name) => (name, ""),
+            _ => return,
+        };
+        let has_service = |directory: &Directory| directory.issuer(name).is_some_and(|issuer| issuer.login.is_some());
+        match (has_service(former), has_service(next)) {
+            (_, true) if !secret.is_empty() => self.store_secret(&login_secret_key(name), secret.as_bytes()),
+            (true, false) => self.store_secret(&login_secret_key(name), &[]),
+            _ => {}
+        }
+    }
+}
+
+impl StateSnapshot {
+    /// The secret for the login service of the issuer `name`. A restored cluster has none.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn login_secret(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
+        self.store.get(&login_secret_key(name))
     }
 }
 
@@ -162,7 +191,7 @@ impl Directory {
     }
 
     /// The stored row with the key of `row`.
-    fn row(&self, row: &SecurityRow) -> Option<bytes::Bytes> {
+    fn row(&self, row: &SecurityRow) -> Option<Bytes> {
         let stored = match row {
             SecurityRow::Settings(_) => SecurityRow::Settings(self.settings()),
             SecurityRow::User(name, _) => SecurityRow::User(Arc::clone(name), self.user(name).cloned()),

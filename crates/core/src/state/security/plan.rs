@@ -190,6 +190,7 @@ impl Directory {
                 name,
                 issuer,
                 clears_denied,
+                ..
             } => self.plan_issuer(name, issuer, *clears_denied, revision)?,
             SecurityChange::DeleteIssuer(name) => {
                 if self.issuer(name).is_none() {

@@ -228,6 +228,7 @@ fn an_issuer_keeps_its_denied_names_unless_they_are_replaced_or_cleared() {
                 ..Issuer::default()
             },
             clears_denied,
+            login_secret: String::new(),
         });
         let denied = &node.state.definitions.directory.issuer("idp").unwrap().denied;
         denied.iter().map(ToString::to_string).collect::<Vec<_>>()
@@ -248,6 +249,7 @@ fn an_issuer_gives_existing_roles() {
             ..Issuer::default()
         },
         clears_denied: false,
+        login_secret: String::new(),
     };
     let refused = |refusal| Outcome::SecurityRefused(refusal);
     assert_eq!(
@@ -411,6 +413,7 @@ fn put_issuer(name: &str, url: &str) -> SecurityChange {
         name: name.into(),
         issuer,
         clears_denied: false,
+        login_secret: String::new(),
     }
 }
 

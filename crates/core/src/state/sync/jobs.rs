@@ -124,7 +124,7 @@ impl State {
         self.definitions.jobs.extend(new.map(|job| (name, job)));
     }
 
-    fn store_secret(&mut self, key: &[u8], secret: &[u8]) {
+    pub(in crate::state) fn store_secret(&mut self, key: &[u8], secret: &[u8]) {
         match secret {
             [] => self.layer.delete(key),
             _ => self.layer.put(key, Bytes::copy_from_slice(secret)),

@@ -9,7 +9,7 @@ use super::{DELETE, GET, POST, PUT, Route, route};
 use crate::http::access::Needs::{ByHandler, Security};
 use crate::http::openapi::Values::{Flag, Text};
 use crate::http::openapi::{Description, Parameter, call, path, query, schema};
-use crate::http::security::{self, check, issuers, me, roles, sign_in, tokens, users};
+use crate::http::security::{self, check, issuers, login_services, me, roles, sign_in, tokens, users};
 
 const NAME: Parameter = path(
     "name",
@@ -46,10 +46,14 @@ fn checks() -> Vec<Route> {
     let check_jwt = call("check_jwt", "Explain a JSON Web Token")
         .body::<CheckJwt>(r#"{"token":"JWT"}"#)
         .returns::<CheckedJwt>();
+    let check_login = call("check_login", "Ask a login service, and explain its answer")
+        .body::<CheckLogin>(r#"{"user":"0042","password":"PASSWORD"}"#)
+        .returns::<CheckedLogin>();
     let refusals = call("list_refusals", "List recent refusals").returns::<Refusals>();
     vec![
         route(POST, "/v1/security/check", ByHandler, check::post).is(check),
         route(POST, "/v1/security/check-jwt", Security, issuers::check_jwt).is(check_jwt),
+        route(POST, "/v1/security/check-login", Security, login_services::check_login).is(check_login),
         route(GET, "/v1/security/refusals", Security, security::refusals).is(refusals),
     ]
 }
@@ -80,10 +84,11 @@ fn accounts() -> Vec<Route> {
         .with(&[KEEP_CONNECTIONS])
         .body::<UserSettings>(r#"{"roles":["gardener"],"password":"PASSWORD"}"#);
     let put_role = named("put_role", "Set a role").body::<RoleSettings>(r#"{"rules":["allow read plants/#"]}"#);
-    let put_issuer = named("put_issuer", "Set an issuer of JWTs or client certificates").body::<IssuerSettings>(
-        r#"{"issuer":"https://id.example.org","audience":"banyan",
+    let put_issuer = named("put_issuer", "Set an issuer of JWTs, client certificates or logins")
+        .body::<IssuerSettings>(
+            r#"{"issuer":"https://id.example.org","audience":"banyan",
             "keys":{"keys":[{"kty":"OKP","crv":"Ed25519","x":"PUBLIC KEY"}]}}"#,
-    );
+        );
     vec![
         route(GET, "/v1/security/users", Security, users::list).is(list::<User>("list_users", "List users")),
         route(GET, USER, Security, users::get).is(get::<User>("get_user", "Read a user", NAME)),

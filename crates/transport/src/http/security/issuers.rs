@@ -1,4 +1,4 @@
-//! `/v1/security/issuers`: whose JSON Web Tokens or client certificates are accepted.
+//! `/v1/security/issuers`: whose JSON Web Tokens, client certificates or passwords are accepted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use banyan_core::security::{ClaimPaths, Directory, Issuer, is_name};
 use banyan_runtime::tasks;
 use banyan_security::{Cluster, usable_authorities, usable_keys};
 
+use super::login_services::{service_of, try_service};
 use super::users::end_sessions;
 use super::{ACCOUNT_NAME, answer, apply, change, invalid, list_of, one_of};
 use crate::http::access::{Caller, sentence};
@@ -40,6 +41,8 @@ pub(in crate::http) async fn put(
 ) -> Answer {
     let name: Arc<str> = Arc::from(target.name(&ACCOUNT_NAME)?);
     let settings = body.read().await?;
+    let login = service_of(&caller, &name, &settings)?;
+    let has_service = login.is_some();
     let (keys, ca) = trust_of(&settings)?;
     let claims = claims_of(&settings)?;
     let url = settings.keys_url.as_deref().map(RemoteUrl::parse_document).transpose();
@@ -63,6 +66,7 @@ pub(in crate::http) async fn put(
         claims,
         splits_roles: settings.split_roles,
         ca,
+        login,
         denied: settings.deny.as_deref().map(names).unwrap_or_default(),
         roles: names(&settings.roles),
         claim_roles: names(&settings.claim_roles),
@@ -74,10 +78,12 @@ pub(in crate::http) async fn put(
         name: Arc::clone(&name),
         issuer,
         clears_denied,
+        login_secret: settings.login_secret.unwrap_or_default(),
     };
     let changed = apply(&caller, &headers, put).await?;
     let warnings = match url {
         Some(url) => fetch_keys(&caller, name, &url).await,
+        None if has_service => try_service(&caller, &name).await,
         None => Vec::new(),
     };
     answer(&caller, &changed, warnings).await
@@ -87,7 +93,7 @@ pub(in crate::http) async fn put(
 async fn fetch_keys(caller: &Caller, name: Arc<str>, url: &RemoteUrl) -> Vec<String> {
     let failure = caller.service.issuer_keys().renew_keys(name).await.err();
     let mut warnings = Vec::from_iter(failure.map(|error| format!("Cannot fetch the keys: {error}.")));
-    if !url.has_tls && !["localhost", "127.0.0.1", "[::1]"].contains(&url.host.as_str()) {
+    if url.is_exposed() {
         warnings.push(
             "The keys are fetched without TLS, so the network in between can forge any user. Use https.".to_owned(),
         );
@@ -115,7 +121,13 @@ fn claims_of(settings: &api::IssuerSettings) -> Result<ClaimPaths, Failure> {
         .chain(claims.attributes.values());
     let is_for_tokens =
         claims != ClaimPaths::default() || settings.keys_url.is_some() || settings.split_roles.is_some();
-    let mistake = if settings.ca.is_some() && is_for_tokens {
+    let has_trust = settings.ca.is_some()
+        || !settings.issuer.is_empty()
+        || !settings.audience.is_empty()
+        || !settings.keys.keys.is_empty();
+    let mistake = if settings.login_url.is_some() && (is_for_tokens || has_trust) {
+        "login_url: an issuer with a login service has no settings for tokens or certificates; set another issuer for those.".to_owned()
+    } else if settings.ca.is_some() && is_for_tokens {
         "ca: an issuer of certificates has no `keys_url` and no claims; set another issuer for tokens.".to_owned()
     } else if let Some(path) = paths.find(|path| path.is_empty() || path.starts_with(['$', '/', '.'])) {
         format!("`{path}` is not a claim: write its name, or a path such as `realm_access.roles`.")
@@ -141,8 +153,9 @@ fn claims_of(settings: &api::IssuerSettings) -> Result<ClaimPaths, Failure> {
 fn trust_of(settings: &api::IssuerSettings) -> Result<(String, Option<String>), Failure> {
     let claims = [&settings.issuer, &settings.audience].map(String::is_empty);
     match &settings.ca {
+        _ if settings.login_url.is_some() => Ok((String::new(), None)),
         None if claims.contains(&true) => Err(invalid(
-            "issuer, audience: write the claims `iss` and `aud` of the tokens; for client certificates, give `ca` instead.",
+            "issuer, audience: write the claims `iss` and `aud` of the tokens; for client certificates, give `ca` instead, and for a login service `login_url`.",
         )),
         // Those in the request are from an earlier fetch, and may have been withdrawn since.
         None if settings.keys_url.is_some() => Ok((String::new(), None)),
@@ -174,6 +187,7 @@ pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, heade
 
 fn render(name: &str, issuer: &Issuer) -> api::Issuer {
     let names = |names: &BTreeSet<Arc<str>>| -> Vec<_> { names.iter().map(ToString::to_string).collect() };
+    let login = issuer.login.as_ref();
     api::Issuer {
         name: name.to_owned(),
         settings: api::IssuerSettings {
@@ -187,6 +201,11 @@ fn render(name: &str, issuer: &Issuer) -> api::Issuer {
             role_values: issuer.claims.role_values.clone(),
             attributes: issuer.claims.attributes.clone(),
             ca: issuer.ca.clone(),
+            login_url: login.map(|login| login.url.clone()),
+            login_secret: None,
+            login_grace_s: login.map(|login| login.grace_us / 1_000_000),
+            login_insecure: login
+                .is_some_and(|login| RemoteUrl::parse_document(&login.url).is_ok_and(|url| url.is_exposed())),
             deny: Some(names(&issuer.denied)).filter(|deny| !deny.is_empty()),
             roles: names(&issuer.roles),
             claim_roles: names(&issuer.claim_roles),

@@ -2,6 +2,7 @@
 
 pub(super) mod check;
 pub(super) mod issuers;
+pub(super) mod login_services;
 pub(super) mod me;
 mod passwords;
 pub(super) mod roles;

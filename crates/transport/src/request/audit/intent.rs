@@ -260,9 +260,15 @@ fn of_security(change: &SecurityChange) -> String {
             name,
             issuer,
             clears_denied,
+            login_secret,
         } => format!(
             "issuer {name} set: {}, roles {}, claim_roles {}, not_before {}, deny {}",
-            if issuer.ca.is_some() { "a CA" } else { &issuer.issuer },
+            match (&issuer.login, &issuer.ca) {
+                (Some(login), _) if login_secret.is_empty() => format!("logins at {}", login.url),
+                (Some(login), _) => format!("logins at {} with a new secret", login.url),
+                (None, Some(_)) => "a CA".to_owned(),
+                (None, None) => issuer.issuer.clone(),
+            },
             list(&issuer.roles),
             list(&issuer.claim_roles),
             or_none(issuer.not_before_us),

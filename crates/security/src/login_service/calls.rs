@@ -1,0 +1,94 @@
+//! Calls of login services: bounded, and equal ones joined.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use banyan_api::security::{LoginAnswer, LoginRequest};
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
+
+use super::addressee::Addressee;
+use super::answers::{Answer, Key};
+use crate::LoginError;
+use crate::keyed_semaphore::KeyedSemaphore;
+use crate::password_cache::Fingerprint;
+
+/// Number of calls that a node has under way for one issuer.
+const CALLS_MAX: usize = 256;
+/// Number of those for clients of one address.
+const CALLS_PER_ADDRESS_MAX: usize = 64;
+/// The longest wait for a turn.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// The response of a login service: `None` if it refuses the login. The error is a text for operators, without the password.
+pub type ServiceResponse = Result<Option<LoginAnswer>, String>;
+
+/// Posts a login to a URL, and ends within seconds.
+pub type CallService = Box<dyn Fn(String, LoginRequest) -> BoxFuture<'static, ServiceResponse> + Send + Sync>;
+
+pub(super) type Outcome = Result<Arc<Answer>, LoginError>;
+type Running = BTreeMap<(Key, Fingerprint, IpAddr), Shared<BoxFuture<'static, Outcome>>>;
+
+pub(super) struct Calls {
+    /// Weak, because the function holds the node's service.
+    pub(super) call: OnceLock<Weak<CallService>>,
+    by_address: KeyedSemaphore<(Arc<str>, IpAddr)>,
+    by_issuer: KeyedSemaphore<Arc<str>>,
+    running: Arc<Mutex<Running>>,
+}
+
+impl Calls {
+    pub(super) fn new() -> Self {
+        Self {
+            call: OnceLock::new(),
+            by_address: KeyedSemaphore::new(CALLS_PER_ADDRESS_MAX),
+            by_issuer: KeyedSemaphore::new(CALLS_MAX),
+            running: Arc::default(),
+        }
+    }
+
+    /// Calls the service at once.
+    pub(super) fn post(&self, addressee: Addressee<'_>) -> BoxFuture<'static, ServiceResponse> {
+        match self.call.get().and_then(Weak::upgrade) {
+            Some(call) => call(addressee.service.url.clone(), addressee.request()),
+            None => std::future::ready(Err("the node is starting or stopping".to_owned())).boxed(),
+        }
+    }
+
+    /// Calls the service in its turn, or joins an equal call. `record` gets the response of a new call even if the client has left.
+    /// `None` if there was no turn.
+    pub(super) async fn join(
+        &self,
+        addressee: Addressee<'_>,
+        record: impl FnOnce(ServiceResponse) -> Outcome + Send + 'static,
+    ) -> Option<Outcome> {
+        let (issuer, address) = (addressee.name, addressee.login.address.to_canonical());
+        let id = (addressee.key(), addressee.fingerprint(), address);
+        let equal = self.running.lock().get(&id).cloned();
+        if let Some(call) = equal {
+            return Some(call.await);
+        }
+        let turns = async {
+            let of_address = self.by_address.take((Arc::clone(issuer), address)).await;
+            (of_address, self.by_issuer.take(Arc::clone(issuer)).await)
+        };
+        let turns = tokio::time::timeout(TURN_WAIT_MAX, turns).await.ok()?;
+        let start = || {
+            let (response, running) = (self.post(addressee), Arc::clone(&self.running));
+            let task = tokio::spawn(async move {
+                let outcome = record(response.await);
+                running.lock().remove(&id);
+                drop(turns);
+                outcome
+            });
+            task.map(|ended| ended.unwrap_or(Err(LoginError::Unavailable)))
+                .boxed()
+                .shared()
+        };
+        let call = self.running.lock().entry(id).or_insert_with(start).clone();
+        Some(call.await)
+    }
+}

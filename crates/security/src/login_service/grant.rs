@@ -1,0 +1,67 @@
+//! What a login service has granted to a client.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use banyan_api::security::LoginAnswer;
+use banyan_core::security::{Claims, Issuer, is_name};
+use serde::{Deserialize, Serialize};
+
+use crate::jwt::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, attribute};
+
+/// The lifetime of an answer that states none, seconds.
+const DEFAULT_LIFETIME_S: u64 = 24 * 3600;
+
+/// An accepting answer, as far as it has an effect.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Grant {
+    roles: BTreeSet<String>,
+    attributes: BTreeMap<String, String>,
+    pub(super) lifetime_us: u64,
+}
+
+impl Grant {
+    /// Also returns the roles that `issuer` may not give. The error is a text for operators.
+    pub(super) fn of(answer: LoginAnswer, issuer: &Issuer) -> Result<(Self, BTreeSet<String>), String> {
+        // Without one of its attributes, a client would have other rights than the service means.
+        let attributes = answer.attributes.iter().filter(|(_, value)| !value.is_null());
+        let attributes =
+            attributes.map(|(name, value)| Some((name.clone(), attribute(value).filter(|_| is_name(name))?)));
+        let attributes = attributes.collect::<Option<BTreeMap<_, _>>>();
+        let attributes = attributes.filter(|all| all.len() <= ATTRIBUTES_MAX).ok_or_else(|| {
+            format!(
+                "its answer may have {ATTRIBUTES_MAX} `attributes`: texts of at most {ATTRIBUTE_BYTES_MAX} bytes or numbers, under \
+                 names without / + # :"
+            )
+        })?;
+        if answer.expires_in == Some(0) {
+            return Err("its answer has `expires_in` 0; omit that, or refuse with 403".to_owned());
+        }
+        let roles = answer.roles.into_iter();
+        let (roles, others) = roles.partition(|role| issuer.claim_roles.contains(role.as_str()));
+        let grant = Self {
+            roles,
+            attributes,
+            lifetime_us: answer
+                .expires_in
+                .unwrap_or(DEFAULT_LIFETIME_S)
+                .saturating_mul(1_000_000),
+        };
+        Ok((grant, others))
+    }
+
+    pub(super) fn claims(&self, issued_at_us: u64, expires_at_us: u64) -> Claims {
+        Claims {
+            roles: self.roles.iter().map(|role| role.as_str().into()).collect(),
+            attributes: self.attributes.clone(),
+            issued_at_us,
+            expires_at_us,
+        }
+    }
+
+    /// Its approximate memory, bytes.
+    pub(super) fn held_bytes(&self) -> usize {
+        let texts = self.roles.iter().chain(self.attributes.iter().flat_map(<[_; 2]>::from));
+        let nodes = 300 * usize::from(!self.roles.is_empty()) + 550 * usize::from(!self.attributes.is_empty());
+        nodes + texts.map(|text| 32 + text.len()).sum::<usize>()
+    }
+}

@@ -1,0 +1,285 @@
+//! Logins that the service of an issuer checks.
+//!
+//! A node asks the service at each login, unless it has an answer of the last minute. If the service fails or is slow, the last answer
+//! for that client and password counts, until the issuer's grace after its expiry. Without one the client is told "unavailable".
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `addressee` | which service a password may be sent to |
+//! | `calls` | the bounds of calls |
+//! | `grant` | what an answer permits |
+//! | `answers` | the last answers, shared between nodes |
+
+mod addressee;
+mod answers;
+mod calls;
+mod grant;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_api::security::CheckedLogin;
+use banyan_core::security::{Credential, Directory};
+use banyan_runtime::log_limit::LogLimit;
+use banyan_runtime::swept_map::SweptMap;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+
+pub(crate) use self::addressee::Addressee;
+use self::answers::{Answer, Answers, Key};
+pub use self::answers::{AnswersCursor, AnswersPage};
+pub use self::calls::{CallService, ServiceResponse};
+use self::calls::{Calls, Outcome};
+use self::grant::Grant;
+use crate::attempts::Attempts;
+use crate::{Login, LoginError, Rules};
+
+/// An answer spares further calls for this long, microseconds. Clients of HTTP send their password with each request.
+const FRESH_US: u64 = 60 * 1_000_000;
+/// A known client waits this long for a new answer.
+const KNOWN_WAIT_MAX: Duration = Duration::from_secs(2);
+/// After a failed call for a known client, its logins cause no call for this long.
+const PAUSE: Duration = Duration::from_secs(10);
+/// A failure is reported for this long.
+const FAILURE_SHOWN: Duration = Duration::from_secs(60);
+
+/// The login services of all issuers; cheap to clone.
+#[derive(Clone)]
+pub struct LoginServices(Arc<Inner>);
+
+struct Inner {
+    rules: Rules,
+    calls: Calls,
+    answers: Mutex<Answers>,
+    attempts: Attempts,
+    /// The end of the [`PAUSE`] of each client.
+    paused: Mutex<SweptMap<Key, Instant>>,
+    /// The last failure of each issuer.
+    failures: Mutex<BTreeMap<Arc<str>, (Instant, String)>>,
+    failure_log: LogLimit,
+}
+
+impl LoginServices {
+    /// `epoch` differs at each start.
+    pub(crate) fn new(rules: Rules, epoch: u64) -> Self {
+        Self(Arc::new(Inner {
+            rules,
+            calls: Calls::new(),
+            answers: Mutex::new(Answers::new(epoch)),
+            attempts: Attempts::default(),
+            paused: Mutex::default(),
+            failures: Mutex::default(),
+            failure_log: LogLimit::fading(),
+        }))
+    }
+
+    /// Calls services with `call`, as long as the caller keeps it.
+    pub fn call_with(&self, call: &Arc<CallService>) {
+        let _ = self.0.calls.call.set(Arc::downgrade(call));
+    }
+
+    /// Whether any issuer has a service.
+    #[must_use]
+    pub fn are_in_use(&self) -> bool {
+        self.0
+            .rules
+            .directory()
+            .issuers()
+            .values()
+            .any(|issuer| issuer.login.is_some())
+    }
+
+    /// The credential by an answer that makes a call needless.
+    pub(crate) fn recent(&self, addressee: Addressee<'_>, directory: &Directory) -> Option<Credential> {
+        let (answer, now_us) = (self.known(addressee)?, self.0.rules.log_time_us());
+        let fresh_us = FRESH_US.min(answer.grant.as_ref()?.lifetime_us);
+        let is_fresh =
+            now_us < answer.at_us.saturating_add(fresh_us) && answer.address == addressee.login.address.to_canonical();
+        let is_paused = self
+            .0
+            .paused
+            .lock()
+            .get(&addressee.key())
+            .is_some_and(|until| Instant::now() < *until);
+        credential(addressee, &answer, directory, now_us).filter(|_| is_fresh || is_paused)
+    }
+
+    /// Asks the service. Only a node that `is_current` does: any other might send the password of a stored user that it does not know.
+    pub(crate) async fn decide(
+        &self,
+        addressee: Addressee<'_>,
+        directory: &Directory,
+        is_current: bool,
+    ) -> Result<Credential, LoginError> {
+        let by = |answer: &Answer| credential(addressee, answer, directory, self.0.rules.log_time_us());
+        let remembered = || by(&*self.known(addressee)?);
+        let is_known = remembered().is_some();
+        if !is_known
+            && !self
+                .0
+                .attempts
+                .may_try(addressee.login.address, addressee.subject, Instant::now())
+        {
+            return Err(LoginError::TooManyAttempts);
+        }
+        let has_grace = addressee.service.grace_us > 0;
+        let outcome = match (is_current, is_known && has_grace) {
+            (false, _) => None,
+            (true, false) => Some(self.ask(addressee).await),
+            (true, true) => timeout(KNOWN_WAIT_MAX, self.ask(addressee)).await.ok(),
+        };
+        match outcome {
+            Some(Ok(answer)) => by(&answer).ok_or(LoginError::Invalid),
+            None | Some(Err(LoginError::Unavailable)) => {
+                let credential = remembered().filter(|_| has_grace).ok_or(LoginError::Unavailable)?;
+                let (now, mut paused) = (Instant::now(), self.0.paused.lock());
+                *paused.entry(addressee.key(), |until| *until <= now).or_insert(now) = now + PAUSE;
+                Ok(credential)
+            }
+            Some(Err(error)) => Err(error),
+        }
+    }
+
+    fn known(&self, addressee: Addressee<'_>) -> Option<Arc<Answer>> {
+        let (key, password) = (addressee.key(), addressee.fingerprint());
+        self.0.answers.lock().get(key, password)
+    }
+
+    async fn ask(&self, addressee: Addressee<'_>) -> Outcome {
+        let (services, name, issuer) = (self.clone(), Arc::clone(addressee.name), Arc::clone(addressee.issuer));
+        let (key, password, subject) = (addressee.key(), addressee.fingerprint(), addressee.subject.to_owned());
+        let (address, grace_us) = (addressee.login.address.to_canonical(), addressee.service.grace_us);
+        // The time of a revocation comes from the administrator's clock, which may be ahead.
+        let now_us = self.0.rules.log_time_us();
+        let at_us = issuer.not_before_us.unwrap_or(0).clamp(now_us, now_us + FRESH_US);
+        let record = move |response: ServiceResponse| {
+            let granted = response.and_then(|answer| answer.map(|answer| Grant::of(answer, &issuer)).transpose());
+            let grant = granted
+                .map_err(|error| services.fail(&name, error))?
+                .map(|(grant, _)| grant);
+            let mut answers = services.0.answers.lock();
+            let until_us = if let Some(grant) = &grant {
+                at_us.saturating_add(grant.lifetime_us).saturating_add(grace_us)
+            } else {
+                services.0.attempts.fail(address, &subject, Instant::now());
+                // A wrong guess must not make the cluster forget the right password.
+                answers.get(key, password).ok_or(LoginError::Invalid)?.until_us
+            };
+            let answer = Arc::new(Answer {
+                password,
+                address,
+                at_us,
+                until_us,
+                grant,
+            });
+            answers.add(key, Arc::clone(&answer), now_us);
+            Ok(answer)
+        };
+        let outcome = self.0.calls.join(addressee, record).await;
+        outcome.unwrap_or_else(|| Err(self.fail(addressee.name, "more clients log in than it answers".to_owned())))
+    }
+
+    fn fail(&self, issuer: &Arc<str>, error: String) -> LoginError {
+        if let Some(more) = self.0.failure_log.pass() {
+            tracing::warn!(
+                issuer = &**issuer,
+                error,
+                more,
+                "a login service fails; only known clients can log in"
+            );
+        }
+        self.0
+            .failures
+            .lock()
+            .insert(Arc::clone(issuer), (Instant::now(), error));
+        LoginError::Unavailable
+    }
+
+    /// Describes the services that have failed within the last minute.
+    #[must_use]
+    pub fn failures(&self) -> Option<String> {
+        let mut failures = self.0.failures.lock();
+        failures.retain(|_, (at, _)| at.elapsed() < FAILURE_SHOWN);
+        let texts = failures
+            .iter()
+            .map(|(name, (_, error))| format!("the login service of issuer {name}: {error}"));
+        Some(Vec::from_iter(texts).join("; ")).filter(|text| !text.is_empty())
+    }
+
+    /// Asks the service about `login`, and explains its answer. Nothing is remembered or counted.
+    pub(crate) async fn explain(&self, login: &Login) -> CheckedLogin {
+        let directory = self.0.rules.directory();
+        let Some(addressee) = Addressee::of(login, &directory) else {
+            return CheckedLogin {
+                cause: Some("no service is asked: no issuer has a `login_url`, the name is of a stored user or unusable, or the password is empty or a token".to_owned()),
+                ..CheckedLogin::default()
+            };
+        };
+        let checked = self.check(addressee, &directory).await;
+        CheckedLogin {
+            issuer: Some(addressee.name.to_string()),
+            ..checked.unwrap_or_else(|cause| CheckedLogin {
+                cause: Some(cause),
+                ..CheckedLogin::default()
+            })
+        }
+    }
+
+    async fn check(&self, addressee: Addressee<'_>, directory: &Directory) -> Result<CheckedLogin, String> {
+        let failed = |error| format!("the service fails: {error}");
+        let Some(answer) = self.0.calls.post(addressee).await.map_err(failed)? else {
+            return Ok(CheckedLogin {
+                cause: Some("the service refuses the user or its password".to_owned()),
+                refused: true,
+                ..CheckedLogin::default()
+            });
+        };
+        let (grant, others) = Grant::of(answer, addressee.issuer).map_err(failed)?;
+        let claims = grant.claims(u64::MAX, u64::MAX);
+        let attributes = claims.attributes.clone();
+        let credential = directory.vouched(addressee.name, addressee.subject, claims);
+        let roles = credential
+            .as_ref()
+            .and_then(|credential| directory.roles_of(credential));
+        let others = Some(Vec::from_iter(others).join(", ")).filter(|others| !others.is_empty());
+        Ok(CheckedLogin {
+            roles: roles
+                .ok_or("the issuer denies this user")?
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            user: credential.map(|credential| credential.user.to_string()),
+            attributes,
+            expires_in: Some(grant.lifetime_us / 1_000_000),
+            warnings: Vec::from_iter(
+                others.map(|roles| format!("The issuer may not give these roles (--claim-role): {roles}.")),
+            ),
+            ..CheckedLogin::default()
+        })
+    }
+
+    /// The answers that this node has learnt after `cursor`, for another node.
+    #[must_use]
+    pub fn page(&self, cursor: AnswersCursor) -> AnswersPage {
+        self.0.answers.lock().page(cursor)
+    }
+
+    /// Learns from a page of another node.
+    pub fn learn(&self, page: AnswersPage) {
+        self.0.answers.lock().learn(page, self.0.rules.log_time_us());
+    }
+}
+
+/// The credential that `answer` gives at `now_us`. After its expiry, that lasts one lifetime at a time, until the end of the grace.
+fn credential(addressee: Addressee<'_>, answer: &Answer, directory: &Directory, now_us: u64) -> Option<Credential> {
+    let grant = answer.grant.as_ref()?;
+    let mut expires_at_us = answer.at_us.saturating_add(grant.lifetime_us);
+    if expires_at_us <= now_us {
+        let grace_end_us = expires_at_us.saturating_add(addressee.service.grace_us);
+        expires_at_us = grace_end_us.min(now_us.saturating_add(grant.lifetime_us));
+    }
+    let claims = grant.claims(answer.at_us, expires_at_us);
+    let credential = directory.vouched(addressee.name, addressee.subject, claims)?;
+    (expires_at_us > now_us && directory.roles_of(&credential).is_some()).then_some(credential)
+}

@@ -1,0 +1,102 @@
+//! Issuers whose service checks passwords: their settings, and `POST /v1/security/check-login`.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use axum::Json;
+use axum::response::IntoResponse;
+use banyan_api::security::{CheckLogin, CheckedLogin, IssuerSettings};
+use banyan_api::url::RemoteUrl;
+use banyan_core::security::LoginService;
+use banyan_outbound::signature::SigningKey;
+use banyan_security::{Credentials, Login};
+
+use super::invalid;
+use crate::http::access::Caller;
+use crate::http::extract::json::JsonBody;
+use crate::http::respond::problem::{Answer, Failure};
+
+const DEFAULT_GRACE_S: u64 = 3600;
+
+/// The service that `settings` give to the issuer `name`.
+pub(super) fn service_of(
+    caller: &Caller,
+    name: &str,
+    settings: &IssuerSettings,
+) -> Result<Option<LoginService>, Failure> {
+    let Some(url) = &settings.login_url else {
+        return match settings.login_secret.is_some() || settings.login_grace_s.is_some() || settings.login_insecure {
+            true => Err(invalid("login_url: the other settings of a login service need it.")),
+            false => Ok(None),
+        };
+    };
+    let parsed = RemoteUrl::parse_document(url);
+    let parsed = parsed.map_err(|_| {
+        invalid("login_url: write a URL such as https://app.example/mqtt-login, without user and password.")
+    })?;
+    if parsed.is_exposed() && !settings.login_insecure {
+        return Err(invalid(
+            "login_url: without TLS, the network can read the passwords and forge any user. Use https, or insist with `login_insecure` \
+             (--login-insecure).",
+        ));
+    }
+    if let Some(secret) = &settings.login_secret {
+        SigningKey::parse(secret).map_err(|advice| invalid(&format!("login_secret: {advice}.")))?;
+    } else if !has_service(caller, name) {
+        return Err(invalid(
+            "login_secret: requests to the service are signed, so give a secret (--secret-file).",
+        ));
+    }
+    Ok(Some(LoginService {
+        url: url.clone(),
+        grace_us: settings
+            .login_grace_s
+            .unwrap_or(DEFAULT_GRACE_S)
+            .saturating_mul(1_000_000),
+    }))
+}
+
+fn has_service(caller: &Caller, name: &str) -> bool {
+    let directory = caller.service.authenticator().rules().directory();
+    directory.issuer(name).is_some_and(|issuer| issuer.login.is_some())
+}
+
+/// Tries an invented login at the service of the issuer `name`, and returns warnings. The issuer stays if its service is down: users
+/// must be denied during an outage too.
+pub(super) async fn try_service(caller: &Caller, name: &str) -> Vec<String> {
+    let check = CheckLogin {
+        user: format!("{name}:banyan-test"),
+        password: format!("{:016x}", caller.service.random()),
+        client_id: None,
+    };
+    match explain(caller, check).await {
+        CheckedLogin { user: Some(_), .. } => {
+            vec![
+                "The service has accepted an invented password, so anybody can log in. It must refuse with 401 or 403."
+                    .to_owned(),
+            ]
+        }
+        CheckedLogin { refused: true, .. } => Vec::new(),
+        CheckedLogin { cause, .. } => {
+            Vec::from_iter(cause.map(|cause| format!("A test login was not decided: {cause}.")))
+        }
+    }
+}
+
+/// `POST /v1/security/check-login`
+pub(in crate::http) async fn check_login(caller: Caller, body: JsonBody<CheckLogin>) -> Answer {
+    Ok(Json(explain(&caller, body.read().await?).await).into_response())
+}
+
+async fn explain(caller: &Caller, check: CheckLogin) -> CheckedLogin {
+    let login = Login {
+        credentials: Credentials {
+            user: Some(check.user),
+            password: Some(check.password.into()),
+        },
+        client_id: check.client_id,
+        address: caller.access.address().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
+        certificate: None,
+        is_exposed: false,
+    };
+    caller.service.authenticator().explain_login(&login).await
+}
