@@ -16,6 +16,7 @@
 //! | [`history`] | earlier values within the present rules |
 //! | [`lagging`] | nodes that do not have the latest rules |
 //! | [`limits`] | the sessions and rates that roles permit |
+//! | [`login_service`] | passwords that the team's own service checks |
 //! | [`matrix`] | which requests each kind of client may send, as `docs/reference/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
 //! | [`neighbours`] | users who share a cluster |
@@ -52,6 +53,7 @@ mod guest;
 mod history;
 mod lagging;
 mod limits;
+mod login_service;
 mod matrix;
 mod mistakes;
 mod neighbours;

@@ -33,7 +33,7 @@ impl Shell {
 
     /// As the administrator; the command must succeed.
     #[track_caller]
-    fn admin(&self, words: &[&str]) -> String {
+    pub(super) fn admin(&self, words: &[&str]) -> String {
         let words: Vec<_> = ["--login", "admin"].iter().chain(words).copied().collect();
         let ran = self.run(&words, &format!("{PASSWORD}\n{PASSWORD}\n"));
         assert_eq!(ran.code, 0, "{ran:?}");

@@ -1,6 +1,8 @@
 //! `banyanctl issuer check`
 
-use banyan_api::security::{CheckJwt, CheckedJwt};
+use std::collections::BTreeMap;
+
+use banyan_api::security::{CheckJwt, CheckLogin, CheckedJwt, CheckedLogin};
 use ureq::http::Method;
 
 use crate::ask;
@@ -32,6 +34,45 @@ pub(super) fn run(jwt: Option<&str>, client: &Client, output: &mut Output<'_>) -
     checked.user.map(drop).ok_or(CliError::Reported(1))
 }
 
+pub(super) fn login(
+    user: &str,
+    client_id: Option<String>,
+    client: &Client,
+    output: &mut Output<'_>,
+) -> Result<(), CliError> {
+    let (user, password) = (user.to_owned(), ask::password(&format!("Password of {user}"))?);
+    let checked: CheckedLogin = client.fetch(&Call {
+        method: Method::POST,
+        path: "/v1/security/check-login",
+        body: serde_json::to_vec(&CheckLogin {
+            user,
+            password,
+            client_id,
+        })?,
+        ..Call::default()
+    })?;
+    if output.is_json() {
+        output.json(&checked)?;
+    } else {
+        let first = match checked.user.as_ref().zip(checked.expires_in) {
+            Some((user, seconds)) => format!(
+                "accepted for {seconds} s: user {user}, roles {}",
+                joined(&checked.roles)
+            ),
+            None => format!("not accepted: {}", or_dash(checked.cause.as_ref())),
+        };
+        let lines = [first, format!("issuer {}", or_dash(checked.issuer.as_ref()))];
+        let mut lines = lines.into_iter().chain(placeholders(&checked.attributes));
+        lines.try_for_each(|line| output.line(&printable(&line)))?;
+        warn("", &checked.warnings);
+    }
+    checked.user.map(drop).ok_or(CliError::Reported(1))
+}
+
+fn placeholders(attributes: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
+    attributes.iter().map(|(name, value)| format!("%{{{name}}} = {value}"))
+}
+
 fn print(checked: &CheckedJwt, output: &mut Output<'_>) -> Result<(), CliError> {
     let mut lines = vec![match &checked.user {
         Some(user) => format!("accepted: user {user}, roles {}", joined(&checked.roles)),
@@ -42,12 +83,7 @@ fn print(checked: &CheckedJwt, output: &mut Output<'_>) -> Result<(), CliError> 
         or_dash(checked.issuer.as_ref()),
         or_dash(checked.kid.as_ref())
     ));
-    lines.extend(
-        checked
-            .attributes
-            .iter()
-            .map(|(name, value)| format!("%{{{name}}} = {value}")),
-    );
+    lines.extend(placeholders(&checked.attributes));
     lines.iter().try_for_each(|line| output.line(&printable(line)))?;
     if !checked.claims.is_empty() {
         let claims = checked

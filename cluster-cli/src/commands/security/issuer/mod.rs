@@ -1,4 +1,4 @@
-//! `banyanctl issuer`: other systems whose JSON Web Tokens or client certificates are accepted.
+//! `banyanctl issuer`: other systems whose JSON Web Tokens, client certificates or passwords are accepted.
 
 mod check;
 mod preset;
@@ -16,13 +16,19 @@ use crate::output::{Output, printable};
 /// Subcommands of `issuer`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
-    /// Accept the JSON Web Tokens or client certificates of an issuer, or change one; what is not given stays as it is
+    /// Accept the JSON Web Tokens, client certificates or passwords of an issuer, or change one; what is not given stays as it is
     Set(Box<set::Set>),
-    /// Explain a JSON Web Token: its user and roles, or why it is refused; exit code 1 if it is
+    /// Explain a JSON Web Token, or the answer of a login service: its user and roles, or why it is refused; exit code 1 if it is
     Check {
         /// The token; if it is - or omitted, standard input
         #[arg(value_name = "TOKEN")]
         jwt: Option<String>,
+        /// Instead of a token: ask for the password of this user name, and send both to the login service
+        #[arg(long, value_name = "NAME", conflicts_with = "jwt")]
+        user: Option<String>,
+        /// The client identifier that goes with --user
+        #[arg(long, value_name = "ID", requires = "user")]
+        client_id: Option<String>,
     },
     /// Delete an issuer: the connections of its users end
     Delete {
@@ -54,7 +60,12 @@ impl Commands {
     pub(in crate::commands) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
             Self::Set(set) => set.run(client, output),
-            Self::Check { jwt } => check::run(jwt.as_deref(), client, output),
+            Self::Check {
+                user: Some(user),
+                client_id,
+                ..
+            } => check::login(user, client_id.clone(), client, output),
+            Self::Check { jwt, .. } => check::run(jwt.as_deref(), client, output),
             Self::Delete { name } => remove(client, "issuers", name, output),
             Self::List => {
                 let issuers = fetch_all::<Issuer>(client, "issuers", ("", None))?;
@@ -90,6 +101,7 @@ fn fetch(client: &Client, name: &str) -> Result<Issuer, CliError> {
 /// The settings that have no column, as the options of `issuer set`.
 fn details(settings: &IssuerSettings) -> Vec<String> {
     let mut lines = Vec::from_iter(settings.keys_url.iter().map(|url| format!("--keys-url {url}")));
+    lines.extend(settings.login_grace_s.map(|seconds| format!("--grace {seconds}s")));
     lines.extend(
         settings
             .audience_from
@@ -122,10 +134,10 @@ fn row(issuer: &Issuer) -> [String; 8] {
     let IssuerSettings { keys, not_before, .. } = settings;
     [
         issuer.name.clone(),
-        settings
-            .ca
-            .as_ref()
-            .map_or_else(|| settings.issuer.clone(), |_| "(certificates)".to_owned()),
+        settings.ca.as_ref().map_or_else(
+            || settings.login_url.as_ref().unwrap_or(&settings.issuer).clone(),
+            |_| "(certificates)".to_owned(),
+        ),
         settings.audience.clone(),
         settings
             .ca

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use banyan_api::security::{IssuerSettings, Jwks};
 use banyan_runtime::clock::{Clock, SystemClock};
-use banyan_runtime::files::pem;
+use banyan_runtime::files::{pem, secret};
 use banyan_security::usable_authorities;
 use clap::{Args, ValueEnum};
 use ureq::http::Method;
@@ -48,6 +48,18 @@ pub(crate) struct Set {
     /// Instead of all these: a file with the CA that signs its client certificates; `tls_client_ca` of the nodes must contain it too
     #[arg(long = "client-ca", value_name = "FILE", conflicts_with_all = ["issuer", "audience", "keys", "keys_url", "preset", "claim_roles"])]
     client_ca: Option<PathBuf>,
+    /// Instead of tokens and certificates: the URL of a service that checks the passwords of names that are no stored users
+    #[arg(long, value_name = "URL", conflicts_with_all = ["issuer", "audience", "keys", "keys_url", "preset", "client_ca"])]
+    login_url: Option<String>,
+    /// A file with the secret with which requests to that service are signed
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+    /// While that service fails, clients that it has accepted get in until this long after their answer's expiry; by default 1h. 0: never
+    #[arg(long, value_name = "DURATION", value_parser = parse_grace)]
+    grace: Option<u64>,
+    /// Permit a --login-url without TLS on another machine, although the network can then read the passwords
+    #[arg(long, requires = "login_url")]
+    login_insecure: bool,
     /// Refuse the user with this common name or subject, and end its connections; can be repeated
     #[arg(long, value_name = "NAME")]
     deny: Vec<String>,
@@ -57,7 +69,7 @@ pub(crate) struct Set {
     /// A role of all its users; can be repeated. Those given replace all others
     #[arg(long = "role", value_name = "ROLE")]
     roles: Vec<String>,
-    /// A role that its tokens can claim; can be repeated. Those given replace all others
+    /// A role that its tokens or its login service can claim; can be repeated. Those given replace all others
     #[arg(long = "claim-role", value_name = "ROLE")]
     claim_roles: Vec<String>,
     /// A claim that contains roles, such as realm_access.roles; can be repeated. By default `roles`
@@ -75,7 +87,7 @@ pub(crate) struct Set {
     /// Let %{NAME} in rules stand for a claim; can be repeated. NAME= removes it
     #[arg(long = "attribute", value_name = "NAME=CLAIM", value_parser = parse_pair)]
     attributes: Vec<(String, String)>,
-    /// Refuse all tokens and certificates that it has issued until now
+    /// Refuse all tokens, certificates and answers that it has issued until now
     #[arg(long)]
     revoke: bool,
 }
@@ -90,6 +102,7 @@ impl Set {
         let seen = former.as_ref().map(|former| former.revision);
         let mut settings = former.map(|former| former.settings).unwrap_or_default();
         self.change_trust(&mut settings)?;
+        self.change_login(&mut settings)?;
         self.change_claims(&mut settings);
         if !self.deny.is_empty() || !self.allow.is_empty() {
             change_denied(
@@ -130,6 +143,19 @@ impl Set {
             let ca = pem::read(file).and_then(|file| usable_authorities(&file));
             settings.ca = Some(ca.map_err(|error| CliError::Usage(format!("{}: {error}", file.display())))?);
         }
+        Ok(())
+    }
+
+    fn change_login(&self, settings: &mut IssuerSettings) -> Result<(), CliError> {
+        if let Some(url) = &self.login_url {
+            (settings.login_url, settings.login_insecure) = (Some(url.clone()), self.login_insecure);
+        }
+        if let Some(file) = &self.secret_file {
+            let secret =
+                secret::token_in(file).map_err(|error| CliError::Usage(format!("{}: {error}", file.display())));
+            settings.login_secret = Some(secret?);
+        }
+        settings.login_grace_s = self.grace.or(settings.login_grace_s);
         Ok(())
     }
 
@@ -178,6 +204,13 @@ fn risks(settings: &IssuerSettings) -> Vec<String> {
         )
     });
     writable.chain(by_client).collect()
+}
+
+fn parse_grace(text: &str) -> Result<u64, String> {
+    match text {
+        "0" | "0s" => Ok(0),
+        _ => crate::times::seconds(text),
+    }
 }
 
 fn parse_pair(text: &str) -> Result<(String, String), &'static str> {
