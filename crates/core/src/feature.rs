@@ -46,7 +46,7 @@ pub const LEVELS: [LevelInfo; 6] = [
     LevelInfo {
         level: FeatureLevel(6),
         version: "0.5",
-        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service",
+        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service; users have fair shares of stored messages and of idempotency keys",
     },
 ];
 
@@ -174,6 +174,12 @@ pub const DELETES_WHOLE: FeatureLevel = FeatureLevel(6);
 
 /// An issuer may have a service that checks passwords.
 pub const HAS_LOGIN_SERVICES: FeatureLevel = FeatureLevel(6);
+
+/// When the store of messages is full, the user whose sessions wait for most gives way.
+pub const SHARES_BACKLOGS: FeatureLevel = FeatureLevel(6);
+
+/// An idempotency key names its user, and users with few receipts get more while others are refused.
+pub const SHARES_RECEIPTS: FeatureLevel = FeatureLevel(6);
 
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);

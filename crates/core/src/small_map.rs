@@ -50,6 +50,15 @@ impl<K, V> SmallMap<K, V> {
         few.chain(many.into_iter().flatten())
     }
 
+    /// The greatest key.
+    #[must_use]
+    pub fn last_key(&self) -> Option<&K> {
+        match &self.0 {
+            Entries::Few(few) => few.last().map(|(key, _)| key),
+            Entries::Many(many) => many.keys().next_back(),
+        }
+    }
+
     /// Whether `accept` returns true for an entry. Faster than the same with [`iter`](Self::iter).
     pub fn any(&self, mut accept: impl FnMut(&K, &V) -> bool) -> bool {
         match &self.0 {

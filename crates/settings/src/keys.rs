@@ -288,8 +288,8 @@ settings! {
             "Longest Session Expiry Interval granted to clients, seconds; 4294967295: sessions may never expire";
         // The leader's value of this and the next two applies to the whole cluster.
         MESSAGE_KEEP_BYTES = message_keep_bytes: u64, bytes(GIB, MIB..=TIB), example "1 GiB",
-            "Storage for messages that sessions have not received yet; if it is full, the filters with the most lose \
-             their oldest, and their sessions are notified; set the same value on every node";
+            "Storage for messages that sessions have not received yet; if it is full, the user with the most loses \
+             the oldest of its largest filters, and their sessions are notified; set the same value on every node";
         MESSAGE_KEEP_S = message_keep_s: u64, number(7 * 24 * 60 * 60, 1..=10 * 365 * 24 * 60 * 60), example 604800,
             "Age at which undelivered messages are dropped and their sessions notified, seconds; set the same value on \
              every node";

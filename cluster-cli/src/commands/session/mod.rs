@@ -39,7 +39,7 @@ pub(crate) enum Session {
     },
     /// List the connections that have ended, and failed attempts to connect, with their causes
     Ends(ends::Ends),
-    /// List the topic filters with the most stored messages; when storage is full, the first loses its oldest
+    /// List the topic filters with the most stored messages; when storage is full, the user with the most loses its oldest
     Backlog {
         /// Print at most this many filters [default: 20]
         #[arg(long, value_name = "COUNT")]

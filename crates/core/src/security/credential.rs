@@ -55,6 +55,12 @@ impl Credential {
         xxhash_rust::xxh3::xxh3_128_with_seed(self.user.as_bytes(), self.created)
     }
 
+    /// The [`user_key`](Self::user_key) in half the bytes, to count the shares of users.
+    #[must_use]
+    pub fn party(&self) -> u64 {
+        self.user_key() as u64
+    }
+
     /// The name of the issuer that vouches for the user, if one does.
     #[must_use]
     pub fn issuer(&self) -> Option<&str> {

@@ -5,8 +5,8 @@
 //!
 //! 1. those that all holders have received;
 //! 2. those beyond the age limit;
-//! 3. while all waiting messages exceed the size limit, those of the largest backlog. So the traffic of one filter never displaces the
-//!    few messages of another.
+//! 3. while all waiting messages exceed the size limit, those of the largest backlog of the [user who has most](super::shares). So the
+//!    traffic of one user or filter never displaces the few messages of another.
 //!
 //! The latter two are [losses](super::losses), and set the *mark* of each filter that loses something: a session or group before it has
 //! missed messages, and is notified. Below the feature level of those, they set the mark of the backlog itself.
@@ -23,7 +23,7 @@ use super::losses::Losses;
 use super::waiting::damaged;
 use super::work::SMALL_WORK;
 use super::{ApplyError, OpenError, Retention, State, StateSnapshot};
-use crate::feature::HAS_BACKLOGS;
+use crate::feature::{HAS_BACKLOGS, SHARES_BACKLOGS};
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range, parse_entry};
 use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::{FormatError, KeyKind, Message, MessageContent};
@@ -167,7 +167,9 @@ impl State {
         }
         let largest = self.interest.index.by_size.get_max();
         let largest = largest.filter(|_| self.waiting_bytes() > retention.keep_bytes)?;
-        Some((largest.name.clone(), retention.keep_bytes))
+        let of_user = self.interest.shares.largest_above(largest.bytes);
+        let of_user = of_user.filter(|_| self.position.feature_level >= SHARES_BACKLOGS);
+        Some((of_user.or(largest.name.as_ref()).cloned(), retention.keep_bytes))
     }
 
     const fn is_too_old(&self, kept_at_us: u64, retention: Retention) -> bool {

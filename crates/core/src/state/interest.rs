@@ -12,6 +12,7 @@ use imbl::{OrdMap, OrdSet};
 
 use super::appended::TailId;
 use super::positions::Positions;
+use super::shares::{Holders, Shares};
 use crate::keyspace::backlog::{BacklogEntry, BacklogName};
 use crate::keyspace::loss::Loss;
 use crate::keyspace::sync::SinkQueue;
@@ -59,6 +60,8 @@ pub(super) struct Backlog {
     wildcard_filter: Option<Box<TopicFilter>>,
     /// The holders that are sessions; for the common backlog, all.
     holders: Positions,
+    /// The users of those sessions.
+    users: Holders,
     /// Number of holders with [`Wants::Every`].
     every_count: u32,
     /// The holders with [`Wants::Queued`], if there are any.
@@ -182,15 +185,23 @@ pub(super) struct Interest {
     /// The backlogs by the time since which their first message waits.
     by_age: BTreeSet<(u64, BacklogName)>,
     pub(super) index: BacklogIndex,
+    pub(super) shares: Shares,
     /// Positions of held messages: sent without an acknowledgement, assigned, or returned to a group. They are kept
     /// until their release, independent of cursors.
     pub(super) held: Positions,
 }
 
 impl Interest {
-    /// Adds a holder of `filter` that needs the messages after `position`.
-    pub(super) fn subscribe(&mut self, filter: &TopicFilter, wants: Wants, position: MessagePosition) {
+    /// Adds a holder of `filter` that needs the messages after `position`. `party` is the user of a session.
+    pub(super) fn subscribe(
+        &mut self,
+        filter: &TopicFilter,
+        wants: Wants,
+        position: MessagePosition,
+        party: Option<u64>,
+    ) {
         self.change(Some(filter), |backlog| {
+            party.into_iter().for_each(|party| backlog.users.add(party));
             match wants {
                 Wants::Queued => backlog.queues.get_or_insert_default().add(position),
                 Wants::Every | Wants::Latest => backlog.holders.add(position),
@@ -201,8 +212,15 @@ impl Interest {
 
     /// # Panics
     /// If there is no such holder.
-    pub(super) fn unsubscribe(&mut self, filter: &TopicFilter, wants: Wants, position: MessagePosition) {
+    pub(super) fn unsubscribe(
+        &mut self,
+        filter: &TopicFilter,
+        wants: Wants,
+        position: MessagePosition,
+        party: Option<u64>,
+    ) {
         self.change(Some(filter), |backlog| {
+            party.into_iter().for_each(|party| backlog.users.remove(party));
             match wants {
                 Wants::Queued => backlog.queues.get_or_insert_default().remove(position),
                 Wants::Every | Wants::Latest => backlog.holders.remove(position),
@@ -323,8 +341,13 @@ impl Interest {
             })),
         };
         let (old, had_surplus) = (backlog.contents(), backlog.has_surplus());
+        let old_share = backlog.users.share(old.bytes);
         let result = change(backlog);
         let (new, has_surplus) = (backlog.contents(), backlog.has_surplus());
+        let new_share = backlog.users.share(new.bytes);
+        if let Some(filter) = filter.filter(|_| old_share != new_share) {
+            self.shares.replace(filter, old_share, new_share);
+        }
         if (old, had_surplus) != (new, has_surplus) {
             let name = filter.map(TopicFilter::detach);
             match (had_surplus, has_surplus) {
@@ -389,15 +412,15 @@ mod tests {
         let (mut interest, at) = (Interest::default(), MessagePosition::default());
         let topic = TopicName::parse("a/b").unwrap();
         assert!(!interest.wants(&topic));
-        interest.subscribe(&filter("a/+"), Wants::Latest, at);
-        interest.subscribe(&filter("a/+"), Wants::Latest, at);
+        interest.subscribe(&filter("a/+"), Wants::Latest, at, None);
+        interest.subscribe(&filter("a/+"), Wants::Latest, at, None);
         assert!(interest.wants(&topic) && !interest.wants_every(&topic));
-        interest.subscribe(&filter("#"), Wants::Every, at);
+        interest.subscribe(&filter("#"), Wants::Every, at, None);
         assert!(interest.wants_every(&topic));
-        interest.unsubscribe(&filter("#"), Wants::Every, at);
-        interest.unsubscribe(&filter("a/+"), Wants::Latest, at);
+        interest.unsubscribe(&filter("#"), Wants::Every, at, None);
+        interest.unsubscribe(&filter("a/+"), Wants::Latest, at, None);
         assert!(interest.wants(&topic) && !interest.wants_every(&topic));
-        interest.unsubscribe(&filter("a/+"), Wants::Latest, at);
+        interest.unsubscribe(&filter("a/+"), Wants::Latest, at, None);
         assert!(!interest.wants(&topic) && interest.filters.is_empty());
     }
 }

@@ -149,6 +149,7 @@ mod scratch;
 mod security;
 mod session;
 mod shared;
+mod shares;
 mod snapshot;
 mod sync;
 mod time_reset;

@@ -444,10 +444,12 @@ impl State {
         };
         let former = group.set_cursor(cursor);
         if let Some(cursor) = cursor {
-            self.interest.subscribe(group.filter.filter(), Wants::Queued, cursor);
+            self.interest
+                .subscribe(group.filter.filter(), Wants::Queued, cursor, None);
         }
         if let Some(former) = former {
-            self.interest.unsubscribe(group.filter.filter(), Wants::Queued, former);
+            self.interest
+                .unsubscribe(group.filter.filter(), Wants::Queued, former, None);
         }
         self.interest.replace_cursor(former, cursor);
         self.group_marks.changed.insert(text.clone());

@@ -4,6 +4,7 @@ use super::replace::for_each_difference;
 use crate::keyspace::{Session, SubscriptionRow};
 use crate::limits::EXACT_CURSOR_SUBSCRIPTIONS_MAX;
 use crate::position::MessagePosition;
+use crate::security::Credential;
 use crate::state::interest::{Interest, Wants};
 use crate::topic::{SubscriptionFilter, TopicFilter};
 
@@ -42,19 +43,32 @@ pub(super) fn holder(
     Some((filter, wants, hold_cursor.max(MessagePosition::end_of(row.since))))
 }
 
+fn name_of(credential: Option<&Credential>) -> Option<(&str, u64)> {
+    credential.map(|credential| (&*credential.user, credential.created))
+}
+
 impl Interest {
     /// Replaces the holders of the session `old` by those of `new`.
     pub(super) fn replace_holders(&mut self, old: Option<&Session>, new: Option<&Session>) {
         let (old, new) = (old.filter(|old| old.waits), new.filter(|new| new.waits));
+        let [old_user, new_user] = [old, new].map(|session| session.map(|session| session.credential.as_ref()));
+        if old_user
+            .zip(new_user)
+            .is_some_and(|(old, new)| name_of(old) != name_of(new))
+        {
+            self.replace_holders(None, new);
+            return self.replace_holders(old, None);
+        }
+        let party = || old_user.or(new_user).flatten().map(Credential::party);
         self.replace_cursor(old.map(|old| old.cursor), new.map(|new| new.cursor));
         let [old_cursor, new_cursor] = [old.or(new), new].map(|session| session.map(hold_cursor).unwrap_or_default());
         for_each_difference(old, new, |_, old, new| {
             // Added first, so that the filter stays in its tree.
             if let Some((filter, wants, position)) = new.and_then(|new| holder(new, old_cursor)) {
-                self.subscribe(filter, wants, position);
+                self.subscribe(filter, wants, position, party());
             }
             if let Some((filter, wants, position)) = old.and_then(|old| holder(old, old_cursor)) {
-                self.unsubscribe(filter, wants, position);
+                self.unsubscribe(filter, wants, position, party());
             }
         });
         let moved = new.filter(|_| old_cursor != new_cursor);

@@ -1,8 +1,10 @@
 //! Retention by filter, and reading by topic.
 
 use super::*;
-use crate::feature::FeatureLevel;
+use crate::command::Connect;
+use crate::feature::{FeatureLevel, HAS_BACKLOGS};
 use crate::limits::MESSAGE_BACKLOGS_MAX;
+use crate::security::Credential;
 
 /// Room for some 25 events.
 const KEEP_BYTES: u64 = 1_000;
@@ -239,4 +241,73 @@ fn small_subtree_is_read_without_the_changes_of_others() {
         .changes_of(&[filter("own/+")], MessagePosition::default(), 10, usize::MAX)
         .unwrap();
     assert_eq!((changes.rows.len(), changes.next), (2, None));
+}
+
+fn session_of(h: &mut Harness, user: &str, client: &str, filter: &str) {
+    let connect = Connect {
+        client_id: Bytes::copy_from_slice(client.as_bytes()),
+        clean_start: false,
+        expiry_s: 3_600,
+        will: None,
+        credential: Some(Credential {
+            user: user.into(),
+            created: 1,
+            token: None,
+            claims: None,
+        }),
+        reads: 0,
+    };
+    let Outcome::Connected { fence, session_present } = h.batch(&[connect.into()]).0[0] else {
+        panic!("not connected")
+    };
+    h.subscribe(
+        Connection {
+            fence,
+            present: session_present,
+        },
+        filter,
+        1,
+    );
+}
+
+#[test]
+fn the_user_with_most_messages_gives_way() {
+    for (level, is_fair) in [(FeatureLevel::KNOWN, true), (HAS_BACKLOGS, false)] {
+        let digests = [false, true].map(|reopens| {
+            let mut h = Harness::at(level);
+            session_of(&mut h, "a", "a", "a/#");
+            publish(&mut h, "a/1", 10);
+            for number in 0..20 {
+                let topic = format!("b/{number}");
+                session_of(&mut h, "b", &topic, &topic);
+                publish(&mut h, &topic, 3);
+            }
+            if reopens {
+                h.checkpoint();
+                h.state = open(&h.store);
+            }
+            trim(&mut h, 30, KEEP_BYTES);
+            assert_eq!(backlogs(&mut h).starts_with("a/# 10,"), is_fair, "{level}");
+            assert_eq!(has_gap(&mut h, "a/#"), !is_fair, "{level}");
+            h.state.digest()
+        });
+        assert_eq!(digests[0], digests[1]);
+    }
+}
+
+#[test]
+fn a_filter_of_several_users_counts_for_none_of_them() {
+    let mut h = Harness::new();
+    session_of(&mut h, "a", "a", "a/#");
+    session_of(&mut h, "a", "reader of a", "news");
+    publish(&mut h, "a/1", 10);
+    publish(&mut h, "news", 12);
+    session_of(&mut h, "b", "reader of b", "news");
+    for topic in ["b/1", "b/2", "b/3", "b/4"] {
+        session_of(&mut h, "b", topic, topic);
+        publish(&mut h, topic, 4);
+    }
+    let keep_bytes = h.state.waiting_bytes() - 1;
+    trim(&mut h, 30, keep_bytes);
+    assert_eq!(backlogs(&mut h), "news 12, a/# 10, b/3 4, b/2 4, b/1 4, b/4 3");
 }

@@ -149,12 +149,12 @@ impl Interest {
         let own = own_backlog(name);
         // Added first, so that a filter stays in its tree.
         for (queue, change) in [
-            (new, Self::subscribe as fn(&mut Self, &TopicFilter, _, _)),
+            (new, Self::subscribe as fn(&mut Self, &TopicFilter, _, _, _)),
             (old, Self::unsubscribe),
         ] {
             let Some(queue) = queue else { continue };
             for (filter, position) in queue.holders().chain(own.iter().map(|own| (own, queue.cursor))) {
-                change(self, filter, Wants::Queued, position);
+                change(self, filter, Wants::Queued, position, None);
             }
         }
         self.replace_cursor(old.map(|queue| queue.cursor), new.map(|queue| queue.cursor));

@@ -315,8 +315,10 @@ impl Harness {
         new: Option<MessagePosition>,
     ) {
         let interest = &mut self.state.interest;
-        new.into_iter().for_each(|new| interest.subscribe(filter, wants, new));
-        old.into_iter().for_each(|old| interest.unsubscribe(filter, wants, old));
+        new.into_iter()
+            .for_each(|new| interest.subscribe(filter, wants, new, None));
+        old.into_iter()
+            .for_each(|old| interest.unsubscribe(filter, wants, old, None));
         interest.replace_cursor(old, new);
     }
 
