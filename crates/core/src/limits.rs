@@ -106,10 +106,10 @@ pub const RECEIPT_AGE_US: u64 = 10 * 60 * 1_000_000;
 /// Number of outcomes in the receipt of a writer, and so of the messages that it can have in flight.
 pub const SEQUENCE_WINDOW: usize = 32;
 
-/// Maximum number of receipts.
+/// Number of receipts from which only users with few get further ones, up to half as many again.
 pub const RECEIPTS_MAX: u64 = 1_000_000;
 
-/// No further receipt is stored once all have this many bytes. Those of transactions contain the records that were read.
+/// The same for their size, bytes. Those of transactions contain the records that were read.
 pub const RECEIPT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// Maximum number of receipts that one entry removes.

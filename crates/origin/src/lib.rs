@@ -404,7 +404,7 @@ impl Driver {
         let level = self.replica.feature_level();
         self.origin.swap_queue(&mut self.arrived);
         for queued in &mut self.arrived {
-            queued.command.operation.lower_to(level);
+            queued.command.lower_to(level);
         }
         self.stream.enqueue(self.arrived.drain(..));
         self.arrived.shrink_to(ARRIVED_KEPT_MAX);

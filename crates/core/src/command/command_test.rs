@@ -55,11 +55,13 @@ fn commands() -> Vec<Command> {
         id: 1,
         request: u128::MAX,
         number: None,
+        party: None,
     })));
     commands.push(commands[0].clone().with_key(Some(RequestKey {
         id: 1,
         request: 2,
         number: std::num::NonZeroU64::new(3),
+        party: Some(4),
     })));
     commands.extend(session_operations().into_iter().map(|operation| with(None, operation)));
     commands
@@ -652,7 +654,7 @@ fn a_lowered_command_has_no_field_above_its_need() {
         .flat_map(|command| LEVELS.map(|info| (command, info.level)))
     {
         let mut lowered = command.clone();
-        lowered.operation.lower_to(level);
+        lowered.lower_to(level);
         let of_bytes = Batch::parse(batch_of(&[lowered])).unwrap().validate().unwrap();
         assert_eq!(
             of_bytes <= level,

@@ -15,11 +15,12 @@
 //!                                                        12 SweepPresence, 13 IndexNames, 14 ResetTime, 16 RaiseLevel, 17 MemberChange
 //! Batch      version u8 | node_id u64 | incarnation u64 | sequence u64 | deadline_us u64 | count u32 | command*
 //!            | rules u64 in version 2; 0 in version 1
-//! command    length u32 | key? | sender? | kind u8 | body
+//! command    length u32 | (key | party?)? | sender? | kind u8 | body
 //!                                                        kind: see `kinds.rs`; 14 Blind, 15 DeleteUnchanged. Bodies that are
 //!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`, `sink.rs`, `letters.rs`
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
+//! party      0x23 u8 | party u64
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
 //!
 //! RaiseLevel level u16

@@ -3,7 +3,7 @@
 use std::num::NonZeroU64;
 
 use super::{Operation, Proposer, Step};
-use crate::feature::{FeatureLevel, HAS_SEQUENCES, HAS_TRANSACTIONS, Need};
+use crate::feature::{FeatureLevel, HAS_SEQUENCES, HAS_TRANSACTIONS, Need, SHARES_RECEIPTS};
 use crate::wire::{DecodeError, FieldReader};
 
 /// Kind byte of the prefix that contains the sender. No operation uses it.
@@ -12,6 +12,8 @@ const SENDER: u8 = 0x20;
 const KEY: u8 = 0x21;
 /// The same for a key with a number.
 const NUMBERED_KEY: u8 = 0x22;
+/// The same for the party of a key, which follows that key.
+const PARTY: u8 = 0x23;
 
 /// An operation, and the connection of the MQTT client that sent it.
 ///
@@ -36,6 +38,8 @@ pub struct RequestKey {
     pub request: u128,
     /// With a number, `id` names a writer, and the operation is one of its messages.
     pub number: Option<NonZeroU64>,
+    /// The [user](crate::security::Credential::party) for whose share the receipt counts. Equal for equal `id`s.
+    pub party: Option<u64>,
 }
 
 impl RequestKey {
@@ -103,7 +107,16 @@ impl Command {
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         let of_key = self.key.as_ref().map_or(FeatureLevel::FIRST, |key| key.need().level);
-        self.operation.feature_level().max(of_key)
+        let of_party = self.key.as_ref().and_then(|key| key.party).map(|_| SHARES_RECEIPTS);
+        self.operation.feature_level().max(of_party.unwrap_or(of_key))
+    }
+
+    /// As [`Operation::lower_to`], with the key.
+    pub fn lower_to(&mut self, level: FeatureLevel) {
+        self.operation.lower_to(level);
+        if let Some(key) = self.key.as_mut().filter(|_| level < SHARES_RECEIPTS) {
+            key.party = None;
+        }
     }
 
     /// Appends the encoding.
@@ -123,6 +136,10 @@ impl Command {
             if let Some(number) = key.number {
                 assert!(is_single_message(&self.operation), "only messages have numbers");
                 out.extend_from_slice(&number.get().to_be_bytes());
+            }
+            if let Some(party) = key.party {
+                out.push(PARTY);
+                out.extend_from_slice(&party.to_be_bytes());
             }
         }
         if let Some(Sender { fence, packet_id }) = self.sender {
@@ -174,8 +191,17 @@ impl Prefixes {
                 KEY => None,
                 _ => Some(NonZeroU64::new(reader.u64()?).ok_or(DecodeError::Kind(kind))?),
             };
-            key = Some(Box::new(RequestKey { id, request, number }));
+            let mut party = None;
             kind = reader.u8()?;
+            if kind == PARTY {
+                (party, kind) = (Some(reader.u64()?), reader.u8()?);
+            }
+            key = Some(Box::new(RequestKey {
+                id,
+                request,
+                number,
+                party,
+            }));
         }
         if kind == SENDER {
             let fence = reader.u64()?;

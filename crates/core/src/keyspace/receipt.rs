@@ -2,9 +2,10 @@
 //!
 //! | key | value |
 //! |---|---|
+//! | 0x00, party u64 | [`ReceiptTotals`] of one user, with oldest 0; absent without its receipts |
 //! | 0x01 | [`ReceiptTotals`]: version 1 u8, count u64, bytes u64, oldest u64; absent without receipts |
 //! | 0x02, id u128 | version 1 u8, request u128, outcome (`state/receipt/outcome.rs`); or the latest outcomes of a writer (`state/receipt/writer.rs`) |
-//! | 0x03, log time u64, id u128 | empty |
+//! | 0x03, log time u64, id u128 | party u64; empty if the receipt counts for none |
 
 use bytes::Bytes;
 
@@ -12,6 +13,7 @@ use super::{FormatError, KeyKind};
 use crate::wire::FieldReader;
 
 const KIND: u8 = KeyKind::Receipt as u8;
+const BY_PARTY: u8 = 0x00;
 const BY_ID: u8 = 0x02;
 const BY_AGE: u8 = 0x03;
 
@@ -24,6 +26,12 @@ pub(crate) const MALFORMED: FormatError = FormatError::new("receipt", "is malfor
 
 /// Key of the [`ReceiptTotals`].
 pub const TOTALS_KEY: [u8; 2] = [KIND, 0x01];
+
+/// Key of the totals of one user.
+#[must_use]
+pub fn party_key(party: u64) -> Bytes {
+    [&[KIND, BY_PARTY], &party.to_be_bytes()[..]].concat().into()
+}
 
 /// Key of the receipt for the idempotency key `id`.
 #[must_use]

@@ -3,6 +3,7 @@
 //! The hashes are stored in receipts, and all nodes must compute the same ones: changing them is a new feature level.
 
 use banyan_core::command::RequestKey;
+use banyan_core::security::Credential;
 use banyan_security::Access;
 use ring::digest::{Context, SHA256};
 
@@ -17,6 +18,7 @@ pub(crate) fn of<'a>(access: &Access, name: &[&[u8]], request: impl IntoIterator
         id: hash([user.as_bytes(), &created.to_be_bytes()].iter().chain(name).copied()),
         request: hash(request),
         number: None,
+        party: Some(credential.as_ref().map_or(0, Credential::party)),
     }
 }
 

@@ -99,6 +99,7 @@ fn commands() -> Vec<Command> {
             id: 1,
             request: 1,
             number,
+            party: None,
         }))
     };
     let others = [

@@ -3,12 +3,15 @@
 //! A receipt is written by the same log entry as the effects of its command, so no crash or failover separates them.
 
 mod outcome;
+mod shares;
 mod writer;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use self::shares::charged_bytes;
 use super::{ApplyError, OpenError, Outcome, State};
 use crate::command::RequestKey;
 use crate::keyspace::KeyKind;
@@ -38,9 +41,8 @@ impl State {
         apply: impl FnOnce(&mut Self) -> Result<Outcome, ApplyError>,
     ) -> Result<Outcome, ApplyError> {
         let old = self.layer.get(&receipt_key(key.id))?;
-        let is_full = self.receipts.count >= RECEIPTS_MAX || self.receipts.bytes >= RECEIPT_BYTES_MAX;
         let known = match (&old, key.number) {
-            (None, _) => is_full.then_some(Outcome::TooManyKeys),
+            (None, _) => (!self.has_room_for_receipt(key.party)?).then_some(Outcome::TooManyKeys),
             (Some(row), number) if number.is_some() != row.starts_with(&[OF_WRITER]) => Some(Outcome::KeyReused),
             (Some(row), Some(number)) => writer::outcome_in(row, number.get(), key.request).map_err(|_| MALFORMED)?,
             (Some(row), None) => Some(self.outcome_in(row, key)?),
@@ -49,7 +51,7 @@ impl State {
             return Ok(outcome);
         }
         let outcome = apply(self)?;
-        self.store_receipt(key, old, &outcome);
+        self.store_receipt(key, old, &outcome)?;
         Ok(outcome)
     }
 
@@ -69,7 +71,7 @@ impl State {
     }
 
     /// Stores the receipt for `key`, unless `outcome` leaves the request undecided.
-    fn store_receipt(&mut self, key: &RequestKey, old: Option<Bytes>, outcome: &Outcome) {
+    fn store_receipt(&mut self, key: &RequestKey, old: Option<Bytes>, outcome: &Outcome) -> Result<(), ApplyError> {
         let (now_us, totals) = (self.position.log_time_us, self.receipts);
         let row = if let Some(number) = key.number {
             writer::extended(old.as_ref(), now_us, number.get(), key.request, outcome)
@@ -77,16 +79,23 @@ impl State {
             let mut row = [&[VERSION], &key.request.to_be_bytes()[..]].concat();
             outcome::encode(outcome, &mut row).map(|()| row)
         };
-        let Some(row) = row else { return };
+        let Some(row) = row else { return Ok(()) };
         self.set_totals(ReceiptTotals {
             count: totals.count + u64::from(old.is_none()),
             bytes: totals.bytes + row.len() as u64 - old.as_ref().map_or(0, Bytes::len) as u64,
             oldest_us: if totals.count == 0 { now_us } else { totals.oldest_us },
         });
         if old.is_none() {
-            self.replace_row(receipt_age_key(now_us, key.id), None, Some(Bytes::new()));
+            let party = key.party.into_iter().flat_map(u64::to_be_bytes).collect();
+            self.replace_row(receipt_age_key(now_us, key.id), None, Some(party));
+            if let Some(party) = key.party {
+                self.change_share(party, |own| {
+                    (own.count, own.bytes) = (own.count + 1, own.bytes + charged_bytes(&row));
+                })?;
+            }
         }
         self.replace_row(receipt_key(key.id), old, Some(row.into()));
+        Ok(())
     }
 
     /// Whether the leader should drop receipts at log time `now_us`.
@@ -113,9 +122,10 @@ impl State {
         let snapshot = self.layer.settled_snapshot();
         let now_us = self.position.log_time_us;
         let is_recent = |time_us: u64| time_us.abs_diff(now_us) < RECEIPT_AGE_US;
+        let mut dropped: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
         left.oldest_us = now_us;
         for (visited, row) in (0..).zip(snapshot.range(&lower, Some(&upper), Direction::Ascending)) {
-            let (age_key, empty) = row?;
+            let (age_key, party) = row?;
             let (stored_at_us, id) = receipt_age_of_key(&age_key)?;
             if is_recent(stored_at_us)
                 || visited >= limit.min(RECEIPT_CHUNK_MAX)
@@ -126,14 +136,23 @@ impl State {
             }
             let key = receipt_key(id);
             let receipt = snapshot.get(&key)?.ok_or(MALFORMED)?;
-            self.replace_row(age_key, Some(empty), None);
+            self.replace_row(age_key, Some(party.clone()), None);
             if writer::used_at_us(&receipt).is_some_and(is_recent) {
-                self.replace_row(receipt_age_key(now_us, id), None, Some(Bytes::new()));
+                self.replace_row(receipt_age_key(now_us, id), None, Some(Bytes::copy_from_slice(&party)));
                 continue;
+            }
+            if let Some(party) = party.first_chunk() {
+                let (count, bytes) = dropped.entry(u64::from_be_bytes(*party)).or_default();
+                (*count, *bytes) = (*count + 1, *bytes + charged_bytes(&receipt));
             }
             left.count -= 1;
             left.bytes -= receipt.len() as u64;
             self.replace_row(key, Some(receipt), None);
+        }
+        for (party, (count, bytes)) in dropped {
+            self.change_share(party, |own| {
+                (own.count, own.bytes) = (own.count - count, own.bytes - bytes);
+            })?;
         }
         self.set_totals(left);
         Ok(())

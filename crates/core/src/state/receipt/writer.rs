@@ -20,6 +20,8 @@ use crate::wire::{DecodeError, FieldReader, put_numbers};
 
 const HEADER_BYTES: usize = 1 + 8;
 const ANSWER_BYTES: usize = 8 + 8 + 10;
+/// The size of a receipt with all its answers.
+pub(super) const BYTES_MAX: usize = HEADER_BYTES + SEQUENCE_WINDOW * ANSWER_BYTES;
 
 /// The log time of the last use, if `row` is the receipt of a writer.
 pub(super) fn used_at_us(row: &[u8]) -> Option<u64> {

@@ -12,6 +12,7 @@ pub(super) fn keyed(id: u128, request: u128, operation: impl Into<Operation>) ->
         id,
         request,
         number: None,
+        party: None,
     }))
 }
 
@@ -101,6 +102,7 @@ fn numbered(id: u128, number: u64, operation: impl Into<Operation>) -> Command {
         id,
         request: 7,
         number: NonZeroU64::new(number),
+        party: Some(5),
     }))
 }
 
@@ -134,7 +136,7 @@ fn a_writer_has_one_receipt_with_its_latest_outcomes() {
     );
     assert_eq!((harness.state.receipts.count, harness.state.receipts.bytes), (1, 841));
 
-    harness.state.receipts.count = RECEIPTS_MAX;
+    harness.state.receipts.count = RECEIPTS_MAX / 2 * 3;
     let (outcomes, _) = harness.commands(&[numbered(1, 201, event("e")), numbered(2, 1, event("e"))]);
     assert!(matches!(
         outcomes[..],
@@ -159,4 +161,27 @@ fn the_receipt_of_a_writer_lasts_from_its_last_use() {
     harness.now_us += RECEIPT_AGE_US;
     harness.items(&[Item::DropReceipts { limit: 10 }]);
     assert_eq!((harness.state.receipts.bytes, rows(&mut harness.state)), (0, before));
+}
+
+#[test]
+fn at_a_limit_only_the_users_with_many_receipts_are_refused() {
+    let of = |party: u64, id: u128| {
+        let mut command = keyed(id, 0, event("e"));
+        command.key.as_mut().unwrap().party = Some(party);
+        command
+    };
+    for is_by_count in [true, false] {
+        let mut harness = Harness::new();
+        harness.commands(&Vec::from_iter((0..10).map(|id| of(2, id))));
+        // The rest of the reserve has room for five receipts. These totals are not those of the rows.
+        harness.verifies = false;
+        let receipts = &mut harness.state.receipts;
+        match is_by_count {
+            true => receipts.count = RECEIPTS_MAX / 2 * 3 - 5,
+            false => receipts.bytes = RECEIPT_BYTES_MAX / 2 * 3 - receipts.bytes / 2,
+        }
+        let (outcomes, _) = harness.commands(&[of(2, 10), of(1, 11), of(1, 12), of(1, 13), of(1, 14), of(3, 15)]);
+        let accepted = Vec::from_iter(outcomes.iter().map(|outcome| *outcome != Outcome::TooManyKeys));
+        assert_eq!(accepted, [false, true, true, true, false, true]);
+    }
 }
