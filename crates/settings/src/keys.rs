@@ -286,7 +286,7 @@ settings! {
         SESSION_EXPIRY_MAX_S = session_expiry_max_s: u32,
             number(limits::SESSION_EXPIRY_MAX_S as u64, 0..=u32::MAX as u64), example 604800,
             "Longest Session Expiry Interval granted to clients, seconds; 4294967295: sessions may never expire";
-        // The leader's value of this and the next two applies to the whole cluster.
+        // Of this and the next two, the largest value among the voters applies to the whole cluster.
         MESSAGE_KEEP_BYTES = message_keep_bytes: u64, bytes(GIB, MIB..=TIB), example "1 GiB",
             "Storage for messages that sessions have not received yet; if it is full, the user with the most loses \
              the oldest of its largest filters, and their sessions are notified; set the same value on every node";

@@ -20,7 +20,7 @@
 //! | `fields` | their encoding, in commands as in rows |
 //!
 //! A `deny` that matches refuses; otherwise an `allow` that matches permits; otherwise the answer is no. The order of rules
-//! has no meaning. `deny` exists for writing only, so the right to read is a set of filters, and what a client may read of a
+//! has no meaning. No rule can deny to read, so the right to read is a set of filters, and what a client may read of a
 //! filter is again a set of filters. Whatever reads is given these at the start: no path decides message by message, and
 //! none can forget to.
 
