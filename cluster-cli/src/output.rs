@@ -10,6 +10,9 @@ use serde::Serialize;
 
 use crate::error::CliError;
 
+/// The header of a column that tables leave out while no row has a value in it.
+pub(crate) const TENANT: &str = "TENANT";
+
 /// Output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
@@ -87,14 +90,17 @@ impl<'a> Output<'a> {
     }
 
     /// Prints a table.
+    #[expect(clippy::needless_pass_by_value, reason = "callers collect the rows for this call")]
     pub(crate) fn table<const N: usize>(&mut self, header: [&str; N], rows: Vec<[String; N]>) -> Result<(), CliError> {
+        let is_shown = |column: &usize| header[*column] != TENANT || rows.iter().any(|row| row[*column] != "-");
+        let columns = Vec::from_iter((0..N).filter(is_shown));
         let mut table = Table::new();
         table
             .load_preset(presets::NOTHING)
             .set_content_arrangement(ContentArrangement::Disabled);
-        table.set_header(header);
-        for row in rows {
-            table.add_row(row.map(|cell| printable(&cell)));
+        table.set_header(columns.iter().map(|column| header[*column]));
+        for row in &rows {
+            table.add_row(columns.iter().map(|column| printable(&row[*column])));
         }
         // Columns are padded on both sides, which a line of text does not need.
         for line in table.lines() {

@@ -19,6 +19,9 @@ pub struct Disconnects {
 pub struct Disconnect {
     /// The client identifier; `null` if the client has not sent one.
     pub client_id: Option<String>,
+    /// The tenant of the client, if it has logged in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// The user. For a failed attempt, the one that the client has claimed to be.
     pub user: Option<String>,
     /// The client's address, with the port of the last repetition; `null` if its node was lost.

@@ -93,6 +93,9 @@ pub struct OldestMessage {
 pub struct Group {
     /// The name of the group.
     pub group: String,
+    /// The tenant of its members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// The topic filter.
     pub filter: String,
     /// Number of members, connected or not.

@@ -22,6 +22,9 @@ pub struct Sessions {
 pub struct Session {
     /// The client identifier.
     pub client_id: String,
+    /// The tenant whose client identifier this is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// The user who owns the session; absent if the client has not logged in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::tenant::{Qualified, qualify};
 use crate::topic::SHARED_PREFIX;
 
 /// The first level of dead letters, unless a policy or a sink names another topic.
@@ -13,7 +14,7 @@ pub(crate) const SINK_PREFIX: &str = "$sink/";
 /// The consumer that has given up a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LetterOwner {
-    /// The groups with this name.
+    /// The groups with this [qualified](crate::tenant) name.
     Group(String),
     /// The sink with this name.
     Sink(String),
@@ -47,17 +48,26 @@ impl LetterOwner {
     /// The topic beneath which its letters lie, below `root` or the default.
     #[must_use]
     pub fn subtree(&self, root: Option<&str>) -> String {
-        let root = root.unwrap_or(DEFAULT_ROOT);
-        match self {
-            Self::Group(name) => format!("{root}/{name}"),
-            Self::Sink(name) => format!("{root}/sink:{name}"),
+        match (self, root) {
+            (Self::Sink(name), _) => format!("{}/sink:{name}", root.unwrap_or(DEFAULT_ROOT)),
+            (Self::Group(name), Some(root)) => format!("{root}/{}", Qualified::of(name).name),
+            (Self::Group(name), None) => match Qualified::of(name) {
+                Qualified { tenant: None, name } => format!("{DEFAULT_ROOT}/{name}"),
+                Qualified {
+                    tenant: Some(tenant),
+                    name,
+                } => format!("{DEFAULT_ROOT}/tenants/{tenant}/{name}"),
+            },
         }
     }
 
     /// The publisher of its letters.
     pub(crate) fn publisher(&self) -> Bytes {
         match self {
-            Self::Group(name) => format!("{SHARED_PREFIX}{name}").into(),
+            Self::Group(name) => {
+                let Qualified { tenant, name } = Qualified::of(name);
+                qualify(tenant, &format!("{SHARED_PREFIX}{name}")).into()
+            }
             Self::Sink(name) => format!("{SINK_PREFIX}{name}").into(),
         }
     }

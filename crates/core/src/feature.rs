@@ -46,7 +46,7 @@ pub const LEVELS: [LevelInfo; 6] = [
     LevelInfo {
         level: FeatureLevel(6),
         version: "0.5",
-        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service; users have fair shares of stored messages and of idempotency keys",
+        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service; users have fair shares of stored messages and of idempotency keys; tenants",
     },
 ];
 
@@ -180,6 +180,9 @@ pub const SHARES_BACKLOGS: FeatureLevel = FeatureLevel(6);
 
 /// An idempotency key names its user, and users with few receipts get more while others are refused.
 pub const SHARES_RECEIPTS: FeatureLevel = FeatureLevel(6);
+
+/// A user may belong to a [tenant](crate::tenant).
+pub const HAS_TENANTS: FeatureLevel = FeatureLevel(6);
 
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);

@@ -18,6 +18,8 @@
 //! | [`state`] | `apply`, and the queries |
 //! | [`sync`] | revisions of documents, and the rules that choose their winner |
 //! | [`security`] | rules about who may read and write what, and the decisions |
+//! | [`tenant`] | client identifiers and names of groups that belong to a tenant |
+//! | [`publisher`] | the client and the user that have sent a message |
 //! | [`feature`] | features that all members must support before any member uses them |
 //! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
 //! | [`small_map`] | an ordered map that is small while it has few entries |
@@ -44,6 +46,7 @@ pub mod limits;
 pub mod metadata;
 pub mod planted;
 pub mod position;
+pub mod publisher;
 pub mod rate;
 pub mod security;
 pub mod small_map;
@@ -52,6 +55,7 @@ pub mod state;
 pub mod store;
 pub mod sync;
 pub mod tally;
+pub mod tenant;
 pub mod timestamp;
 pub mod topic;
 pub mod wire;

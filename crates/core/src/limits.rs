@@ -11,6 +11,9 @@ pub const TOPIC_LEVELS_MAX: usize = 32;
 /// Longest client identifier, bytes of UTF-8.
 pub const CLIENT_ID_BYTES_MAX: usize = 256;
 
+/// Longest name of a tenant, bytes of UTF-8.
+pub const TENANT_BYTES_MAX: usize = 128;
+
 /// Largest MQTT packet, bytes, including the fixed header. Default of a setting. The device list of a large Zigbee
 /// network has more than 1 MB.
 pub const PACKET_BYTES_MAX: u32 = 4 * 1024 * 1024;

@@ -40,7 +40,7 @@ impl Conditions {
         let fields = Fields {
             topic: message.topic().as_str(),
             timestamp_us: message.time_us().unwrap_or_default(),
-            publisher: std::str::from_utf8(message.publisher()).unwrap_or_default(),
+            publisher: banyan_core::publisher::name(message.publisher()),
             content_type: message.metadata().content_type(),
         };
         self.tested_bytes += fields.topic.len() + message.payload().len() + fields.content_type.map_or(0, str::len);

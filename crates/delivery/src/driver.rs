@@ -359,7 +359,7 @@ impl Driver {
             None => return Collected::Blocked,
             Some(Item::Message(delivery)) => {
                 let admitted = match &mut self.conditions {
-                    Some(conditions) => conditions.narrow(delivery, connection.client_id()),
+                    Some(conditions) => conditions.narrow(delivery, self.outbox.client_id()),
                     None => Some(delivery),
                 };
                 if let Some(delivery) = admitted.and_then(|delivery| self.copies.without_superseded(delivery)) {

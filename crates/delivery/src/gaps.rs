@@ -10,6 +10,7 @@ use banyan_core::command::Event;
 use banyan_core::gap::Gap;
 use banyan_core::metadata::Metadata;
 use banyan_core::planted::{Bug, planted};
+use banyan_core::tenant::Qualified;
 use banyan_core::topic::TopicName;
 use banyan_mqtt::connection::Connection;
 use banyan_mqtt::packet::QoS;
@@ -82,7 +83,7 @@ impl Driver {
 }
 
 fn event_of(client_id: &Bytes, Gap { from, through }: Gap, qos: QoS) -> Event {
-    let name = format!("$SYS/gap/{}", String::from_utf8_lossy(client_id));
+    let name = format!("$SYS/gap/{}", Qualified::of_bytes(client_id).name);
     // The client identifier is omitted if it is not valid in a topic name (wildcards, too long).
     let topic = TopicName::parse(&name).unwrap_or_else(|_| TopicName::parse("$SYS/gap").expect("a topic name"));
     Event {

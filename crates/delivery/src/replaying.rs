@@ -37,7 +37,7 @@ impl Driver {
         if replay.needs_snapshot() {
             replay.read_from(self.context.state.snapshot());
         }
-        let collected = match replay.next(connection.client_id(), self.outbox.access())? {
+        let collected = match replay.next(self.outbox.client_id(), self.outbox.access())? {
             Next::Yield => Collected::Yield,
             Next::Finished(filter) => {
                 if self.recording == Recording::All {

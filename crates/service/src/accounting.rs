@@ -21,10 +21,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which a drop raises the alarm, microseconds.
 const ALARM_US: u64 = 300_000_000;
 
-fn describe(Dropped { kind, name, cause, .. }: &Dropped) -> String {
+fn describe(dropped @ Dropped { kind, name, cause, .. }: &Dropped) -> String {
     let text = String::from_utf8_lossy(name);
-    let consumer = match (kind, text.split('/').nth(1)) {
-        (ConsumerKind::Group, Some(group)) => format!("the group {}", quoted(group)),
+    let consumer = match (kind, text.split('/').nth(1), dropped.consumer().tenant) {
+        (ConsumerKind::Group, Some(group), _) => format!("the group {}", quoted(group)),
+        (.., Some(tenant)) => format!("a persistent session of tenant {tenant}"),
         _ => "a persistent session".to_owned(),
     };
     format!("{consumer} has lost messages (cause: {})", cause.name())

@@ -53,7 +53,7 @@ pub enum Order {
 pub struct Found {
     /// Its fence.
     pub fence: u64,
-    /// Its client identifier.
+    /// Its qualified client identifier.
     pub client_id: String,
     /// Its client and traffic.
     pub connection: Connection,

@@ -2,6 +2,7 @@
 
 use banyan_api::counts::Counts;
 use banyan_core::tally::{Fate, Tally};
+use banyan_core::tenant::Qualified;
 
 /// Characters of a name in an alarm.
 const NAME_CHARS_MAX: usize = 64;
@@ -19,9 +20,11 @@ pub fn counts(tally: &Tally) -> Counts {
     }
 }
 
-/// `name` as a part of an alarm.
+/// A qualified `name` as a part of an alarm.
 pub(crate) fn quoted(name: &str) -> String {
-    format!("{:?}", String::from_iter(name.chars().take(NAME_CHARS_MAX)))
+    let Qualified { tenant, name } = Qualified::of(name);
+    let name = &format!("{:?}", String::from_iter(name.chars().take(NAME_CHARS_MAX)));
+    Qualified { tenant, name }.to_string()
 }
 
 /// The detail of an alarm that applies to each of `details`.

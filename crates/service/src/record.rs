@@ -12,6 +12,7 @@ use banyan_broker::Message;
 use banyan_core::control::ControlNames;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::Metadata;
+use banyan_core::publisher;
 use banyan_core::topic::TopicName;
 
 /// What the items of a list contain, in addition to topic, revision, times and content type.
@@ -101,7 +102,7 @@ pub fn message(message: &Message, shown: Shown) -> MessageItem {
         timestamp: message.time_us(),
         qos: message.qos() as u8,
         retain: message.retain(),
-        publisher: String::from_utf8_lossy(message.publisher()).into_owned(),
+        publisher: publisher::name(message.publisher()).to_owned(),
         expires_at: message.expires_at_us(),
         content_type: metadata.content_type().map(str::to_owned),
         payload_format: metadata.payload_format(),

@@ -1,7 +1,8 @@
-//! Selects MQTT clients by identifier, user and address.
+//! Selects MQTT clients by identifier, tenant, user and address.
 
 use std::net::IpAddr;
 
+use banyan_core::tenant::Qualified;
 use banyan_runtime::net::network::Network;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,9 @@ pub struct Selector {
     pub prefix: String,
     /// A text in its identifier.
     pub contains: Needle,
+    /// Its tenant; the empty text selects clients without one.
+    #[serde(default)]
+    pub tenant: Option<String>,
     /// Its user.
     pub user: Option<String>,
     /// The network of its address.
@@ -21,11 +25,16 @@ pub struct Selector {
 }
 
 impl Selector {
-    /// Whether the conditions on identifier and user hold.
+    /// Whether the conditions on the qualified identifier and the user hold.
     #[must_use]
     pub fn names(&self, client_id: &[u8], user: Option<&str>) -> bool {
-        client_id.starts_with(self.prefix.as_bytes())
-            && self.contains.is_in(client_id)
+        let Qualified { tenant, name } = Qualified::of_bytes(client_id);
+        name.starts_with(&self.prefix)
+            && self.contains.is_in(name.as_bytes())
+            && self
+                .tenant
+                .as_deref()
+                .is_none_or(|wanted| wanted == tenant.unwrap_or_default())
             && self.user.as_deref().is_none_or(|wanted| user == Some(wanted))
     }
 

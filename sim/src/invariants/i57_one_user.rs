@@ -70,6 +70,7 @@ pub(super) mod tests {
             user: user.into(),
             created: if user == "ann" { 3 } else { 1 },
             token: None,
+            tenant: None,
             claims: None,
         };
         Command::from(Operation::from(Connect {

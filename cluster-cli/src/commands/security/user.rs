@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use banyan_api::security::{Me, SecurityChanged, Token, User, UserSettings};
+use banyan_api::session::Sessions;
 use banyan_core::security::is_name;
 use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::random::SystemRandom;
@@ -14,8 +15,10 @@ use ureq::http::Method;
 use super::{any_or, change, fetch_all, joined, path, remove, report};
 use crate::client::{Call, Client};
 use crate::error::CliError;
-use crate::output::{Output, printable};
+use crate::output::{Output, TENANT, counted, or_dash, printable};
 use crate::{ask, complain};
+
+const HEADER: [&str; 7] = ["USER", "ROLES", "LOGS IN WITH", "CLIENTS", "NETWORKS", "STATE", TENANT];
 
 /// Subcommands of `user`.
 #[derive(Debug, Subcommand)]
@@ -82,6 +85,9 @@ pub(crate) struct Settings {
     /// A role; can be repeated. Those given replace all others
     #[arg(long = "role", value_name = "ROLE")]
     roles: Vec<String>,
+    /// Its tenant, whose users have their own client identifiers and groups; '' removes it
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
     /// A value for %{NAME} in rules; can be repeated
     #[arg(long = "attribute", value_name = "NAME=VALUE")]
     attributes: Vec<String>,
@@ -104,6 +110,9 @@ impl Settings {
         }
         if !self.attributes.is_empty() {
             user.attributes = attributes(&self.attributes)?;
+        }
+        if let Some(tenant) = &self.tenant {
+            user.tenant = Some(Some(tenant.clone()).filter(|tenant| !tenant.is_empty()));
         }
         user.certificate = self.certificate.unwrap_or(user.certificate);
         set_limit(&mut user.client_ids, &self.client_ids);
@@ -159,9 +168,13 @@ impl Commands {
                 settings,
             } => {
                 let mut user = fetch(client, name)?;
+                let former_tenant = user.settings.tenant.clone().flatten();
                 settings.apply(&mut user.settings)?;
                 user.settings.disabled = (user.settings.disabled || *disable) && !enable;
                 let changed = store(client, &user, false)?;
+                if user.settings.tenant.flatten() != former_tenant {
+                    warn_of_left_sessions(client, name, former_tenant)?;
+                }
                 report(&format!("user {name} changed"), &changed, output)
             }
             Self::Password {
@@ -198,20 +211,14 @@ impl Commands {
                 if output.is_json() {
                     return output.json(&users);
                 }
-                output.table(
-                    ["USER", "ROLES", "LOGS IN WITH", "CLIENTS", "NETWORKS", "STATE"],
-                    users.items.iter().map(row).collect(),
-                )
+                output.table(HEADER, users.items.iter().map(row).collect())
             }
             Self::Show { name } => {
                 let user = fetch(client, name)?;
                 if output.is_json() {
                     return output.json(&user);
                 }
-                output.table(
-                    ["USER", "ROLES", "LOGS IN WITH", "CLIENTS", "NETWORKS", "STATE"],
-                    vec![row(&user)],
-                )?;
+                output.table(HEADER, vec![row(&user)])?;
                 let attributes = user.settings.attributes.iter();
                 attributes
                     .map(|(name, value)| format!("{name}={value}"))
@@ -219,6 +226,30 @@ impl Commands {
             }
         }
     }
+}
+
+/// A session stays in the tenant in which it has begun.
+fn warn_of_left_sessions(client: &Client, name: &str, tenant: Option<String>) -> Result<(), CliError> {
+    let sessions: Sessions = client.fetch(&Call {
+        query: vec![
+            ("user", Some(name.to_owned())),
+            ("tenant", Some(tenant.unwrap_or_default())),
+        ],
+        ..Call::get("/v1/sessions")
+    })?;
+    let count = sessions
+        .items
+        .iter()
+        .filter(|session| session.expiry_s != Some(0))
+        .count();
+    if count > 0 {
+        complain(&format_args!(
+            "warning: its clients begin new sessions. The former tenant keeps {} with the waiting messages until they expire; \
+             set that tenant again to resume them",
+            counted(count as u64, "session")
+        ));
+    }
+    Ok(())
 }
 
 /// Writes a user that was fetched, unless it has changed since.
@@ -258,7 +289,7 @@ fn fetch(client: &Client, name: &str) -> Result<User, CliError> {
     })
 }
 
-fn row(user: &User) -> [String; 6] {
+fn row(user: &User) -> [String; 7] {
     let settings = &user.settings;
     let password = if user.has_imported_hash {
         "imported password"
@@ -282,6 +313,7 @@ fn row(user: &User) -> [String; 6] {
         any_or(settings.client_ids.as_deref()),
         any_or(settings.networks.as_deref()),
         if settings.disabled { "disabled" } else { "enabled" }.to_owned(),
+        or_dash(settings.tenant.as_ref().and_then(Option::as_ref)),
     ]
 }
 
@@ -302,6 +334,7 @@ mod tests {
         let settings = Settings {
             roles: vec!["b".into()],
             attributes: vec!["site=7".into()],
+            tenant: None,
             certificate: Some(true),
             client_ids: vec!["any".into()],
             networks: vec!["10.0.0.0/8".into()],

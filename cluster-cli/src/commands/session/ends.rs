@@ -11,7 +11,7 @@ use super::warn_of_silence;
 use crate::client::{Call, Client};
 use crate::complain;
 use crate::error::CliError;
-use crate::output::{Output, or_dash};
+use crate::output::{Output, TENANT, or_dash};
 
 /// Arguments of `session ends`.
 #[derive(Debug, Args)]
@@ -57,18 +57,19 @@ pub(super) fn fetch(client: &Client, query: Vec<(&str, Option<String>)>) -> Resu
 }
 
 pub(super) fn print(ends: &Disconnects, output: &mut Output<'_>) -> Result<(), CliError> {
-    let header = ["ENDED", "CLIENT", "USER", "NODE", "ADDRESS", "CAUSE", "DETAIL"];
+    let header = ["ENDED", "CLIENT", TENANT, "USER", "NODE", "ADDRESS", "CAUSE", "DETAIL"];
     output.table(header, ends.items.iter().map(row).collect())?;
     warn_of_silence(&ends.silent);
     Ok(())
 }
 
-fn row(end: &Disconnect) -> [String; 7] {
+fn row(end: &Disconnect) -> [String; 8] {
     let repetitions = (end.count > 1).then(|| format!("{} times since {}", end.count, to_the_second(end.first)));
     let detail = Some(end.detail.clone()).filter(|detail| !detail.is_empty());
     [
         to_the_second(end.last),
         or_dash(end.client_id.as_deref()),
+        or_dash(end.tenant.as_deref()),
         or_dash(end.user.as_deref()),
         end.node.to_string(),
         or_dash(end.address.as_deref()),

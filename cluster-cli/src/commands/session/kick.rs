@@ -17,7 +17,7 @@ const CONDITIONS: [&str; 5] = ["prefix", "user", "address", "connected", "offlin
 
 /// Arguments of `session kick`.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("sessions").arg("client_id").args(CONDITIONS).multiple(true).required(true))]
+#[command(group = ArgGroup::new("sessions").args(["client_id", "tenant"]).args(CONDITIONS).multiple(true).required(true))]
 pub(crate) struct Kick {
     /// The client identifier
     #[arg(conflicts_with_all = CONDITIONS)]
@@ -35,7 +35,7 @@ pub(crate) struct Kick {
 impl Kick {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         if let Some(client_id) = &self.client_id {
-            return kick_one(client, client_id, output);
+            return kick_one(client, client_id, self.selection.tenant(), output);
         }
         if !self.dry_run && !self.yes {
             self.confirm(client)?;
@@ -102,10 +102,11 @@ impl Kick {
     }
 }
 
-fn kick_one(client: &Client, client_id: &str, output: &mut Output<'_>) -> Result<(), CliError> {
+fn kick_one(client: &Client, client_id: &str, tenant: Option<String>, output: &mut Output<'_>) -> Result<(), CliError> {
     let kicked: Kicked = client.fetch(&Call {
         method: Method::DELETE,
         path: &path(client_id),
+        query: vec![("tenant", tenant)],
         ..Call::default()
     })?;
     if output.is_json() {

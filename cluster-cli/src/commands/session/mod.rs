@@ -6,6 +6,7 @@ mod selection;
 
 use banyan_api::backlog::Backlogs;
 use banyan_api::session::{self, Sessions};
+use banyan_core::tenant::Qualified;
 use clap::Subcommand;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -13,7 +14,7 @@ use self::selection::Selection;
 use crate::client::{Call, Client};
 use crate::complain;
 use crate::error::CliError;
-use crate::output::{Output, bytes_text, counted, or_dash, printable};
+use crate::output::{Output, TENANT, bytes_text, counted, or_dash, printable};
 
 /// Number of sessions per request.
 const PAGE: usize = 1_000;
@@ -36,10 +37,13 @@ pub(crate) enum Session {
     Show {
         /// The client identifier
         client_id: String,
+        /// Its tenant
+        #[arg(long, value_name = "NAME")]
+        tenant: Option<String>,
     },
     /// List the connections that have ended, and failed attempts to connect, with their causes
     Ends(ends::Ends),
-    /// List the topic filters with the most stored messages; when storage is full, the user with the most loses its oldest
+    /// List the topic filters with the most stored messages; when storage is full, the user or tenant with the most loses its oldest
     Backlog {
         /// Print at most this many filters [default: 20]
         #[arg(long, value_name = "COUNT")]
@@ -58,7 +62,7 @@ impl Session {
                 order,
                 limit,
             } => print_list(&fetch_all(client, selection, order.as_deref(), *limit)?, output),
-            Self::Show { client_id } => show(client, client_id, output),
+            Self::Show { client_id, tenant } => show(client, client_id, tenant.clone(), output),
             Self::Backlog { limit } => {
                 let backlogs = client.fetch(&Call {
                     path: "/v1/backlogs",
@@ -78,13 +82,19 @@ fn path(client_id: &str) -> String {
 }
 
 /// The ends are printed also if there is no session: a clean one has ended with its connection.
-fn show(client: &Client, client_id: &str, output: &mut Output<'_>) -> Result<(), CliError> {
-    let session = client.fetch(&Call::get(&path(client_id)));
+fn show(client: &Client, client_id: &str, tenant: Option<String>, output: &mut Output<'_>) -> Result<(), CliError> {
+    let session = client.fetch(&Call {
+        query: vec![("tenant", tenant.clone())],
+        ..Call::get(&path(client_id))
+    });
     if let Ok(session) = &session {
         print_one(session, output)?;
     }
     if !output.is_json() && matches!(session, Ok(_) | Err(CliError::NotFound(_))) {
-        match ends::fetch(client, vec![("client_id", Some(client_id.to_owned()))]) {
+        match ends::fetch(
+            client,
+            vec![("client_id", Some(client_id.to_owned())), ("tenant", tenant)],
+        ) {
             Ok(ends) if ends.items.is_empty() => warn_of_silence(&ends.silent),
             Ok(ends) => {
                 if session.is_ok() {
@@ -158,6 +168,7 @@ fn print_list(sessions: &Sessions, output: &mut Output<'_>) -> Result<(), CliErr
         "USER",
         "ADDRESS",
         "MESSAGES/S",
+        TENANT,
     ];
     warn_of_silence(&sessions.silent);
     output.table(header, sessions.items.iter().map(row).collect())
@@ -178,7 +189,7 @@ fn print_backlogs(backlogs: &Backlogs, output: &mut Output<'_>) -> Result<(), Cl
     output.table(["FILTER", "MESSAGES", "SIZE"], rows.collect())
 }
 
-fn row(session: &session::Session) -> [String; 10] {
+fn row(session: &session::Session) -> [String; 11] {
     let connection = session.connection.as_ref();
     [
         session.client_id.clone(),
@@ -191,6 +202,7 @@ fn row(session: &session::Session) -> [String; 10] {
         or_dash(session.user.as_deref()),
         or_dash(connection.map(|connection| &connection.address)),
         or_dash(connection.map(|connection| connection.rate)),
+        or_dash(session.tenant.as_deref()),
     ]
 }
 
@@ -216,7 +228,8 @@ fn print_one(session: &session::Session, output: &mut Output<'_>) -> Result<(), 
         None => format!("{client_id}  not connected since {since}"),
     })?;
     if let Some(user) = &session.user {
-        output.line(&format!("user {}", printable(user)))?;
+        let tenant = session.tenant.as_deref();
+        output.line(&printable(&format!("user {}", Qualified { tenant, name: user })))?;
     }
     match &session.connection {
         Some(connection) => print_connection(connection, output)?,

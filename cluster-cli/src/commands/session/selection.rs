@@ -11,6 +11,9 @@ pub(crate) struct Clients {
     /// Only client identifiers with this beginning
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
+    /// Only clients of this tenant
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
     /// Only clients of this user
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
@@ -23,6 +26,7 @@ impl Clients {
     pub(super) fn parameters(&self) -> Parameters {
         vec![
             ("prefix", self.prefix.clone()),
+            ("tenant", self.tenant.clone()),
             ("user", self.user.clone()),
             ("address", self.address.clone()),
         ]
@@ -43,6 +47,10 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
+    pub(super) fn tenant(&self) -> Option<String> {
+        self.clients.tenant.clone()
+    }
+
     pub(super) fn parameters(&self) -> Parameters {
         let connected = (self.connected || self.offline).then(|| self.connected.to_string());
         [self.clients.parameters(), vec![("connected", connected)]].concat()

@@ -58,6 +58,12 @@ pub struct IssuerSettings {
     /// the list, so that a program that does not know it admits nobody by accident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deny: Option<Vec<String>>,
+    /// The tenant of all its users. A `PUT` without this member and `tenant_from` keeps the tenants; the empty text removes them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// Instead of `tenant`: the claim that names the tenant of each user. A token without it is refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant_from: Option<String>,
     /// The roles of all its users.
     #[serde(default)]
     pub roles: Vec<String>,
@@ -100,6 +106,9 @@ pub struct CheckedJwt {
     pub issuer: Option<String>,
     /// The key that it names.
     pub kid: Option<String>,
+    /// The tenant of the user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// The roles of the user.
     pub roles: Vec<String>,
     /// The values for placeholders in rules.

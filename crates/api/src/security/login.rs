@@ -36,6 +36,8 @@ pub struct LoginAnswer {
     /// Values for placeholders in rules: texts, numbers or truth values.
     #[serde(default)]
     pub attributes: BTreeMap<String, serde_json::Value>,
+    /// The tenant of the user, a text or a number.
+    pub tenant: Option<serde_json::Value>,
     /// Seconds until the connection ends; by default a day.
     pub expires_in: Option<u64>,
 }
@@ -64,6 +66,9 @@ pub struct CheckedLogin {
     pub refused: bool,
     /// The name of the issuer whose service was asked.
     pub issuer: Option<String>,
+    /// The tenant of the user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// The roles of the user.
     pub roles: Vec<String>,
     /// The values for placeholders in rules.

@@ -58,6 +58,9 @@ pub struct SecurityChanged {
 pub struct UserSettings {
     /// Its roles.
     pub roles: Vec<String>,
+    /// Its tenant, whose users have their own client identifiers and groups. Left out: it stays as it is; `null`: it is removed.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    pub tenant: Option<Option<String>>,
     /// Values for placeholders in rules.
     pub attributes: BTreeMap<String, String>,
     /// Client identifiers that it may use, exact or ending in `*`; `null`: any.
@@ -247,6 +250,9 @@ pub struct SecurityPage<T> {
 pub struct Me {
     /// The user; `null` without valid credentials.
     pub user: Option<String>,
+    /// The tenant of the user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// The identifier of the token.
     pub token: Option<String>,
     /// The rules of the user, or of the role `everyone`.

@@ -174,6 +174,7 @@ fn operations() -> Vec<Operation> {
                 user: "idp:ann".into(),
                 created: 7,
                 token: None,
+                tenant: None,
                 claims: Some(Arc::new(Claims {
                     roles: ["plant".into()].into(),
                     attributes: [("floor".to_owned(), "3".to_owned())].into(),
@@ -344,6 +345,7 @@ fn sync_changes() -> impl Iterator<Item = SyncChange> {
 
 fn security_changes() -> [SecurityChange; 14] {
     let user = User {
+        tenant: Some("acme".into()),
         roles: ["plant".into()].into(),
         password: Some("hash".into()),
         ..User::default()
@@ -497,6 +499,7 @@ fn session_operations() -> Vec<Operation> {
                 user: "ann".into(),
                 created: 1,
                 token: Some("t".into()),
+                tenant: None,
                 claims: None,
             })),
             cursor: Some(position),

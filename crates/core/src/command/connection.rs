@@ -7,6 +7,7 @@ use super::body::Body;
 use crate::cause::Cause;
 use crate::feature::{FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS, HAS_SECURITY, Need};
 use crate::security::Credential;
+use crate::tenant::Qualified;
 use crate::wire::{DecodeError, FieldReader, put_field};
 
 const CLEAN_START: u8 = 0b01;
@@ -18,7 +19,7 @@ const READS: u8 = 0b1000;
 /// session or creates a new one. The node is the origin of the batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Connect {
-    /// Client identifier, 1 to [`crate::limits::CLIENT_ID_BYTES_MAX`] bytes of UTF-8 without U+0000.
+    /// Client identifier, 1 to [`crate::limits::CLIENT_ID_BYTES_MAX`] bytes of UTF-8 without U+0000, and then [qualified](crate::tenant).
     pub client_id: Bytes,
     /// Whether an existing session is ended (§3.1.2.4).
     pub clean_start: bool,
@@ -84,7 +85,7 @@ impl Body for Connect {
     }
 
     fn subject(&self) -> String {
-        String::from_utf8_lossy(&self.client_id).into_owned()
+        Qualified::of_bytes(&self.client_id).to_string()
     }
 
     fn optional_level(&self) -> Option<FeatureLevel> {
@@ -214,7 +215,7 @@ impl Body for Kick {
     }
 
     fn subject(&self) -> String {
-        String::from_utf8_lossy(&self.client_id).into_owned()
+        Qualified::of_bytes(&self.client_id).to_string()
     }
 
     fn need(&self) -> Option<Need> {

@@ -10,8 +10,9 @@ use std::num::{NonZeroU8, NonZeroU32};
 
 use super::body::Body;
 use crate::dead_letter::LetterOwner;
-use crate::feature::{HAS_IDLE_GROUPS, Need};
+use crate::feature::{HAS_IDLE_GROUPS, HAS_TENANTS, Need};
 use crate::position::MessagePosition;
+use crate::tenant::Qualified;
 use crate::topic::{SharedFilter, SubscriptionFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_field, put_option, put_position};
 
@@ -124,8 +125,7 @@ impl Body for ChangeGroup {
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let change = match reader.u8()? {
             SET_POLICY => Self::SetPolicy {
-                // This bounds its length.
-                name: reader.topic()?.as_str().to_owned(),
+                name: reader.group_name()?,
                 policy: reader.option(GroupPolicy::decode)?,
             },
             SKIP => match (reader.subscription_filter()?, reader.position()?) {
@@ -149,9 +149,12 @@ impl Body for ChangeGroup {
     }
 
     fn need(&self) -> Option<Need> {
-        let Self::SetPolicy { policy, .. } = self else {
+        let Self::SetPolicy { name, policy } = self else {
             return None;
         };
+        if Qualified::of(name).tenant.is_some() {
+            return Some(Need::of(HAS_TENANTS, "a tenant"));
+        }
         let timeout = policy.as_ref()?.idle_timeout_s;
         timeout.map(|_| Need::of(HAS_IDLE_GROUPS, "idle_timeout_s"))
     }

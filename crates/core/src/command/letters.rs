@@ -9,6 +9,7 @@ use super::body::Body;
 use super::undelivered::decode_failure_text;
 use crate::dead_letter::{Failure, LetterCause, LetterOwner};
 use crate::position::MessagePosition;
+use crate::tenant::Qualified;
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
 
@@ -65,15 +66,16 @@ impl Body for RetryLetters {
             LetterOwner::Group(_) => 1,
             LetterOwner::Sink(_) => 2,
         });
-        put_field(out, self.subject().as_bytes());
+        let (LetterOwner::Group(name) | LetterOwner::Sink(name)) = &self.owner;
+        put_field(out, name.as_bytes());
         put_count(out, self.topics.len());
         self.topics.iter().for_each(|topic| put_field(out, topic.as_bytes()));
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let owner = match reader.u8()? {
+            1 => LetterOwner::Group(reader.group_name()?),
             // This bounds the length of the name.
-            1 => LetterOwner::Group(reader.topic()?.as_str().to_owned()),
             2 => LetterOwner::Sink(reader.topic()?.as_str().to_owned()),
             other => return Err(DecodeError::Kind(other)),
         };
@@ -87,6 +89,6 @@ impl Body for RetryLetters {
 
     fn subject(&self) -> String {
         let (LetterOwner::Group(name) | LetterOwner::Sink(name)) = &self.owner;
-        name.clone()
+        Qualified::of(name).to_string()
     }
 }

@@ -5,6 +5,7 @@
 //! ```
 
 use super::body::Body;
+use crate::tenant::Qualified;
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_field, put_option};
 
@@ -14,7 +15,8 @@ pub const ASSIGNED_CLIENT_ID_PREFIX: &str = "banyan-";
 /// Where apply writes whether a client is connected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Presence {
-    /// One of its levels is `%c`, which stands for the client identifier.
+    /// One of its levels is `%c`, which stands for the client identifier. For a client of a tenant it becomes two levels, the first of
+    /// which is the tenant.
     pub topic: TopicName,
     /// Seconds after which the value of a disconnected client expires.
     pub keep_s: u32,
@@ -28,12 +30,17 @@ impl Presence {
     /// The topic of a client; `None` if a node has assigned its identifier, or the topic would be too long.
     #[must_use]
     pub fn topic_of(&self, client_id: &[u8]) -> Option<TopicName> {
-        let client_id = str::from_utf8(client_id).ok()?;
+        let Qualified {
+            tenant,
+            name: client_id,
+        } = Qualified::of(str::from_utf8(client_id).ok()?);
         let is_nonce = |rest: &str| rest.len() == 16 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
         if client_id.strip_prefix(ASSIGNED_CLIENT_ID_PREFIX).is_some_and(is_nonce) {
             return None;
         }
-        TopicName::parse(&self.topic.as_str().replace("%c", &TopicName::encode_level(client_id))).ok()
+        let level = TopicName::encode_level(client_id);
+        let levels = tenant.map_or_else(|| level.to_string(), |tenant| format!("{tenant}/{level}"));
+        TopicName::parse(&self.topic.as_str().replace("%c", &levels)).ok()
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {

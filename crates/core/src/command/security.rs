@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use super::body::Body;
 use super::{Condition, Operation};
-use crate::feature::{DENIES_JOINING, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_ROLE_LIMITS, Need};
+use crate::feature::{
+    DENIES_JOINING, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_ROLE_LIMITS, HAS_TENANTS, Need,
+};
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
 };
@@ -123,6 +125,14 @@ impl SecurityChange {
         const ISSUER: &str = "an issuer with `ca`, `deny`, `keys_url` or its own claims";
         const IMPORTED_USER: Need = Need::of(HAS_IMPORTED_USERS, "a user with such a name, or with `password_hash`");
         Some(match self {
+            Self::PutUser {
+                user: User { tenant: Some(_), .. },
+                ..
+            }
+            | Self::PutIssuer {
+                issuer: Issuer { tenancy: Some(_), .. },
+                ..
+            } => Need::of(HAS_TENANTS, "a tenant"),
             Self::PutIssuer { issuer, .. } if issuer.login.is_some() => {
                 Need::of(issuer.feature_level(), "an issuer with `login_url`")
             }
@@ -163,6 +173,7 @@ impl SecurityChange {
                 let mut texts = attributes.map(String::as_str).chain(roles).chain([&**name]);
                 user.attributes.len().max(user.roles.len()) <= SECURITY_LIST_MAX
                     && texts.all(is_short)
+                    && user.tenant.as_deref().is_none_or(is_name)
                     && bounds_fit(&user.bounds)
             }
             Self::SetPassword { name, password } => is_short(name) && is_short(password),
@@ -192,6 +203,8 @@ impl SecurityChange {
                     && texts.all(is_short)
                     && issuer.keys.len().max(issuer.ca.as_ref().map_or(0, String::len)) <= ISSUER_KEYS_BYTES_MAX
                     && issuer.denied.len() <= ISSUER_DENIED_MAX
+                    && issuer.fixed_tenant().is_none_or(|tenant| is_name(tenant))
+                    && issuer.tenant_claim().is_none_or(is_short)
                     && issuer.login.iter().all(|login| is_short(&login.url))
                     && issuer.claims.texts().count() <= SECURITY_LIST_MAX
                     && issuer.claims.texts().chain(issuer.keys_url.as_deref()).all(is_short)

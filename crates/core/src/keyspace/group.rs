@@ -7,7 +7,7 @@
 //! | text, 0x00, position, 0x01 | [`Retry`]: failed deliveries u32, end of the pause u64 or 0 | a delivery of the message has failed, and the message is not finished |
 //! | 0xFE, name of a group | version 1 u8, and the [`GroupPolicy`] as in its command | the policy is set |
 //!
-//! No filter contains U+0000 [MQTT-4.7.3-2], so the byte 0x00 always separates text and position. No text contains 0xFD or 0xFE.
+//! Names of groups and client identifiers are [qualified](crate::tenant). No filter contains U+0000 [MQTT-4.7.3-2], so the byte 0x00 always separates text and position. No text contains 0xFD or 0xFE.
 //!
 //! | offset | bytes | field of the group's row |
 //! |---|---|---|
@@ -30,6 +30,7 @@ use crate::command::GroupPolicy;
 use crate::limits::{CLIENT_ID_BYTES_MAX, STORE_KEY_BYTES_MAX, TOPIC_BYTES_MAX};
 use crate::position::MessagePosition;
 use crate::tally::Tally;
+use crate::tenant::Qualified;
 use crate::wire::{DecodeError, FieldReader, put_numbers};
 
 const VERSION: u8 = 1;
@@ -209,7 +210,7 @@ impl GroupRow {
             1 => Some(position),
             _ => return Err(malformed("has unknown flags")),
         };
-        if latest.len() > CLIENT_ID_BYTES_MAX {
+        if Qualified::of_bytes(latest).name.len() > CLIENT_ID_BYTES_MAX {
             return Err(malformed("has a client identifier that is too long"));
         }
         Ok(Self {

@@ -199,11 +199,16 @@ impl TopicRecord {
     /// Client identifier or principal of the writer.
     #[must_use]
     pub fn publisher(&self) -> &str {
+        crate::publisher::name(&self.0[HEADER_BYTES..self.metadata_at()])
+    }
+
+    /// The whole [field](crate::publisher).
+    pub(crate) fn stored_publisher(&self) -> &str {
         // Checked by `parse`.
         std::str::from_utf8(&self.0[HEADER_BYTES..self.metadata_at()]).unwrap_or_default()
     }
 
-    /// Like [`publisher`](Self::publisher), as a slice of the record.
+    /// The whole [field](crate::publisher), as a slice of the record.
     #[must_use]
     pub fn publisher_bytes(&self) -> Bytes {
         self.slice(HEADER_BYTES..self.metadata_at())

@@ -1,6 +1,6 @@
 //! Sessions (kind 0x20): the state of a client except its subscriptions and its will.
 //!
-//! The key is the client identifier. The value is rewritten at every change:
+//! The key is the [qualified](crate::tenant) client identifier. The value is rewritten at every change:
 //!
 //! | bytes | field |
 //! |---|---|
@@ -63,7 +63,7 @@ pub const NEVER_EXPIRES: u32 = u32::MAX;
 /// A session: the state of a client that outlives its connections, or only the connection itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Session {
-    /// Client identifier.
+    /// Client identifier, [qualified](crate::tenant).
     pub client_id: Bytes,
     /// The credential of the last connection. The session belongs to its user; `None`: it has no owner.
     pub credential: Option<Credential>,
@@ -512,6 +512,7 @@ mod tests {
                 user: "ann".into(),
                 created: 3,
                 token: Some("t".into()),
+                tenant: Some("acme".into()),
                 claims: None,
             }),
             reads: 5,

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{ClusterRight, Limits, Rule};
-use crate::feature::{FeatureLevel, HAS_CA_ISSUERS, HAS_LOGIN_SERVICES, HAS_PROVIDERS, HAS_SECURITY, SPLITS_ROLES};
+use crate::feature::{
+    FeatureLevel, HAS_CA_ISSUERS, HAS_LOGIN_SERVICES, HAS_PROVIDERS, HAS_SECURITY, HAS_TENANTS, SPLITS_ROLES,
+};
 
 /// Whether the rules apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -24,6 +26,8 @@ pub enum Mode {
 pub struct User {
     /// Its roles.
     pub roles: BTreeSet<Arc<str>>,
+    /// Its [tenant](crate::tenant).
+    pub tenant: Option<Arc<str>>,
     /// Values for placeholders in rules.
     pub attributes: BTreeMap<String, String>,
     /// From where, and as which client, it may connect.
@@ -89,6 +93,8 @@ pub struct Token {
 
 /// The attribute of a user with the certificate of an issuer: its common name.
 pub const COMMON_NAME: &str = "cn";
+/// The placeholder of a user's tenant. For a user without one, it stands for the attribute of this name.
+pub(super) const TENANT: &str = "tenant";
 /// The attribute with which a login service vouches for a client identifier.
 pub(super) const CLIENT_ID: &str = "client_id";
 
@@ -111,6 +117,8 @@ pub struct Issuer {
     pub ca: Option<String>,
     /// Instead of tokens and certificates: the service that checks the passwords of its users.
     pub login: Option<LoginService>,
+    /// The tenant of its users. Without one, its login service may name theirs.
+    pub tenancy: Option<Tenancy>,
     /// The subjects or common names that are refused.
     pub denied: BTreeSet<Arc<str>>,
     /// The roles of all its users.
@@ -123,6 +131,15 @@ pub struct Issuer {
     pub created: u64,
     /// Revision of its last change.
     pub revision: u64,
+}
+
+/// The source of the tenant of an issuer's users.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Tenancy {
+    /// All have this tenant.
+    Fixed(Arc<str>),
+    /// The claim with this path names it. A token without that claim is refused.
+    Claimed(String),
 }
 
 /// A service that checks passwords. The secret with which its requests are signed has [a row of its own](crate::keyspace::sync).
@@ -156,11 +173,40 @@ impl ClaimPaths {
 }
 
 impl Issuer {
+    /// The tenant of all its users.
+    #[must_use]
+    pub fn fixed_tenant(&self) -> Option<&Arc<str>> {
+        match &self.tenancy {
+            Some(Tenancy::Fixed(tenant)) => Some(tenant),
+            Some(Tenancy::Claimed(_)) | None => None,
+        }
+    }
+
+    /// The path of the claim that names the tenant.
+    #[must_use]
+    pub fn tenant_claim(&self) -> Option<&str> {
+        match &self.tenancy {
+            Some(Tenancy::Claimed(path)) => Some(path),
+            Some(Tenancy::Fixed(_)) | None => None,
+        }
+    }
+
+    /// Whether one of its users can have `tenant`.
+    pub(super) fn gives(&self, tenant: Option<&Arc<str>>) -> bool {
+        match &self.tenancy {
+            Some(Tenancy::Fixed(fixed)) => tenant == Some(fixed),
+            Some(Tenancy::Claimed(_)) => tenant.is_some(),
+            None => tenant.is_none() || self.login.is_some(),
+        }
+    }
+
     /// The level at which members can read it.
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         if self.login.is_some() {
             HAS_LOGIN_SERVICES
+        } else if self.tenancy.is_some() {
+            HAS_TENANTS
         } else if self.splits_roles.is_some() {
             SPLITS_ROLES
         } else if self.keys_url.is_some() || self.claims != ClaimPaths::default() {

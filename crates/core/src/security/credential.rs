@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
+
 /// How a client has proved who it is. Sessions keep it: it decides to whom they belong, and whether their wills are published.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Credential {
@@ -12,6 +14,8 @@ pub struct Credential {
     pub created: u64,
     /// The identifier of the token that acts for the user; `None` after a password.
     pub token: Option<Arc<str>>,
+    /// The [tenant](crate::tenant) of the user.
+    pub tenant: Option<Arc<str>>,
     /// What a JSON Web Token says about the user, for whom its issuer vouches.
     pub claims: Option<Arc<Claims>>,
 }
@@ -52,13 +56,25 @@ impl Credential {
     /// A hash that is the same for all credentials of one user. It takes less memory than the name.
     #[must_use]
     pub fn user_key(&self) -> u128 {
-        xxhash_rust::xxh3::xxh3_128_with_seed(self.user.as_bytes(), self.created)
+        let tenant = self.tenant.as_deref().map_or(0, party_of_tenant);
+        xxh3_128_with_seed(self.user.as_bytes(), self.created ^ tenant)
     }
 
-    /// The [`user_key`](Self::user_key) in half the bytes, to count the shares of users.
+    /// A hash of the *party*, which has one share of everything that clients share: the tenant, or else the user.
     #[must_use]
     pub fn party(&self) -> u64 {
-        self.user_key() as u64
+        self.tenant
+            .as_deref()
+            .map_or_else(|| self.user_key() as u64, party_of_tenant)
+    }
+
+    /// The same user in the tenant that its token or its login service names, unless its issuer has given it one.
+    #[must_use]
+    pub fn claiming(self, tenant: Option<&str>) -> Self {
+        Self {
+            tenant: self.tenant.or_else(|| tenant.map(Into::into)),
+            ..self
+        }
     }
 
     /// The name of the issuer that vouches for the user, if one does.
@@ -69,11 +85,18 @@ impl Credential {
     }
 }
 
+/// The [party](Credential::party) of the users of `tenant`.
+fn party_of_tenant(tenant: &str) -> u64 {
+    xxh3_64(tenant.as_bytes())
+}
+
 /// The publisher of HTTP requests without credentials.
 pub const ANONYMOUS: &str = "anonymous";
 
 /// Longest name of a role, issuer or attribute, and longest identifier of a token, bytes.
 pub const NAME_BYTES_MAX: usize = 128;
+
+const _: () = assert!(NAME_BYTES_MAX <= crate::limits::TENANT_BYTES_MAX);
 
 /// Longest name of a user, bytes: values are stored with the name of their writer.
 pub const USER_NAME_BYTES_MAX: usize = 256;
@@ -84,7 +107,7 @@ pub fn is_user_name(text: &str) -> bool {
     !text.is_empty() && text.len() <= USER_NAME_BYTES_MAX && !text.contains(char::is_control)
 }
 
-/// Whether `text` can be the name of a role, issuer or attribute: one level of a topic, which no wildcard matches by accident.
+/// Whether `text` can be the name of a role, issuer, tenant or attribute: one level of a topic, which no wildcard matches by accident.
 #[must_use]
 pub fn is_name(text: &str) -> bool {
     let is_refused = |character: char| character.is_control() || matches!(character, '/' | '+' | '#' | ':');

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 
-use super::account::CLIENT_ID;
+use super::account::{CLIENT_ID, TENANT};
 use super::{
     Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Limits, Mode, Rights, Role, Rule, RuleSet, Subject,
     Token, User, deciding_rule,
@@ -170,6 +170,7 @@ impl Directory {
             user: Arc::clone(user),
             created: account.created,
             token: token.map(Into::into),
+            tenant: account.tenant.clone(),
             claims: None,
         })
     }
@@ -177,10 +178,12 @@ impl Directory {
     /// The credential of a client with a valid JSON Web Token or certificate of the issuer `name`.
     #[must_use]
     pub fn vouched(&self, name: &str, subject: &str, claims: Claims) -> Option<Credential> {
+        let issuer = self.issuer(name)?;
         Some(Credential {
             user: format!("{name}:{subject}").into(),
-            created: self.issuer(name)?.created,
+            created: issuer.created,
             token: None,
+            tenant: issuer.fixed_tenant().cloned(),
             claims: Some(Arc::new(claims)),
         })
     }
@@ -195,7 +198,8 @@ impl Directory {
         created == Some(credential.created)
     }
 
-    /// What is stored about the client with `credential`; `None` if something of it is deleted, disabled or revoked.
+    /// What is stored about the client with `credential`; `None` if something of it is deleted, disabled or revoked, or the
+    /// user has another tenant by now.
     fn account<'a>(&'a self, credential: &'a Credential) -> Option<Account<'a>> {
         if !self.knows(credential) {
             return None;
@@ -203,10 +207,13 @@ impl Directory {
         if let Some(claims) = &credential.claims {
             let (issuer, subject) = credential.user.split_once(':')?;
             let issuer = self.issuer(issuer).filter(|issuer| !issuer.denied.contains(subject))?;
-            let is_valid = issuer.not_before_us.is_none_or(|first| claims.issued_at_us >= first);
+            let is_valid = issuer.not_before_us.is_none_or(|first| claims.issued_at_us >= first)
+                && issuer.gives(credential.tenant.as_ref());
             return is_valid.then_some(Account::Vouched(issuer, claims));
         }
-        let user = self.user(&credential.user).filter(|user| !user.disabled)?;
+        let user = self
+            .user(&credential.user)
+            .filter(|user| !user.disabled && user.tenant == credential.tenant)?;
         let Some(id) = &credential.token else {
             return Some(Account::User(user, None));
         };
@@ -239,7 +246,7 @@ impl Directory {
     /// The attributes of a client, as [`roles_of`](Self::roles_of).
     #[must_use]
     pub fn attributes_of(&self, credential: &Credential) -> Option<BTreeMap<String, String>> {
-        Some(self.account(credential)?.attributes().clone())
+        Some(self.account(credential)?.attributes(credential))
     }
 
     /// What the client `client_id` may do with `credential`, or without one. `None` if the user or token is deleted or
@@ -322,7 +329,7 @@ impl Directory {
         let subject = credential.zip(account).map(|(credential, account)| Subject {
             user: Some(credential.user.to_string()),
             client_id: account.names_client(client_id).then(|| client_id.to_owned()),
-            attributes: account.attributes().clone(),
+            attributes: account.attributes(credential),
         });
         let roles = account.into_iter().flat_map(Account::roles).map(AsRef::as_ref);
         let roles: Vec<&str> = std::iter::once(EVERYONE).chain(roles).collect();
@@ -380,11 +387,19 @@ impl<'a> Account<'a> {
         }
     }
 
-    fn attributes(self) -> &'a BTreeMap<String, String> {
-        match self {
-            Self::User(user, _) => &user.attributes,
-            Self::Vouched(_, claims) => &claims.attributes,
-        }
+    /// The values of `%{NAME}`.
+    fn attributes(self, credential: &Credential) -> BTreeMap<String, String> {
+        let mut attributes = match self {
+            Self::User(user, _) => user.attributes.clone(),
+            Self::Vouched(_, claims) => claims.attributes.clone(),
+        };
+        attributes.extend(
+            credential
+                .tenant
+                .iter()
+                .map(|tenant| (TENANT.to_owned(), tenant.to_string())),
+        );
+        attributes
     }
 
     fn token(self) -> Option<&'a Arc<Token>> {

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::security::{
-    Bounds, ClaimPaths, Claims, Credential, Issuer, Limits, LoginService, Mode, Role, Rule, Token, User,
+    Bounds, ClaimPaths, Claims, Credential, Issuer, Limits, LoginService, Mode, Role, Rule, Tenancy, Token, User,
 };
 use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const CERTIFICATE: u8 = 0b001;
 const DISABLED: u8 = 0b010;
 const PASSWORD: u8 = 0b100;
+const TENANT: u8 = 0b1000;
 const EXPIRES: u8 = 0b0_0001;
 const PARENT: u8 = 0b0_0010;
 const MINTED: u8 = 0b0_0100;
@@ -28,8 +29,11 @@ const WHOLE_ROLES: u8 = 0b100_0000;
 /// A second byte of flags follows the fields of the first.
 const MORE: u8 = 0b1000_0000;
 const LOGIN: u8 = 0b1;
+const FIXED_TENANT: u8 = 0b010;
+const CLAIMED_TENANT: u8 = 0b100;
 const BY_TOKEN: u8 = 0b01;
 const BY_CLAIMS: u8 = 0b10;
+const IN_TENANT: u8 = 0b100;
 
 impl User {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
@@ -37,20 +41,21 @@ impl User {
         out.push(
             flag(self.certificate, CERTIFICATE)
                 | flag(self.disabled, DISABLED)
-                | flag(self.password.is_some(), PASSWORD),
+                | flag(self.password.is_some(), PASSWORD)
+                | flag(self.tenant.is_some(), TENANT),
         );
         out.extend_from_slice(&self.created.to_be_bytes());
         out.extend_from_slice(&self.revision.to_be_bytes());
         self.bounds.encode(out);
         put_texts(out, &self.roles);
         put_attributes(out, &self.attributes);
-        if let Some(password) = &self.password {
-            put_field(out, password.as_bytes());
+        for text in [&self.password, &self.tenant].into_iter().flatten() {
+            put_field(out, text.as_bytes());
         }
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(CERTIFICATE | DISABLED | PASSWORD)?;
+        let flags = reader.flags(CERTIFICATE | DISABLED | PASSWORD | TENANT)?;
         let (created, revision) = (reader.u64()?, reader.u64()?);
         let bounds = Bounds::decode(reader)?;
         let (roles, attributes) = (reader.names()?, reader.attributes()?);
@@ -60,6 +65,7 @@ impl User {
         };
         Ok(Self {
             roles,
+            tenant: reader.name_if(flags & TENANT)?,
             attributes,
             bounds,
             certificate: flags & CERTIFICATE != 0,
@@ -153,7 +159,7 @@ impl Issuer {
                 | flag(self.claims != ClaimPaths::default(), CLAIM_PATHS)
                 | flag(self.splits_roles == Some(true), SPLIT_ROLES)
                 | flag(self.splits_roles == Some(false), WHOLE_ROLES)
-                | flag(self.login.is_some(), MORE),
+                | flag(self.more_flags() != 0, MORE),
         );
         out.extend_from_slice(&self.created.to_be_bytes());
         out.extend_from_slice(&self.revision.to_be_bytes());
@@ -175,17 +181,45 @@ impl Issuer {
         if self.claims != ClaimPaths::default() {
             self.claims.encode(out);
         }
+        out.extend(Some(self.more_flags()).filter(|flags| *flags != 0));
         if let Some(login) = &self.login {
-            out.push(LOGIN);
             put_field(out, login.url.as_bytes());
             out.extend_from_slice(&login.grace_us.to_be_bytes());
         }
+        if let Some(text) = self.fixed_tenant().map(AsRef::as_ref).or(self.tenant_claim()) {
+            put_field(out, text.as_bytes());
+        }
+    }
+
+    fn more_flags(&self) -> u8 {
+        let tenancy = match self.tenancy {
+            None => 0,
+            Some(Tenancy::Fixed(_)) => FIXED_TENANT,
+            Some(Tenancy::Claimed(_)) => CLAIMED_TENANT,
+        };
+        tenancy | if self.login.is_some() { LOGIN } else { 0 }
+    }
+
+    /// Reads the second byte of flags, and their fields.
+    fn decode_more(mut self, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let flags = reader.flags(LOGIN | FIXED_TENANT | CLAIMED_TENANT)?;
+        if flags & LOGIN != 0 {
+            let (url, grace_us) = (reader.text()?, reader.u64()?);
+            self.login = Some(LoginService { url, grace_us });
+        }
+        self.tenancy = match flags & !LOGIN {
+            0 if flags != 0 => None,
+            FIXED_TENANT => Some(Tenancy::Fixed(reader.text()?.into())),
+            CLAIMED_TENANT => Some(Tenancy::Claimed(reader.text()?)),
+            _ => return Err(DecodeError::Flags(flags)),
+        };
+        Ok(self)
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let flags =
             reader.flags(NOT_BEFORE | CA | DENIED | KEYS_URL | CLAIM_PATHS | SPLIT_ROLES | WHOLE_ROLES | MORE)?;
-        Ok(Self {
+        let issuer = Self {
             splits_roles: match flags & (SPLIT_ROLES | WHOLE_ROLES) {
                 0 => None,
                 SPLIT_ROLES => Some(true),
@@ -214,19 +248,12 @@ impl Issuer {
                     .filter(|claims| *claims != ClaimPaths::default())
                     .ok_or(DecodeError::Flags(flags))?,
             },
-            login: (flags & MORE != 0).then(|| LoginService::decode(reader)).transpose()?,
-        })
-    }
-}
-
-impl LoginService {
-    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        match reader.u8()? {
-            LOGIN => Ok(Self {
-                url: reader.text()?,
-                grace_us: reader.u64()?,
-            }),
-            flags => Err(DecodeError::Flags(flags)),
+            login: None,
+            tenancy: None,
+        };
+        match flags & MORE {
+            0 => Ok(issuer),
+            _ => issuer.decode_more(reader),
         }
     }
 }
@@ -253,11 +280,12 @@ impl Credential {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let by_token = if self.token.is_some() { BY_TOKEN } else { 0 };
         let by_claims = if self.claims.is_some() { BY_CLAIMS } else { 0 };
-        out.push(by_token | by_claims);
+        let in_tenant = if self.tenant.is_some() { IN_TENANT } else { 0 };
+        out.push(by_token | by_claims | in_tenant);
         out.extend_from_slice(&self.created.to_be_bytes());
         put_field(out, self.user.as_bytes());
-        if let Some(token) = &self.token {
-            put_field(out, token.as_bytes());
+        for text in [&self.token, &self.tenant].into_iter().flatten() {
+            put_field(out, text.as_bytes());
         }
         if let Some(claims) = &self.claims {
             out.extend_from_slice(&claims.issued_at_us.to_be_bytes());
@@ -268,14 +296,12 @@ impl Credential {
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(BY_TOKEN | BY_CLAIMS)?;
+        let flags = reader.flags(BY_TOKEN | BY_CLAIMS | IN_TENANT)?;
         Ok(Self {
             created: reader.u64()?,
             user: reader.text()?.into(),
-            token: match flags & BY_TOKEN {
-                0 => None,
-                _ => Some(reader.text()?.into()),
-            },
+            token: reader.name_if(flags & BY_TOKEN)?,
+            tenant: reader.name_if(flags & IN_TENANT)?,
             claims: match flags & BY_CLAIMS {
                 0 => None,
                 _ => Some(Arc::new(Claims {
@@ -347,6 +373,11 @@ impl FieldReader<'_> {
             0 => Ok(None),
             _ => self.u64().map(Some),
         }
+    }
+
+    /// A text that exists if `flag` is set.
+    fn name_if(&mut self, flag: u8) -> Result<Option<Arc<str>>, DecodeError> {
+        (flag != 0).then(|| self.text().map(Arc::from)).transpose()
     }
 
     fn names(&mut self) -> Result<BTreeSet<Arc<str>>, DecodeError> {

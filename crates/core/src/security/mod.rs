@@ -36,7 +36,8 @@ mod rule;
 mod warnings;
 
 pub use account::{
-    Bounds, COMMON_NAME, ClaimPaths, Issuer, LoginService, Mode, Role, Token, User, is_imported_hash, password_series,
+    Bounds, COMMON_NAME, ClaimPaths, Issuer, LoginService, Mode, Role, Tenancy, Token, User, is_imported_hash,
+    password_series,
 };
 pub use credential::{ANONYMOUS, Claims, Credential, NAME_BYTES_MAX, USER_NAME_BYTES_MAX, is_name, is_user_name};
 pub use directory::{ADMIN, Directory, EVERYONE};

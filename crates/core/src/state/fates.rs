@@ -5,6 +5,8 @@ use bytes::Bytes;
 use super::State;
 use crate::feature::COUNTS_MESSAGES;
 use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
+use crate::tenant::Qualified;
+use crate::topic::SHARED_PREFIX;
 
 /// The most drops of one entry that name their consumer.
 const NAMED_DROPS_MAX: usize = 64;
@@ -29,6 +31,19 @@ pub struct Dropped {
     pub cause: DropCause,
     /// The number of messages.
     pub count: u64,
+}
+
+impl Dropped {
+    /// The name of the consumer, and its tenant. That of a group lacks `$share/`.
+    #[must_use]
+    pub fn consumer(&self) -> Qualified<'_> {
+        let of_group = self.name.strip_prefix(SHARED_PREFIX.as_bytes());
+        Qualified::of_bytes(
+            of_group
+                .filter(|_| self.kind == ConsumerKind::Group)
+                .unwrap_or(&self.name),
+        )
+    }
 }
 
 impl State {

@@ -89,7 +89,8 @@ impl State {
             let (text, kind) = group_of_key(&key)?;
             if kind == GroupKey::Group
                 && let Some(since_us) = GroupRow::parse(&value)?.book.idle_since_us
-                && let Ok(Ok(SubscriptionFilter::Shared(filter))) = str::from_utf8(&text).map(SubscriptionFilter::parse)
+                && let Ok(SubscriptionFilter::Shared(filter)) =
+                    SubscriptionFilter::from_qualified(Bytes::copy_from_slice(&text))
             {
                 self.groups.open(&filter);
                 self.set_idle(filter.as_bytes(), Some(since_us));

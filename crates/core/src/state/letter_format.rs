@@ -13,6 +13,8 @@ use crate::dead_letter::{Failure, LetterOwner, SINK_PREFIX};
 use crate::keyspace::{Message, MessageContent, RecordFields, TopicRecord};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
+use crate::publisher;
+use crate::tenant::Qualified;
 use crate::timestamp::{format_timestamp_us, parse_timestamp_us};
 use crate::topic::{SHARED_PREFIX, TopicName};
 
@@ -55,30 +57,39 @@ impl LetterOwner {
             Self::Group(name) => (SHARED_PREFIX, name),
             Self::Sink(name) => (SINK_PREFIX, name),
         };
-        record.publisher().strip_prefix(prefix) == Some(name) && record.metadata().user_property(CURSOR).is_some()
+        writer_of(record, prefix) == Some(Qualified::of(name))
     }
+}
+
+/// The publisher of `record` without `prefix`, if it is a dead letter.
+fn writer_of<'a>(record: &'a TopicRecord, prefix: &str) -> Option<Qualified<'a>> {
+    let Qualified { tenant, name } = Qualified::of(record.stored_publisher());
+    let name = name.strip_prefix(prefix)?;
+    record
+        .metadata()
+        .user_property(CURSOR)
+        .map(|_| Qualified { tenant, name })
 }
 
 impl Change {
     /// The publisher of this change without `prefix`, if it writes a dead letter.
-    fn letter_writer(&self, prefix: &str) -> Option<&str> {
+    fn letter_writer(&self, prefix: &str) -> Option<Qualified<'_>> {
         let ChangeKind::Put { record, .. } = &self.kind else {
             return None;
         };
-        let name = record.publisher().strip_prefix(prefix)?;
-        record.metadata().user_property(CURSOR).map(|_| name)
+        writer_of(record, prefix)
     }
 
     /// Whether it writes a dead letter of the groups called `name`, which never get it.
     #[must_use]
     pub fn is_letter_of_group(&self, name: &str) -> bool {
-        self.letter_writer(SHARED_PREFIX) == Some(name)
+        self.letter_writer(SHARED_PREFIX) == Some(Qualified::of(name))
     }
 
     /// The same for a sink. A client may have chosen its publisher, so the topic must fit too.
     #[must_use]
     pub fn is_letter_of_sink(&self, name: &str) -> bool {
-        self.letter_writer(SINK_PREFIX) == Some(name)
+        self.letter_writer(SINK_PREFIX) == Some(Qualified::of(name))
             && self
                 .topic
                 .as_str()
@@ -93,7 +104,7 @@ impl Change {
         self.letter_writer(SHARED_PREFIX).is_some()
             || self
                 .letter_writer(SINK_PREFIX)
-                .is_some_and(|name| self.is_letter_of_sink(name))
+                .is_some_and(|sink| self.is_letter_of_sink(sink.name))
     }
 }
 
@@ -134,13 +145,13 @@ impl Draft<'_> {
             self.failure.deliveries.to_string(),
             expired_at_us.map(format_timestamp_us),
         );
-        let publisher = String::from_utf8_lossy(&publisher).replace('\0', "\u{FFFD}");
+        let publisher = publisher::name(&publisher);
         let mut own = vec![
             (TOPIC, change.topic.as_str()),
             (KIND, kind),
             (CURSOR, cursor.as_str()),
             (TIME, time.as_str()),
-            (PUBLISHER, publisher.as_str()),
+            (PUBLISHER, publisher),
             ("dead-deliveries", deliveries.as_str()),
         ];
         if self.has_details {

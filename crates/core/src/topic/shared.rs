@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::filter::{TopicFilter, TopicFilterError, check_text, utf8};
+use crate::tenant::{Qualified, qualify};
 
 /// Prefix of a shared subscription [MQTT-4.8.2-1].
 pub(crate) const PREFIX: &str = "$share/";
@@ -20,7 +21,7 @@ pub struct SharedFilter {
 }
 
 impl SharedFilter {
-    /// The Share Name; never empty [MQTT-4.8.2-1].
+    /// The Share Name, [qualified](crate::tenant); never empty [MQTT-4.8.2-1].
     pub fn group(&self) -> &str {
         let group = self.text.get(PREFIX.len()..PREFIX.len() + self.group_bytes);
         std::str::from_utf8(group.unwrap_or_default()).unwrap_or_default()
@@ -36,7 +37,7 @@ impl SharedFilter {
         &self.text
     }
 
-    /// The whole text, as received.
+    /// The whole text, with the qualified name.
     pub fn as_str(&self) -> &str {
         std::str::from_utf8(&self.text).unwrap_or_default()
     }
@@ -87,6 +88,43 @@ impl SubscriptionFilter {
         }))
     }
 
+    /// The subscription that a client of `tenant` means by this one.
+    #[must_use]
+    pub fn of_tenant(self, tenant: Option<&str>) -> Self {
+        match self {
+            Self::Shared(shared) if tenant.is_some() => {
+                let group = qualify(tenant, shared.group());
+                let text = Bytes::from(format!("{PREFIX}{group}/{}", shared.filter));
+                Self::Shared(SharedFilter {
+                    text,
+                    group_bytes: group.len(),
+                    filter: shared.filter,
+                })
+            }
+            other => other,
+        }
+    }
+
+    /// As [`from_utf8`](Self::from_utf8), for the text in a command or a row, whose group may be qualified.
+    pub(crate) fn from_qualified(bytes: Bytes) -> Result<Self, TopicFilterError> {
+        match bytes.strip_prefix(PREFIX.as_bytes()).map(Qualified::of_bytes) {
+            Some(Qualified {
+                tenant: tenant @ Some(_),
+                name,
+            }) => Ok(Self::parse(&format!("{PREFIX}{name}"))?.of_tenant(tenant)),
+            _ => Self::from_utf8(bytes),
+        }
+    }
+
+    /// The whole text as its client has written it.
+    #[must_use]
+    pub fn unqualified(&self) -> String {
+        match self {
+            Self::Plain(filter) => filter.to_string(),
+            Self::Shared(shared) => format!("{PREFIX}{}/{}", Qualified::of(shared.group()).name, shared.filter),
+        }
+    }
+
     /// The topic filter, without a group.
     pub fn filter(&self) -> &TopicFilter {
         match self {
@@ -103,7 +141,7 @@ impl SubscriptionFilter {
         }
     }
 
-    /// The whole text, as received.
+    /// The whole text, with the qualified name of a group.
     pub fn as_str(&self) -> &str {
         match self {
             Self::Plain(filter) => filter.as_str(),
@@ -135,6 +173,22 @@ mod tests {
             };
             assert_eq!(shared.group(), group);
         }
+    }
+
+    #[test]
+    fn only_the_cluster_can_name_the_group_of_a_tenant() {
+        let longest = format!("$share/g/{}", "a".repeat(TOPIC_BYTES_MAX - 9));
+        let filter = SubscriptionFilter::parse(&longest).unwrap().of_tenant(Some("acme"));
+        assert_eq!(filter.unqualified(), longest);
+        assert_eq!(
+            SubscriptionFilter::from_qualified(filter.as_bytes().clone()),
+            Ok(filter)
+        );
+        let short = SubscriptionFilter::parse("$share/g/a").unwrap().of_tenant(Some("acme"));
+        assert_eq!(
+            SubscriptionFilter::parse(short.as_str()),
+            Err(TopicFilterError::ControlCharacter)
+        );
     }
 
     #[test]

@@ -10,6 +10,7 @@ pub use self::error::DecodeError;
 use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
+use crate::tenant::{QUALIFIER_BYTES_MAX, Qualified};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName};
 
 /// Reads consecutive fields from a range of `source`, with checks. Variable fields are slices of it, not copies.
@@ -130,16 +131,24 @@ impl<'a> FieldReader<'a> {
     }
 
     pub(crate) fn subscription_filter(&mut self) -> Result<SubscriptionFilter, DecodeError> {
-        Ok(SubscriptionFilter::from_utf8(self.field()?)?)
+        Ok(SubscriptionFilter::from_qualified(self.field()?)?)
     }
 
     pub(crate) fn client_id(&mut self) -> Result<Bytes, DecodeError> {
         let bytes = self.field()?;
         let text = std::str::from_utf8(&bytes).map_err(|_| DecodeError::ClientId)?;
-        if text.is_empty() || text.len() > CLIENT_ID_BYTES_MAX || text.contains('\0') {
+        let is_too_long = text.len() > CLIENT_ID_BYTES_MAX + QUALIFIER_BYTES_MAX;
+        if is_too_long || !(1..=CLIENT_ID_BYTES_MAX).contains(&Qualified::of(text).name.len()) || text.contains('\0') {
             return Err(DecodeError::ClientId);
         }
         Ok(bytes)
+    }
+
+    /// The qualified name of a group, or the scope of a policy.
+    pub(crate) fn group_name(&mut self) -> Result<String, DecodeError> {
+        let text = self.text()?;
+        TopicFilter::parse(Qualified::of(&text).name)?;
+        Ok(text)
     }
 
     pub(crate) fn position(&mut self) -> Result<MessagePosition, DecodeError> {

@@ -49,7 +49,8 @@ impl FateLog {
             if let Some(suppressed) = self.drop_lines.pass() {
                 tracing::warn!(
                     consumer = dropped.kind.name(),
-                    name = &*String::from_utf8_lossy(&dropped.name),
+                    name = dropped.consumer().name,
+                    tenant = dropped.consumer().tenant,
                     cause = dropped.cause.name(),
                     count = dropped.count,
                     suppressed,

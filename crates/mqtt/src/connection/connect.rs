@@ -1,9 +1,11 @@
 //! Handling of CONNECT, up to CONNACK (§3.1, §3.2).
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use banyan_core::control::Control;
 use banyan_core::limits::CLIENT_ID_BYTES_MAX;
+use banyan_core::tenant::qualify;
 use banyan_core::timestamp::format_timestamp_us;
 use bytes::Bytes;
 
@@ -23,6 +25,10 @@ pub(super) struct ClientTerms {
     pub(super) is_bridge: bool,
     /// In a buffer of exact size; empty before CONNECT.
     pub(super) client_id: Bytes,
+    /// The tenant whose groups it joins.
+    pub(super) tenant: Option<Arc<str>>,
+    /// The [publisher](banyan_core::publisher) of its messages.
+    pub(super) publisher: Bytes,
     pub(super) authentication: Authentication,
     /// `annotate=on`
     pub(super) annotate: bool,
@@ -47,6 +53,8 @@ impl ClientTerms {
             version: ProtocolVersion::V3,
             is_bridge: false,
             client_id: Bytes::new(),
+            tenant: None,
+            publisher: Bytes::new(),
             authentication: Authentication::Plain,
             annotate: false,
             own_properties: false,
@@ -98,6 +106,8 @@ impl Connection {
             version: connect.version,
             is_bridge: connect.is_bridge,
             client_id: Bytes::copy_from_slice(&connect.client_id),
+            tenant: None,
+            publisher: Bytes::new(),
             authentication: Authentication::Plain,
             annotate: is_on(Control::Annotate),
             own_properties: is_on(Control::OwnProperties),
@@ -129,6 +139,7 @@ impl Connection {
             let client_id = format!("{}{:016x}", self.settings.assigned_client_id_prefix, self.nonce);
             self.client.client_id = Bytes::from(client_id);
         }
+        self.client.publisher = self.client.client_id.clone();
         let receive_maximum = connect.receive_maximum.unwrap_or(u16::MAX);
         self.inflight = Inflight::new(receive_maximum, self.settings.inflight_count_max);
         let aliases_max = connect
@@ -166,6 +177,21 @@ impl Connection {
                 false => connect.authentication_data.as_deref().map(Bytes::copy_from_slice),
             },
         })));
+    }
+
+    /// Gives the client the names of `tenant`. To be called before [`on_registered`](Self::on_registered).
+    pub fn set_tenant(&mut self, tenant: Arc<str>) {
+        self.client.tenant = Some(tenant);
+        self.client.publisher = self.qualified_client_id().into();
+    }
+
+    /// The client identifier by which the cluster distinguishes it from the clients of other tenants.
+    #[must_use]
+    pub fn qualified_client_id(&self) -> String {
+        qualify(
+            self.client.tenant.as_deref(),
+            &String::from_utf8_lossy(&self.client.client_id),
+        )
     }
 
     /// The response to [`Effect::Authenticated`]: sends CONNACK; packets received in the meantime can now be decoded.

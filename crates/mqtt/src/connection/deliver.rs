@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use banyan_core::control::{ATTEMPT_PROPERTIES, CURSOR_PROPERTIES};
 use banyan_core::metadata::Metadata;
 use banyan_core::position::MessagePosition;
+use banyan_core::publisher;
 use banyan_core::state::Assignment;
 use banyan_core::timestamp::format_timestamp_us;
 use banyan_core::topic::TopicName;
@@ -46,8 +47,7 @@ impl Logged<'_> {
         let values = [
             Some(self.position.to_string()),
             Some(format_timestamp_us(self.time_us)),
-            str::from_utf8(self.publisher)
-                .ok()
+            Some(publisher::name(self.publisher))
                 .filter(|name| !name.is_empty())
                 .map(str::to_owned),
             self.assignment.key_of(topic).map(str::to_owned),
@@ -398,11 +398,8 @@ fn encode(
     let is_replaced = |name: &str| message.user_properties.iter().any(|(other, _)| *other == name);
     let mut user_properties: Vec<_> = annotations.into_iter().filter(|(name, _)| !is_replaced(name)).collect();
     // Programs may use this name for a property of their own.
-    if let Ok(publisher) = std::str::from_utf8(publisher)
-        && !publisher.is_empty()
-        && message.metadata.user_property(properties::PUBLISHER).is_none()
-    {
-        user_properties.push((properties::PUBLISHER, publisher));
+    if !publisher.is_empty() && message.metadata.user_property(properties::PUBLISHER).is_none() {
+        user_properties.push((properties::PUBLISHER, publisher::name(publisher)));
     }
     user_properties.extend(own);
     make(&user_properties)

@@ -247,7 +247,7 @@ impl Connection {
             let detail = "payload format indicator 1, but the payload is not UTF-8".to_owned();
             return Err(Refusal::Answer(ReasonCode::PayloadFormatInvalid, detail));
         }
-        let publisher = self.client.client_id.clone();
+        let publisher = self.client.publisher.clone();
         if publish.retain {
             write(topic, publish, publisher, self.settings.control_names)
         } else {

@@ -101,11 +101,17 @@ impl Connection {
         self.subscriptions.held()
     }
 
+    /// Parses the filter into its own buffer, with the group of the client's tenant.
+    fn own_filter(&self, bytes: &Bytes) -> Result<SubscriptionFilter, TopicFilterError> {
+        let text = std::str::from_utf8(bytes).map_err(|_| TopicFilterError::Utf8)?;
+        Ok(SubscriptionFilter::parse(text)?.of_tenant(self.client.tenant.as_deref()))
+    }
+
     pub(super) fn on_subscribe(&mut self, subscribe: Subscribe, out: &mut Vec<Effect>) {
         let filters: Vec<_> = subscribe
             .filters
             .iter()
-            .map(|asked| own_filter(&asked.filter))
+            .map(|asked| self.own_filter(&asked.filter))
             .collect();
         let is_local_shared = |(asked, filter): (&SubscribeFilter, &Result<SubscriptionFilter, _>)| {
             asked.no_local && matches!(filter, Ok(SubscriptionFilter::Shared(_)))
@@ -404,7 +410,11 @@ impl Connection {
     }
 
     pub(super) fn on_unsubscribe(&mut self, unsubscribe: Unsubscribe, out: &mut Vec<Effect>) {
-        let filters: Vec<_> = unsubscribe.filters.iter().map(own_filter).collect();
+        let filters: Vec<_> = unsubscribe
+            .filters
+            .iter()
+            .map(|filter| self.own_filter(filter))
+            .collect();
         if self.subscriptions.must_wait(filters.iter().flatten()) {
             // UNSUBACK must not be sent while another packet with the same filter is pending.
             self.held = Some(Packet::Unsubscribe(unsubscribe));
@@ -503,12 +513,6 @@ impl Refused {
         let limit = None;
         Self { reason, detail, limit }
     }
-}
-
-/// Parses the filter into its own buffer.
-fn own_filter(bytes: &Bytes) -> Result<SubscriptionFilter, TopicFilterError> {
-    let text = std::str::from_utf8(bytes).map_err(|_| TopicFilterError::Utf8)?;
-    SubscriptionFilter::parse(text)
 }
 
 /// Replaces the codes of all filters that would have succeeded with a failure.

@@ -78,7 +78,7 @@ pub enum Permissions {
 pub enum Ended {
     /// Its login would be refused by now.
     #[error(
-        "the user or token was deleted or disabled, has a new password, or is limited to other networks or client identifiers"
+        "the user or token was deleted or disabled, has a new password or tenant, or is limited to other networks or client identifiers"
     )]
     Revoked,
     /// Its credentials have expired.
@@ -240,10 +240,9 @@ impl Access {
     /// It is of another user.
     pub fn renew(&self, other: &Self) -> Result<(), LoginError> {
         let newer = other.principal.read().clone();
-        let user = |proved: &Proved| (Arc::clone(&proved.credential.user), proved.credential.created);
         let mut principal = self.principal.write();
         if let (Principal::User(former), Principal::User(newer)) = (&*principal, &newer)
-            && user(former) != user(newer)
+            && former.credential.user_key() != newer.credential.user_key()
         {
             return Err(LoginError::Invalid);
         }
@@ -303,7 +302,7 @@ impl Access {
     pub fn party(&self) -> Party {
         match (self.permissions(), self.credential(), self.address) {
             (Permissions::Limited(rights), ..) if rights.is_admin() => Party::Administrator,
-            (_, Some(credential), _) => Party::Client(credential.user_key()),
+            (_, Some(credential), _) => Party::Client(credential.party().into()),
             (.., Some(IpAddr::V4(address))) => Party::Client(address.to_ipv6_mapped().to_bits()),
             (.., Some(IpAddr::V6(address))) => Party::Client(address.to_bits()),
             (.., None) => Party::Administrator,

@@ -47,6 +47,8 @@ pub(crate) enum Cause {
     Critical,
     #[error("its claim `{0}` is missing or invalid")]
     Claim(&'static str),
+    #[error("its claim `{0}` is missing, or cannot be the name of a tenant")]
+    Tenant(String),
     #[error("it has expired")]
     Expired,
     #[error("it is not valid yet; compare the clocks")]
@@ -181,7 +183,8 @@ impl<'a> Verdict<'a> {
                 .flatten()
                 .map(ToString::to_string)
                 .collect();
-            checked.attributes = token.payload.attributes(issuer);
+            checked.tenant = credential.tenant.as_deref().map(str::to_owned);
+            checked.attributes = directory.attributes_of(credential).unwrap_or_default();
             checked.warnings = token.payload.warnings(issuer);
         }
         checked.claims = self.token.map(|token| token.payload.0).unwrap_or_default();
@@ -230,6 +233,8 @@ impl<'a> Token<'a> {
         let (payload, subject) = (&self.payload, self.payload.text("sub"));
         require(self.header.crit.is_none(), Cause::Critical)?;
         require(is_subject(name, subject), Cause::Claim("sub"))?;
+        let tenant_at = |path: &str| payload.name_at(path).ok_or_else(|| Cause::Tenant(path.to_owned()));
+        let tenant = issuer.tenant_claim().map(tenant_at).transpose()?;
         let claims = Claims {
             roles: payload.roles(issuer),
             attributes: payload.attributes(issuer),
@@ -243,6 +248,7 @@ impl<'a> Token<'a> {
         require(!issuer.denied.contains(subject), Cause::Denied)?;
         let credential = directory.vouched(name, subject, claims);
         credential
+            .map(|credential| credential.claiming(tenant.as_deref()))
             .filter(|credential| directory.roles_of(credential).is_some())
             .ok_or(Cause::Revoked)
     }

@@ -43,6 +43,12 @@ impl Payload {
         self.0.get(name).map(micros).transpose()
     }
 
+    /// The claim at `path`, if it can be the name of a tenant.
+    pub(super) fn name_at(&self, path: &str) -> Option<String> {
+        let claim = find(&self.0, path).filter(|_| !self.is_unverified(path))?;
+        attribute(claim).filter(|name| is_name(name))
+    }
+
     pub(super) fn audiences(&self, issuer: &Issuer) -> Vec<&str> {
         let claims = paths_or(&issuer.claims.audience, "aud").filter_map(|path| find(&self.0, path));
         let values = claims.flat_map(|claim| claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice));

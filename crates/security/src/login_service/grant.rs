@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_api::security::LoginAnswer;
-use banyan_core::security::{Claims, Issuer, is_name};
+use banyan_core::security::{Claims, Credential, Directory, Issuer, is_name};
 use serde::{Deserialize, Serialize};
 
+use super::Addressee;
 use crate::jwt::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, attribute};
 
 /// The lifetime of an answer that states none, seconds.
@@ -16,6 +17,7 @@ const DEFAULT_LIFETIME_S: u64 = 24 * 3600;
 pub(super) struct Grant {
     roles: BTreeSet<String>,
     attributes: BTreeMap<String, String>,
+    tenant: Option<String>,
     pub(super) lifetime_us: u64,
 }
 
@@ -36,11 +38,22 @@ impl Grant {
         if answer.expires_in == Some(0) {
             return Err("its answer has `expires_in` 0; omit that, or refuse with 403".to_owned());
         }
+        let named = |tenant| attribute(tenant).filter(|name| is_name(name));
+        let tenant = answer.tenant.as_ref().map(|tenant| {
+            named(tenant).ok_or("its `tenant` must be a number, or a text of 1 to 128 bytes without / + # :")
+        });
+        let tenant = tenant.transpose()?;
+        if let Some((named, fixed)) = tenant.as_deref().zip(issuer.fixed_tenant())
+            && *named != **fixed
+        {
+            return Err(format!("its answer names another `tenant` than the issuer's, {fixed}"));
+        }
         let roles = answer.roles.into_iter();
         let (roles, others) = roles.partition(|role| issuer.claim_roles.contains(role.as_str()));
         let grant = Self {
             roles,
             attributes,
+            tenant,
             lifetime_us: answer
                 .expires_in
                 .unwrap_or(DEFAULT_LIFETIME_S)
@@ -49,19 +62,27 @@ impl Grant {
         Ok((grant, others))
     }
 
-    pub(super) fn claims(&self, issued_at_us: u64, expires_at_us: u64) -> Claims {
-        Claims {
+    pub(super) fn credential(
+        &self,
+        addressee: Addressee<'_>,
+        directory: &Directory,
+        issued_at_us: u64,
+        expires_at_us: u64,
+    ) -> Option<Credential> {
+        let claims = Claims {
             roles: self.roles.iter().map(|role| role.as_str().into()).collect(),
             attributes: self.attributes.clone(),
             issued_at_us,
             expires_at_us,
-        }
+        };
+        let credential = directory.vouched(addressee.name, addressee.subject, claims)?;
+        Some(credential.claiming(self.tenant.as_deref()))
     }
 
     /// Its approximate memory, bytes.
     pub(super) fn held_bytes(&self) -> usize {
         let texts = self.roles.iter().chain(self.attributes.iter().flat_map(<[_; 2]>::from));
         let nodes = 300 * usize::from(!self.roles.is_empty()) + 550 * usize::from(!self.attributes.is_empty());
-        nodes + texts.map(|text| 32 + text.len()).sum::<usize>()
+        nodes + texts.chain(&self.tenant).map(|text| 32 + text.len()).sum::<usize>()
     }
 }

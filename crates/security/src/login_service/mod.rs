@@ -236,21 +236,17 @@ impl LoginServices {
             });
         };
         let (grant, others) = Grant::of(answer, addressee.issuer).map_err(failed)?;
-        let claims = grant.claims(u64::MAX, u64::MAX);
-        let attributes = claims.attributes.clone();
-        let credential = directory.vouched(addressee.name, addressee.subject, claims);
-        let roles = credential
-            .as_ref()
-            .and_then(|credential| directory.roles_of(credential));
+        let denied = "the issuer denies this user";
+        let credential = grant
+            .credential(addressee, directory, u64::MAX, u64::MAX)
+            .ok_or(denied)?;
+        let roles = directory.roles_of(&credential).ok_or(denied)?;
         let others = Some(Vec::from_iter(others).join(", ")).filter(|others| !others.is_empty());
         Ok(CheckedLogin {
-            roles: roles
-                .ok_or("the issuer denies this user")?
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
-            user: credential.map(|credential| credential.user.to_string()),
-            attributes,
+            roles: roles.iter().map(ToString::to_string).collect(),
+            user: Some(credential.user.to_string()),
+            tenant: credential.tenant.as_deref().map(str::to_owned),
+            attributes: directory.attributes_of(&credential).unwrap_or_default(),
             expires_in: Some(grant.lifetime_us / 1_000_000),
             warnings: Vec::from_iter(
                 others.map(|roles| format!("The issuer may not give these roles (--claim-role): {roles}.")),
@@ -279,7 +275,6 @@ fn credential(addressee: Addressee<'_>, answer: &Answer, directory: &Directory, 
         let grace_end_us = expires_at_us.saturating_add(addressee.service.grace_us);
         expires_at_us = grace_end_us.min(now_us.saturating_add(grant.lifetime_us));
     }
-    let claims = grant.claims(answer.at_us, expires_at_us);
-    let credential = directory.vouched(addressee.name, addressee.subject, claims)?;
+    let credential = grant.credential(addressee, directory, answer.at_us, expires_at_us)?;
     (expires_at_us > now_us && directory.roles_of(&credential).is_some()).then_some(credential)
 }

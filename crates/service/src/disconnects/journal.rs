@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use banyan_core::cause::Cause;
+use banyan_core::tenant::Qualified;
 use banyan_runtime::secrets;
 use tokio::time::Instant;
 
@@ -23,7 +24,7 @@ const REPETITION_INTERVAL: Duration = Duration::from_secs(60);
 /// The end of one connection, or of an attempt to connect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct End {
-    /// The client identifier, if the client has sent one.
+    /// The qualified client identifier, if the client has sent one.
     pub client_id: Option<String>,
     /// The user, or the one that the client has claimed to be.
     pub user: Option<String>,
@@ -45,6 +46,10 @@ type ClientKey = Result<String, Option<IpAddr>>;
 impl End {
     pub(super) fn ip(&self) -> Option<IpAddr> {
         self.address.map(|address| address.ip())
+    }
+
+    pub(super) fn client(&self) -> Option<Qualified<'_>> {
+        self.client_id.as_deref().map(Qualified::of)
     }
 
     fn client_key(&self) -> ClientKey {

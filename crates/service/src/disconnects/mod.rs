@@ -14,6 +14,7 @@ use banyan_api::disconnect::{self, Disconnect};
 use banyan_consensus::Replica;
 use banyan_core::cause::Cause;
 use banyan_core::state::Closed;
+use banyan_core::tenant::Qualified;
 use banyan_peer::{Codec, Peers, Request, kinds};
 use banyan_runtime::clock::Clock;
 use banyan_runtime::metrics::Families;
@@ -50,7 +51,10 @@ impl Search {
     fn matches(&self, end: &End) -> bool {
         let client_id = end.client_id.as_deref().unwrap_or_default();
         self.cause.as_ref().is_none_or(|cause| cause == end.cause.name())
-            && self.client_id.as_ref().is_none_or(|wanted| wanted == client_id)
+            && self
+                .client_id
+                .as_ref()
+                .is_none_or(|wanted| wanted == Qualified::of(client_id).name)
             && self.selector.locates(end.ip())
             && self.selector.names(client_id.as_bytes(), end.user.as_deref())
     }
@@ -198,7 +202,8 @@ fn record_lost(replica: &Weak<Replica>, recorder: &Recorder, closed: &Closed) {
 fn render(entry: &Entry) -> Disconnect {
     let end = &entry.end;
     Disconnect {
-        client_id: end.client_id.clone(),
+        client_id: end.client().map(|client| client.name.to_owned()),
+        tenant: end.client().and_then(|client| client.tenant).map(str::to_owned),
         user: end.user.clone(),
         address: end.address.map(|address| address.to_string()),
         node: end.node_id,
@@ -217,7 +222,8 @@ fn log(Line { end, count }: &Line) {
         false => "client not connected",
     };
     tracing::info!(
-        client = end.client_id,
+        client = end.client().map(|client| client.name),
+        tenant = end.client().and_then(|client| client.tenant),
         user = end.user,
         address = end.address.map(tracing::field::display),
         cause = end.cause.name(),

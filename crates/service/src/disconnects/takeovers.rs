@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::counts::quoted;
+
 /// Takeovers with shorter pauses than this form a series.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The shortest series that raises the alarm. A device on a bad network causes a few takeovers by itself.
 const SERIES_MIN: u64 = 10;
 /// Further identifiers are counted once there is room.
 const IDENTIFIERS_MAX: usize = 10_000;
-/// Identifiers that the alarm names, and the characters of each.
+/// Identifiers that the alarm names.
 const NAMED_MAX: usize = 3;
-const NAME_CHARS_MAX: usize = 64;
 
 /// The length and the end of each current series at this node.
 #[derive(Debug, Default)]
@@ -34,9 +35,7 @@ impl Takeovers {
         self.0.retain(|_, (_, last)| now < *last + PAUSE_MAX);
         let mut long = Vec::from_iter(self.0.iter().filter(|(_, (count, _))| *count >= SERIES_MIN));
         long.sort_by_key(|(_, (count, _))| Reverse(*count));
-        let quoted =
-            |(client_id, _): &(&String, _)| format!("{:?}", String::from_iter(client_id.chars().take(NAME_CHARS_MAX)));
-        let names = Vec::from_iter(long.iter().take(NAMED_MAX).map(quoted)).join(", ");
+        let names = Vec::from_iter(long.iter().take(NAMED_MAX).map(|(client_id, _)| quoted(client_id))).join(", ");
         match long.len() {
             0 => None,
             1..=NAMED_MAX => Some(format!("clients keep displacing each other as {names}")),

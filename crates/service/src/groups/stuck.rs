@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{Change, Group, StateSnapshot, Unacknowledged};
+use banyan_core::tenant::Qualified;
 use banyan_runtime::log_limit::LogLimit;
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -85,23 +86,24 @@ impl Stuck {
     ) -> String {
         let (change, age) = read(snapshot, ages, message.position);
         let (name, deliveries) = (group.filter().group(), message.deliveries());
-        let holder = message.holder.as_deref().map(String::from_utf8_lossy);
+        let holder = message.holder.as_deref().map(|holder| Qualified::of_bytes(holder).name);
         let state = Some((message.position, message.retry.deliveries));
         if self.logged != state && self.lines.pass().is_some() {
             self.logged = state;
             tracing::warn!(
-                group = name,
+                group = Qualified::of(name).name,
+                tenant = Qualified::of(name).tenant,
                 topic = change.as_ref().map(|change| change.topic.as_str()),
                 cursor = %message.position,
                 age_s = age.as_secs(),
                 deliveries,
-                holder = holder.as_deref(),
+                holder,
                 "message of a group is stuck"
             );
         }
         let place = holder.map_or_else(
             || "waits for another".to_owned(),
-            |holder| format!("is with {}", quoted(&holder)),
+            |holder| format!("is with {}", quoted(holder)),
         );
         let others = if others > 0 {
             format!("; so are {others} more")

@@ -87,7 +87,7 @@ pub(crate) fn item(topic: &TopicName, version: &Version, shown: Shown) -> Change
                 ..record::item(topic, value, shown)
             },
             VersionContent::Deleted { publisher, .. } => {
-                deletion(Some(String::from_utf8_lossy(publisher).into_owned()))
+                deletion(Some(banyan_core::publisher::name(publisher).to_owned()))
             }
             VersionContent::Expired => deletion(None),
         },

@@ -66,7 +66,7 @@ impl Task {
     fn take_end(&mut self, error: Option<&io::Error>) -> Option<End> {
         let insight = self.insight.take().unwrap_or_default();
         let was_accepted = self.driver.is_attached();
-        let client_id = String::from_utf8_lossy(self.connection.client_id()).into_owned();
+        let client_id = self.connection.qualified_client_id();
         let (cause, detail) = match (self.connection.take_ending(), error) {
             (Some(ending), _) => explain(*ending, was_accepted),
             (None, _) if client_id.is_empty() && insight.cause.is_none() => return None,

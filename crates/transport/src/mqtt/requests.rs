@@ -298,13 +298,18 @@ impl Task {
         self.connection.on_registered(result, now_ms, &mut self.effects);
     }
 
-    fn register(&mut self, authenticated: Box<Authenticated>, turn: Turn) {
+    fn register(&mut self, mut authenticated: Box<Authenticated>, turn: Turn) {
+        let credential = self.access.credential();
+        if let Some(tenant) = credential.as_ref().and_then(|credential| credential.tenant.clone()) {
+            self.connection.set_tenant(tenant);
+            authenticated.client_id = self.connection.qualified_client_id().into();
+        }
         let connect = Connect {
             client_id: authenticated.client_id.clone(),
             clean_start: authenticated.clean_start,
             expiry_s: authenticated.session_expiry_s,
             will: authenticated.will.clone(),
-            credential: self.access.credential(),
+            credential,
             reads: self.access.readable(None).mark(),
         };
         let mut operation = Operation::Connect(connect);

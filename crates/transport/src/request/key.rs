@@ -4,6 +4,7 @@
 
 use banyan_core::command::RequestKey;
 use banyan_core::security::Credential;
+use banyan_core::tenant::qualify;
 use banyan_security::Access;
 use ring::digest::{Context, SHA256};
 
@@ -14,6 +15,10 @@ pub(crate) fn of<'a>(access: &Access, name: &[&[u8]], request: impl IntoIterator
     let (user, created) = credential
         .as_ref()
         .map_or(("", 0), |credential| (&credential.user, credential.created));
+    let user = qualify(
+        credential.as_ref().and_then(|credential| credential.tenant.as_deref()),
+        user,
+    );
     RequestKey {
         id: hash([user.as_bytes(), &created.to_be_bytes()].iter().chain(name).copied()),
         request: hash(request),

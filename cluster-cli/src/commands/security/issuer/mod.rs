@@ -101,6 +101,13 @@ fn fetch(client: &Client, name: &str) -> Result<Issuer, CliError> {
 /// The settings that have no column, as the options of `issuer set`.
 fn details(settings: &IssuerSettings) -> Vec<String> {
     let mut lines = Vec::from_iter(settings.keys_url.iter().map(|url| format!("--keys-url {url}")));
+    lines.extend(settings.tenant.iter().map(|tenant| format!("--tenant {tenant}")));
+    lines.extend(
+        settings
+            .tenant_from
+            .iter()
+            .map(|claim| format!("--tenant-from {claim}")),
+    );
     lines.extend(settings.login_grace_s.map(|seconds| format!("--grace {seconds}s")));
     lines.extend(
         settings

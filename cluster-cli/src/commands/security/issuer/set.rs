@@ -66,6 +66,12 @@ pub(crate) struct Set {
     /// Accept a denied user again; can be repeated
     #[arg(long, value_name = "NAME")]
     allow: Vec<String>,
+    /// The tenant of all its users, who then have their own client identifiers and groups; '' removes it
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
+    /// Instead of --tenant: the claim that names the tenant of each user; a token without it is refused
+    #[arg(long, value_name = "CLAIM", conflicts_with = "tenant")]
+    tenant_from: Option<String>,
     /// A role of all its users; can be repeated. Those given replace all others
     #[arg(long = "role", value_name = "ROLE")]
     roles: Vec<String>,
@@ -167,6 +173,9 @@ impl Set {
             (&mut settings.roles_from, &self.roles_from),
         ] {
             set(setting, Some(given).filter(|given| !given.is_empty()));
+        }
+        if self.tenant.is_some() || self.tenant_from.is_some() {
+            (settings.tenant, settings.tenant_from) = (self.tenant.clone(), self.tenant_from.clone());
         }
         if let Some(when) = self.split_roles {
             settings.split_roles = (when != SplitRoles::Auto).then_some(when == SplitRoles::Always);

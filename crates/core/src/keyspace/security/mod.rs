@@ -10,8 +10,8 @@
 //!
 //! ```text
 //! every value begins with its format version, 1
-//! user    flags u8: bit 0 certificate, 1 disabled, 2 password | created u64 | revision u64 | bounds | role*
-//!         | (attribute | value)* | password if bit 2
+//! user    flags u8: bit 0 certificate, 1 disabled, 2 password, 3 tenant | created u64 | revision u64 | bounds | role*
+//!         | (attribute | value)* | password if bit 2 | tenant if bit 3
 //! role    revision u64 | rule* | limits, if it has any
 //! limits  sessions u64 | writes a second u64 | bytes a second u64; 0: none
 //! token   flags u8: bit 0 expires, 1 parent, 2 minted, 3 ends by disuse, 4 was used | hash, 32 bytes | revision u64 | created_at_us u64
@@ -19,9 +19,9 @@
 //! issuer  flags u8: bit 0 not_before, 1 CA, 2 denies, 3 URL, 4 paths, 5 splits roles, 6 does not, 7 more | created u64 | revision u64
 //!         | not_before_us u64 if bit 0 | issuer | audience | keys | role* | claimed role* | CA if bit 1 | denied name* if bit 2
 //!         | URL of the keys if bit 3 | paths if bit 4 | more if bit 7
-//! more    flags u8: bit 0 login service | its URL | grace_us u64
+//! more    flags u8: bit 0 login service, 1 tenant, 2 its claim | if bit 0: URL, grace_us u64 | tenant or claim if bit 1 or 2
 //! paths   of the audience* | of roles* | (value | role)* | (attribute | path)*
-//! credential  flags u8: bit 0 token, 1 claims | created u64 | user | token if bit 0 | claims if bit 1
+//! credential  flags u8: bit 0 token, 1 claims, 2 tenant | created u64 | user | token if bit 0 | tenant if bit 2 | claims if bit 1
 //! claims  issued_at_us u64 | expires_at_us u64 | role* | (attribute | value)*
 //! bounds  flags u8: bit 0 client identifiers, 1 networks | client_id* if bit 0 | network* if bit 1
 //! x*      count u16 | x …        text: length u16 | UTF-8
@@ -154,6 +154,7 @@ mod tests {
         };
         let user = User {
             roles: ["plant".into(), "news".into()].into(),
+            tenant: Some("acme".into()),
             attributes: [("floor".to_owned(), "3".to_owned())].into(),
             bounds: bounds.clone(),
             certificate: true,
@@ -180,6 +181,7 @@ mod tests {
         let issuer = Issuer {
             keys_url: Some("https://id.example.org/keys".to_owned()),
             splits_roles: Some(true),
+            tenancy: Some(crate::security::Tenancy::Claimed("org.id".to_owned())),
             login: Some(crate::security::LoginService {
                 url: "https://app.example.org/login".to_owned(),
                 grace_us: 9,

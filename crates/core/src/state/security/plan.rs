@@ -269,7 +269,10 @@ impl Directory {
                     .is_some_and(|role| role.rules.iter().any(Rule::is_denial))
             };
             let is_wider = former.roles.is_subset(&user.roles) && !added.any(denies) && !user.disabled;
-            !is_wider || former.attributes != user.attributes || former.bounds != user.bounds
+            !is_wider
+                || former.attributes != user.attributes
+                || former.bounds != user.bounds
+                || former.tenant != user.tenant
         });
         let row = SecurityRow::User(Arc::clone(name), Some(Arc::new(user)));
         Ok(Planned::from(row).revoking(revokes).creating(former.is_none()))

@@ -14,6 +14,7 @@ use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::security::{Credential, Mode};
 use crate::state::{Applied, ApplyError, CloseReason, Closed, Outcome, State};
+use crate::tenant::Qualified;
 use crate::topic::SubscriptionFilter;
 
 impl State {
@@ -128,7 +129,7 @@ impl State {
     /// or the client's credentials prescribe this identifier.
     fn may_take(&self, session: &Session, connect: &Connect) -> bool {
         let is_prescribed = || {
-            let client_id = std::str::from_utf8(&connect.client_id).unwrap_or_default();
+            let client_id = Qualified::of_bytes(&connect.client_id).name;
             let credential = connect.credential.as_ref();
             credential.is_some_and(|credential| self.definitions.directory.names_client(credential, client_id))
         };

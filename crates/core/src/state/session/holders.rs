@@ -43,8 +43,8 @@ pub(super) fn holder(
     Some((filter, wants, hold_cursor.max(MessagePosition::end_of(row.since))))
 }
 
-fn name_of(credential: Option<&Credential>) -> Option<(&str, u64)> {
-    credential.map(|credential| (&*credential.user, credential.created))
+fn name_of(credential: Option<&Credential>) -> Option<(&str, u64, Option<&str>)> {
+    credential.map(|credential| (&*credential.user, credential.created, credential.tenant.as_deref()))
 }
 
 impl Interest {

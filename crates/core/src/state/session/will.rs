@@ -11,6 +11,7 @@ use crate::planted::{Bug, planted};
 use crate::security::{Action, Credential, Mode};
 use crate::state::history::Author;
 use crate::state::{Applied, ApplyError, Outcome, State};
+use crate::tenant::Qualified;
 
 impl State {
     /// Gives the will of a connected client a grace period.
@@ -62,7 +63,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         if self.definitions.directory.mode() == Mode::Enforce && !planted(Bug::P27) {
-            let client_id = std::str::from_utf8(&client_id).unwrap_or_default();
+            let client_id = Qualified::of_bytes(&client_id).name;
             let action = Action::of_will(&will);
             if !self
                 .definitions

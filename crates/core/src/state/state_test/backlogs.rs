@@ -253,6 +253,7 @@ fn session_of(h: &mut Harness, user: &str, client: &str, filter: &str) {
             user: user.into(),
             created: 1,
             token: None,
+            tenant: None,
             claims: None,
         }),
         reads: 0,

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use banyan_api::record::encode_base64;
+use banyan_core::publisher;
 use banyan_service::Service;
 use banyan_service::feeds::Message;
 use banyan_service::record::{Shown, user_properties};
@@ -20,7 +21,7 @@ pub(super) struct Columns<'a> {
     ordinal: Vec<Option<i64>>,
     topic: Vec<Option<&'a str>>,
     kind: Vec<&'static str>,
-    publisher: Vec<Option<Cow<'a, str>>>,
+    publisher: Vec<Option<&'a str>>,
     payload: Vec<Option<Cow<'a, [u8]>>>,
     is_json: Vec<bool>,
     properties: Vec<Option<String>>,
@@ -44,7 +45,7 @@ impl<'a> Columns<'a> {
             columns.ordinal.push(item.key.map(|key| key.ordinal.into()));
             columns.topic.push(message.map(|message| message.topic().as_str()));
             columns.kind.push(item.kind());
-            let publisher = message.map(|message| String::from_utf8_lossy(message.publisher()));
+            let publisher = message.map(|message| publisher::name(message.publisher()));
             columns
                 .publisher
                 .push(publisher.filter(|publisher| !publisher.is_empty()));

@@ -51,7 +51,7 @@ impl Failure {
 pub(crate) fn session_not_found() -> Failure {
     Failure::new(
         ProblemKind::SessionNotFound,
-        "The client never connected, or its session has ended. List the sessions with GET /v1/sessions.",
+        "The client never connected, its session has ended, or it needs the parameter `tenant`. List the sessions with GET /v1/sessions.",
     )
 }
 

@@ -22,6 +22,8 @@ use crate::http::sessions::{backlogs, clients, disconnects};
 const CLIENT_ID: Parameter = path("client_id", Text, "The MQTT client identifier.");
 const ID: Parameter = path("id", Number, "The id of the member.");
 pub(super) const CONTAINS: Parameter = query("contains", Text, "Only names with this text, ignoring case.");
+pub(super) const OF_TENANT: Parameter = query("tenant", Text, "The tenant that has this name, if it belongs to one.");
+pub(super) const ONLY_TENANT: Parameter = query("tenant", Text, "Only those of this tenant; empty: of none.");
 const CONNECTED: Parameter = query(
     "connected",
     Flag,
@@ -29,6 +31,7 @@ const CONNECTED: Parameter = query(
 );
 const CLIENTS: &[Parameter] = &[
     query("prefix", Text, "Only client identifiers with this beginning."),
+    ONLY_TENANT,
     query("user", Text, "Only clients of this user."),
     query(
         "address",
@@ -44,7 +47,11 @@ pub(super) fn sessions() -> Vec<Route> {
             .with(CONSISTENCY)
             .fails(&[InvalidCursor])
     };
-    let one = |id, summary| call(id, summary).with(&[CLIENT_ID]).fails(&[SessionNotFound]);
+    let one = |id, summary| {
+        call(id, summary)
+            .with(&[CLIENT_ID, OF_TENANT])
+            .fails(&[SessionNotFound])
+    };
     let list = paged("list_sessions", "List MQTT sessions", 1_000)
         .with(CLIENTS)
         .with(&[CONNECTED, query(

@@ -5,7 +5,7 @@ use banyan_api::group::{GroupPolicy, Groups, NamedGroups, Skipped};
 use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind::*;
 
-use super::cluster::CONTAINS;
+use super::cluster::{CONTAINS, OF_TENANT, ONLY_TENANT};
 use super::parameters::{CONSISTENCY, CURSOR, LETTERS_SINCE, limit};
 use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};
 use crate::http::openapi::Values::Text;
@@ -17,18 +17,18 @@ const NAME: Parameter = path("name", Text, "The GROUP of `$share/GROUP/FILTER`."
 pub(super) fn routes() -> [Route; 6] {
     const POLICY: &str = "/v1/groups/{name}/policy";
     let list = call("list_groups", "List shared subscriptions")
-        .with(&[CONTAINS, limit(200), CURSOR])
+        .with(&[CONTAINS, ONLY_TENANT, limit(200), CURSOR])
         .with(CONSISTENCY)
         .fails(&[InvalidCursor])
         .returns::<Groups>();
     let show = call("get_group", "Read a group and its policy")
-        .with(&[NAME])
+        .with(&[NAME, OF_TENANT])
         .with(CONSISTENCY)
         .returns::<NamedGroups>()
         .fails(&[GroupNotFound]);
     let change = |id, summary| {
         call(id, summary)
-            .with(&[NAME])
+            .with(&[NAME, OF_TENANT])
             .fails(&[UpgradeIncomplete, OutcomeUnknown])
     };
     let put = change("put_group_policy", "Replace the policy of a group")

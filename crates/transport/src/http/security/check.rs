@@ -105,5 +105,11 @@ fn vouched(directory: &Directory, user: &str, check: &Check, note: &mut Option<&
         claims.roles = check.roles.iter().map(|role| role.as_str().into()).collect();
         claims.attributes = check.attributes.clone();
     }
-    directory.vouched(name, subject, claims)
+    let issuer = directory.issuer(name)?;
+    let tenant = check.attributes.get("tenant").map(String::as_str);
+    // No rule matches an empty name.
+    let tenant = tenant
+        .filter(|_| issuer.login.is_some())
+        .or(issuer.tenant_claim().map(|_| tenant.unwrap_or_default()));
+    Some(directory.vouched(name, subject, claims)?.claiming(tenant))
 }

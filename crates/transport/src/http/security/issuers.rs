@@ -10,13 +10,14 @@ use banyan_api::security as api;
 use banyan_api::url::RemoteUrl;
 use banyan_core::command::SecurityChange;
 use banyan_core::limits::ISSUER_DENIED_MAX;
-use banyan_core::security::{ClaimPaths, Directory, Issuer, is_name};
+use banyan_core::security::{ClaimPaths, Directory, Issuer, Tenancy, is_name};
 use banyan_runtime::tasks;
 use banyan_security::{Cluster, usable_authorities, usable_keys};
+use banyan_service::Consistency;
 
 use super::login_services::{service_of, try_service};
 use super::users::end_sessions;
-use super::{ACCOUNT_NAME, answer, apply, change, invalid, list_of, one_of};
+use super::{ACCOUNT_NAME, answer, apply, change, invalid, list_of, one_of, tenant_named};
 use crate::http::access::{Caller, sentence};
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
@@ -45,6 +46,7 @@ pub(in crate::http) async fn put(
     let has_service = login.is_some();
     let (keys, ca) = trust_of(&settings)?;
     let claims = claims_of(&settings)?;
+    let tenancy = tenancy_of(&caller, &name, &settings).await?;
     let url = settings.keys_url.as_deref().map(RemoteUrl::parse_document).transpose();
     let url = url.map_err(|error| invalid(&format!("keys_url: {error}.")))?;
     if settings
@@ -67,6 +69,7 @@ pub(in crate::http) async fn put(
         splits_roles: settings.split_roles,
         ca,
         login,
+        tenancy,
         denied: settings.deny.as_deref().map(names).unwrap_or_default(),
         roles: names(&settings.roles),
         claim_roles: names(&settings.claim_roles),
@@ -87,6 +90,27 @@ pub(in crate::http) async fn put(
         None => Vec::new(),
     };
     answer(&caller, &changed, warnings).await
+}
+
+/// A program that does not know tenants must not remove them, so the issuer keeps its own unless `settings` name others.
+async fn tenancy_of(caller: &Caller, name: &str, settings: &api::IssuerSettings) -> Result<Option<Tenancy>, Failure> {
+    let tenancy = match (settings.tenant.as_deref(), &settings.tenant_from) {
+        (None, None) => {
+            caller.service.reader().read(Consistency::Linearizable).await?;
+            let directory = caller.service.authenticator().rules().directory();
+            directory.issuer(name).and_then(|former| former.tenancy.clone())
+        }
+        (Some(""), None) => None,
+        (Some(tenant), None) => Some(Tenancy::Fixed(tenant_named(tenant)?)),
+        (None, Some(path)) => Some(Tenancy::Claimed(path.clone())),
+        (Some(_), Some(_)) => return Err(invalid("tenant_from: give either this or `tenant`.")),
+    };
+    match tenancy {
+        Some(Tenancy::Claimed(_)) if settings.ca.is_some() || settings.login_url.is_some() => Err(invalid(
+            "tenant_from: only tokens have claims. Give `tenant` instead; a login service can also name the tenant in its answer.",
+        )),
+        tenancy => Ok(tenancy),
+    }
 }
 
 /// Returns warnings. The issuer stays if its provider is down: users must be denied during an outage too.
@@ -118,7 +142,8 @@ fn claims_of(settings: &api::IssuerSettings) -> Result<ClaimPaths, Failure> {
         .audience
         .iter()
         .chain(&claims.roles)
-        .chain(claims.attributes.values());
+        .chain(claims.attributes.values())
+        .chain(&settings.tenant_from);
     let is_for_tokens =
         claims != ClaimPaths::default() || settings.keys_url.is_some() || settings.split_roles.is_some();
     let has_trust = settings.ca.is_some()
@@ -207,6 +232,8 @@ fn render(name: &str, issuer: &Issuer) -> api::Issuer {
             login_insecure: login
                 .is_some_and(|login| RemoteUrl::parse_document(&login.url).is_ok_and(|url| url.is_exposed())),
             deny: Some(names(&issuer.denied)).filter(|deny| !deny.is_empty()),
+            tenant: issuer.fixed_tenant().map(ToString::to_string),
+            tenant_from: issuer.tenant_claim().map(str::to_owned),
             roles: names(&issuer.roles),
             claim_roles: names(&issuer.claim_roles),
             not_before: issuer.not_before_us,

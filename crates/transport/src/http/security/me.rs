@@ -30,6 +30,9 @@ pub(in crate::http) async fn get(caller: Caller) -> Answer {
     let origins = caller.service.history().origins();
     let me = Me {
         user: credential.map(|credential| credential.user.to_string()),
+        tenant: credential
+            .and_then(|credential| credential.tenant.as_deref())
+            .map(str::to_owned),
         token: token.map(ToString::to_string),
         rules: rules.flat_map(|(_, rules)| texts(&rules)).collect(),
         token_rules,

@@ -99,6 +99,16 @@ async fn change(caller: &Caller, headers: &HeaderMap, change: SecurityChange) ->
     answer(caller, &changed, Vec::new()).await
 }
 
+/// Checks the name of a tenant.
+fn tenant_named(name: &str) -> Result<Arc<str>, Failure> {
+    match is_name(name) {
+        true => Ok(name.into()),
+        false => Err(invalid(
+            "tenant: write 1 to 128 bytes without / + # : and control characters, and no $ in front.",
+        )),
+    }
+}
+
 async fn answer(caller: &Caller, revision: &Changed, warnings: Vec<String>) -> Answer {
     let changed = SecurityChanged {
         revision: revision.number,

@@ -35,6 +35,11 @@ impl<'a> PasswordChange<'a> {
         })
     }
 
+    /// The user before the request.
+    pub(super) fn former(&self) -> Option<&User> {
+        self.former.as_deref()
+    }
+
     /// The hash to store for `password`.
     pub(super) async fn hash(&self, password: String) -> Result<Arc<str>, Failure> {
         if password.is_empty() {

@@ -13,7 +13,7 @@ use banyan_security::{Access, is_reserved_name, is_usable_hash};
 use banyan_service::Service;
 
 use super::passwords::PasswordChange;
-use super::{change, invalid, list_of, one_of};
+use super::{change, invalid, list_of, one_of, tenant_named};
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{NameRule, RequestTarget};
@@ -65,6 +65,10 @@ pub(in crate::http) async fn put(
     }
     let bounds = bounds(settings.client_ids, settings.networks)?;
     let password_change = PasswordChange::begin(&caller, &query, &name).await?;
+    let tenant = match settings.tenant {
+        Some(tenant) => tenant.as_deref().map(tenant_named).transpose()?,
+        None => password_change.former().and_then(|former| former.tenant.clone()),
+    };
     let (keeps_password, password) = match (settings.password, settings.password_hash) {
         (None, None) => (true, None),
         (Some(None), None) => (false, None),
@@ -79,6 +83,7 @@ pub(in crate::http) async fn put(
     };
     let user = User {
         roles: settings.roles.iter().map(|role| Arc::from(role.as_str())).collect(),
+        tenant,
         attributes: settings.attributes,
         bounds,
         certificate: settings.certificate,
@@ -150,6 +155,7 @@ fn render(name: &str, user: &User) -> api::User {
         name: name.to_owned(),
         settings: api::UserSettings {
             roles: user.roles.iter().map(ToString::to_string).collect(),
+            tenant: user.tenant.as_ref().map(|tenant| Some(tenant.to_string())),
             attributes: user.attributes.clone(),
             client_ids: user.bounds.client_ids.clone(),
             networks: user.bounds.networks.clone(),

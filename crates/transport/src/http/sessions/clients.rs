@@ -11,6 +11,7 @@ use banyan_core::command::Kick;
 use banyan_core::feature::{HAS_CONDITIONAL_KICKS, Need};
 use banyan_core::limits::CLIENT_ID_BYTES_MAX;
 use banyan_core::state::{self, Outcome};
+use banyan_core::tenant::Qualified;
 use banyan_core::topic::ViewFilter;
 use banyan_service::connections::{Found, Order};
 use banyan_service::selector::Selector;
@@ -18,7 +19,7 @@ use banyan_service::sessions::{Lag, lags};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 
-use super::selection::{Page, SELECTOR, Selection};
+use super::selection::{Page, SELECTOR, Selection, qualified};
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::target::{NameRule, RequestTarget};
@@ -32,7 +33,7 @@ const KICKS_MAX: usize = 100;
 /// An invalid client identifier has no session.
 const CLIENT_ID: NameRule = NameRule {
     is_encoded: true,
-    is_valid: |id| (1..=CLIENT_ID_BYTES_MAX).contains(&id.len()) && !id.contains('\0'),
+    is_valid: |id| (1..=CLIENT_ID_BYTES_MAX).contains(&id.len()) && !id.contains(char::is_control),
     refusal: problem::session_not_found,
 };
 
@@ -110,7 +111,7 @@ pub(crate) async fn kick_selected(http: Caller, target: RequestTarget) -> Answer
     }
     let selection = Selection::of(&query)?;
     if selection.selector == Selector::default() && selection.is_connected.is_none() {
-        let advice = "missing. Select the sessions with prefix, contains, user, address or connected.";
+        let advice = "missing. Select the sessions with prefix, contains, tenant, user, address or connected.";
         return Err(Failure::parameter("prefix", advice));
     }
     let is_dry_run = query.flag("dry_run", false)?;
@@ -144,7 +145,7 @@ pub(crate) async fn kick_selected(http: Caller, target: RequestTarget) -> Answer
         }
         page.sessions = ended;
     }
-    let text = |session: &Arc<state::Session>| String::from_utf8_lossy(&session.client_id).into_owned();
+    let text = |session: &Arc<state::Session>| Qualified::of_bytes(&session.client_id).name.to_owned();
     let ended = EndedSessions {
         client_ids: page.sessions.iter().map(text).collect(),
         next: page.next,
@@ -156,7 +157,7 @@ pub(crate) async fn kick_selected(http: Caller, target: RequestTarget) -> Answer
 /// One session with its subscriptions.
 pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
     let query = target.query()?;
-    let client_id = Bytes::from(target.name(&CLIENT_ID)?);
+    let client_id = Bytes::from(qualified(&query, &target.name(&CLIENT_ID)?)?);
     let read = consistency::read(&http, &query).await?;
     let session = read
         .snapshot
@@ -184,7 +185,7 @@ pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
 
 /// Ends a session and its connection.
 pub(crate) async fn kick(http: Caller, target: RequestTarget) -> Answer {
-    let client_id = Bytes::from(target.name(&CLIENT_ID)?);
+    let client_id = Bytes::from(qualified(&target.query()?, &target.name(&CLIENT_ID)?)?);
     match http.write(Kick::of(client_id)).await? {
         Outcome::SessionChanged => Ok(Json(Kicked { kicked: true }).into_response()),
         Outcome::NotFound => Err(problem::session_not_found()),
@@ -201,8 +202,10 @@ fn render(snapshot: &state::StateSnapshot, session: &state::Session, lag: Lag, f
         .disconnected_at_us
         .filter(|_| !never_expires)
         .map(|at| at.saturating_add(u64::from(session.expiry_s) * 1_000_000));
+    let client = Qualified::of_bytes(&session.client_id);
     Session {
-        client_id: String::from_utf8_lossy(&session.client_id).into_owned(),
+        client_id: client.name.to_owned(),
+        tenant: client.tenant.map(str::to_owned),
         user: session
             .credential
             .as_ref()
@@ -230,7 +233,7 @@ fn render(snapshot: &state::StateSnapshot, session: &state::Session, lag: Lag, f
 fn subscriptions(session: &state::Session) -> Vec<Subscription> {
     let rows = session.subscriptions.values().map(|row| &row.subscription);
     rows.map(|subscription| Subscription {
-        filter: subscription.filter.as_str().to_owned(),
+        filter: subscription.filter.unqualified(),
         qos: subscription.options.qos,
         no_local: subscription.options.no_local,
         retain_as_published: subscription.options.retain_as_published,

@@ -10,6 +10,7 @@ use banyan_api::record::encode_base64url;
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::group::Retry;
 use banyan_core::state::{self, StateSnapshot, Unacknowledged};
+use banyan_core::tenant::Qualified;
 use banyan_security::Access;
 use banyan_service::counts::counts;
 use banyan_service::groups::Ages;
@@ -32,13 +33,17 @@ pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap
     let query = target.query()?;
     let limit = query.number_up_to("limit", LIMIT)?.unwrap_or(LIMIT);
     let needle = query.needle("contains")?;
+    let tenant = query.get("tenant").map(str::to_owned);
     let after = query.get("cursor").map(selection::cursor).transpose()?;
     let read = consistency::read(&http, &query).await?;
     let renderer = Renderer::new(&http);
     let page = http.service.inspector().run(&read.snapshot, move |snapshot| -> Answer {
         let mut groups = snapshot.groups_after(after.as_deref()).filter(|group| {
-            let shared = group.filter();
-            needle.is_in(shared.group().as_bytes()) || needle.is_in(shared.filter().as_str().as_bytes())
+            let (group, filter) = (Qualified::of(group.filter().group()), group.filter().filter());
+            tenant
+                .as_deref()
+                .is_none_or(|wanted| wanted == group.tenant.unwrap_or_default())
+                && (needle.is_in(group.name.as_bytes()) || needle.is_in(filter.as_bytes()))
         });
         let listed: Vec<_> = groups.by_ref().take(limit).collect();
         let last = listed.last().filter(|_| groups.next().is_some());
@@ -48,6 +53,7 @@ pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap
             items: renderer.groups(snapshot, &listed)?,
             next: last.map(|last| encode_base64url(last.filter().as_bytes())),
             policies: policies
+                .filter(|(name, _)| Qualified::of(name).tenant.is_none())
                 .map(|(name, policy)| (name.to_owned(), policies::render(policy)))
                 .collect(),
         };
@@ -60,7 +66,7 @@ pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap
 
 /// The groups of one name, and their policy.
 pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
-    let name = target.name(&policies::GROUP_NAME)?;
+    let name = policies::group_name(&target)?;
     let read = consistency::read(&http, &target.query()?).await?;
     let renderer = Renderer::new(&http);
     let named = http.service.inspector().run(&read.snapshot, move |snapshot| -> Answer {
@@ -120,8 +126,10 @@ impl Renderer {
             retry: Retry::default(),
         });
         let oldest = snapshot.oldest_of(group).or(first_waiting);
+        let Qualified { tenant, name } = Qualified::of(group.filter().group());
         Ok(Group {
-            group: group.filter().group().to_owned(),
+            group: name.to_owned(),
+            tenant: tenant.map(str::to_owned),
             filter: group.filter().filter().as_str().to_owned(),
             member_count: group.len(),
             members: members.take(MEMBERS_LISTED_MAX).collect(),
@@ -159,5 +167,5 @@ impl Renderer {
 }
 
 fn text(client_id: &Bytes) -> String {
-    String::from_utf8_lossy(client_id).into_owned()
+    Qualified::of_bytes(client_id).name.to_owned()
 }

@@ -24,7 +24,7 @@ use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
 use crate::request::require_level;
 
-pub(super) const GROUP_NAME: NameRule = NameRule {
+const GROUP_NAME: NameRule = NameRule {
     is_encoded: true,
     is_valid: |name| !name.contains('/') && TopicName::parse(name).is_ok(),
     refusal: || {
@@ -33,8 +33,14 @@ pub(super) const GROUP_NAME: NameRule = NameRule {
     },
 };
 
-pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<group::GroupPolicy>) -> Answer {
+/// The qualified name of the groups that a request is about.
+pub(super) fn group_name(target: &RequestTarget) -> Result<String, Failure> {
     let name = target.name(&GROUP_NAME)?;
+    super::selection::qualified(&target.query()?, &name)
+}
+
+pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<group::GroupPolicy>) -> Answer {
+    let name = group_name(&target)?;
     let settings = body.read().await?;
     if settings
         .key_levels
@@ -58,7 +64,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
-    set(&http, &target, target.name(&GROUP_NAME)?, None).await
+    set(&http, &target, group_name(&target)?, None).await
 }
 
 async fn set(http: &Caller, target: &RequestTarget, name: String, policy: Option<GroupPolicy>) -> Answer {
@@ -80,7 +86,7 @@ async fn set(http: &Caller, target: &RequestTarget, name: String, policy: Option
 
 /// Makes a dead letter of one message.
 pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
-    let (name, query) = (target.name(&GROUP_NAME)?, target.query()?);
+    let (name, query) = (group_name(&target)?, target.query()?);
     let position = query.get("cursor").and_then(parse_cursor).ok_or_else(|| {
         Failure::parameter(
             "cursor",
@@ -122,7 +128,7 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
 
 /// Sends the dead letters of the groups of one name again.
 pub(crate) async fn retry(http: Caller, target: RequestTarget) -> Answer {
-    let name = target.name(&GROUP_NAME)?;
+    let name = group_name(&target)?;
     let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
     if snapshot.group_policy(&name).is_none() && snapshot.groups_named(&name).next().is_none() {
         return Err(not_found());

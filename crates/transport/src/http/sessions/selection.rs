@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::{decode_base64url, encode_base64url};
+use banyan_core::security::is_name;
 use banyan_core::state::{Session, StateSnapshot};
+use banyan_core::tenant::qualify;
 use banyan_runtime::net::network::Network;
 use banyan_service::Service;
 use banyan_service::connections::{Found, Order};
@@ -15,7 +17,7 @@ use crate::http::respond::problem::Failure;
 use crate::request::query::Query;
 
 /// The parameters of a [`Selector`].
-pub(super) const SELECTOR: [&str; 4] = ["prefix", "contains", "user", "address"];
+pub(super) const SELECTOR: [&str; 5] = ["prefix", "contains", "tenant", "user", "address"];
 /// Default and maximum number of sessions per page.
 const LIMIT: usize = 1_000;
 
@@ -24,9 +26,18 @@ pub(super) fn selector(query: &Query) -> Result<Selector, Failure> {
     Ok(Selector {
         prefix: query.get("prefix").unwrap_or_default().to_owned(),
         contains: query.needle("contains")?,
+        tenant: query.get("tenant").map(str::to_owned),
         user: query.get("user").map(str::to_owned),
         network: network.map_err(|error| Failure::parameter("address", format_args!("{error}.")))?,
     })
+}
+
+/// The qualified form of the `name` of a session or group, by the parameter `tenant`.
+pub(super) fn qualified(query: &Query, name: &str) -> Result<String, Failure> {
+    match query.get("tenant").filter(|tenant| !tenant.is_empty()) {
+        Some(tenant) if !is_name(tenant) => Err(Failure::parameter("tenant", "no tenant can have this name.")),
+        tenant => Ok(qualify(tenant, name)),
+    }
 }
 
 /// The key after which a list of sessions or groups continues.

@@ -7,8 +7,9 @@ use banyan_core::command::{
     ChangeGroup, ChangeJob, ChangeSync, JobChange, Operation, SecurityChange, Step, SyncChange, ViewChange,
 };
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::security::Bounds;
+use banyan_core::security::{Bounds, Tenancy};
 use banyan_core::state::{Outcome, StepResult};
+use banyan_core::tenant::Qualified;
 use banyan_core::topic::TopicFilter;
 use banyan_service::sinks::Definition;
 
@@ -89,7 +90,7 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
             Intent::new("topics reverted", format!("revert of {}", revert.filter)).with_filter(&revert.filter)
         }
         Operation::Kick(kick) => {
-            let text = format!("session {} ended", String::from_utf8_lossy(&kick.client_id));
+            let text = format!("session {} ended", Qualified::of_bytes(&kick.client_id));
             Intent::new("sessions ended", text)
         }
         Operation::Security(security) => Intent::new("security changed", of_security(&security.change)),
@@ -118,26 +119,29 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
             None => "presence switched off".to_owned(),
         }),
         Operation::ChangeGroup(change) => match &**change {
-            ChangeGroup::SetPolicy { name, policy: None } => setting(format!("policy of group {name} deleted")),
+            ChangeGroup::SetPolicy { name, policy: None } => {
+                setting(format!("policy of group {} deleted", Qualified::of(name)))
+            }
             ChangeGroup::SetPolicy {
                 name,
                 policy: Some(policy),
             } => setting(format!(
-                "policy of group {name} set: key_levels {}, ack_timeout_s {}, max_deliveries {}, dead_letters {}",
+                "policy of group {} set: key_levels {}, ack_timeout_s {}, max_deliveries {}, dead_letters {}",
+                Qualified::of(name),
                 or_none(policy.key_levels),
                 or_none(policy.ack_timeout_s),
                 or_none(policy.max_deliveries),
                 or_none(policy.dead_letters.as_ref())
             )),
             ChangeGroup::Skip { filter, position } => {
-                let text = format!("message {position} of group {} skipped", filter.group());
+                let text = format!("message {position} of group {} skipped", Qualified::of(filter.group()));
                 Intent::new("message skipped", text).with_filter(filter.filter())
             }
         },
         Operation::RetryLetters(retry) => {
             let (kind, name) = match &retry.owner {
-                LetterOwner::Group(name) => ("group", name),
-                LetterOwner::Sink(name) => ("sink", name),
+                LetterOwner::Group(name) => ("group", Qualified::of(name)),
+                LetterOwner::Sink(name) => ("sink", Qualified::of(name)),
             };
             Intent::new(
                 "dead letters retried",
@@ -226,7 +230,11 @@ fn of_security(change: &SecurityChange) -> String {
             user,
             keeps_password,
         } => format!(
-            "user {name} set: roles {}, password {}, certificate {}, disabled {}, attributes {}, {}",
+            "user {} set: roles {}, password {}, certificate {}, disabled {}, attributes {}, {}",
+            Qualified {
+                tenant: user.tenant.as_deref(),
+                name
+            },
             list(&user.roles),
             match (keeps_password, &user.password) {
                 (true, _) => "kept",
@@ -262,7 +270,7 @@ fn of_security(change: &SecurityChange) -> String {
             clears_denied,
             login_secret,
         } => format!(
-            "issuer {name} set: {}, roles {}, claim_roles {}, not_before {}, deny {}",
+            "issuer {name} set: {}, roles {}, claim_roles {}, not_before {}, deny {}{}",
             match (&issuer.login, &issuer.ca) {
                 (Some(login), _) if login_secret.is_empty() => format!("logins at {}", login.url),
                 (Some(login), _) => format!("logins at {} with a new secret", login.url),
@@ -276,6 +284,11 @@ fn of_security(change: &SecurityChange) -> String {
                 "kept".to_owned()
             } else {
                 list(&issuer.denied)
+            },
+            match &issuer.tenancy {
+                Some(Tenancy::Fixed(tenant)) => format!(", tenant {tenant}"),
+                Some(Tenancy::Claimed(path)) => format!(", tenant_from {path}"),
+                None => String::new(),
             }
         ),
         SecurityChange::DeleteIssuer(name) => format!("issuer {name} deleted"),

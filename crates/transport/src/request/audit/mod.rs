@@ -171,7 +171,10 @@ impl Drop for Audit {
                 let path = uri.path_and_query().map_or("", |path| path.as_str());
                 (shortened(format!("{method} {path}")), None)
             }
-            Route::Mqtt(client_id) => ("PUBLISH $db/txn".to_owned(), Some(String::from_utf8_lossy(client_id))),
+            Route::Mqtt(publisher) => (
+                "PUBLISH $db/txn".to_owned(),
+                Some(banyan_core::publisher::name(publisher)),
+            ),
         };
         let credential = self.access.credential();
         tracing::info!(
@@ -179,7 +182,7 @@ impl Drop for Audit {
             by = credential.as_ref().map(|credential| &*credential.user),
             token = credential.as_ref().and_then(|credential| credential.token.as_deref()),
             address = self.access.address().map(|address| tracing::field::display(address.to_canonical())),
-            client = client.as_deref(),
+            client,
             route,
             filter = line.filter,
             status = line.status,
