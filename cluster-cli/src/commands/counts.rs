@@ -20,14 +20,15 @@ pub(super) fn dropped(counts: &Counts) -> String {
     }
 }
 
-/// Sends dead letters again through the route at `path`, until none is left of those that were there at first.
-pub(super) fn retry(client: &Client, path: &str, output: &mut Output<'_>) -> Result<(), CliError> {
+/// Sends dead letters again through the route of `call`, until none is left of those that were there at first.
+pub(super) fn retry(client: &Client, call: &Call<'_>, output: &mut Output<'_>) -> Result<(), CliError> {
     let mut all = Retried::default();
     loop {
+        let since = ("unchanged_since", all.more.then(|| all.unchanged_since.to_string()));
         let part: Retried = client.fetch(&Call {
             method: Method::POST,
-            path,
-            query: vec![("unchanged_since", all.more.then(|| all.unchanged_since.to_string()))],
+            path: call.path,
+            query: [&call.query[..], &[since]].concat(),
             ..Call::default()
         })?;
         all = Retried {

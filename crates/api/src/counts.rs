@@ -13,7 +13,7 @@ pub struct Counts {
     /// Number of messages that became dead letters. One that is sent again counts as a new message.
     pub dead_letters: u64,
     /// Numbers of discarded messages by cause: `retention`, `expired`, `late`, `qos0`, `too-large`, `refused`, `not-authorized`,
-    /// `unsubscribed` or `ended`. Later versions may have more.
+    /// `unsubscribed`, `ended` or `displaced`. Later versions may have more.
     pub dropped: BTreeMap<String, u64>,
 }
 

@@ -23,6 +23,34 @@ pub struct Groups {
     /// On the first page: the policies by the names of their groups, also of those without members.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub policies: BTreeMap<String, GroupPolicy>,
+    /// On the first page: the policies that have a tenant or a filter. They are not in `policies`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scoped_policies: Vec<ScopedPolicy>,
+}
+
+/// A policy for some of the groups that have one name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ScopedPolicy {
+    /// The name of the groups.
+    pub group: String,
+    /// Their tenant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// The policy is for the groups whose filter this one covers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: Option<String>,
+    /// Its settings.
+    pub policy: GroupPolicy,
+}
+
+/// Answer to a change of a policy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PolicyChanged {
+    /// The revision from which it applies.
+    pub revision: u64,
+    /// Other users whom the policy concerns, unless it is `shared`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Answer to `GET /v1/groups/{name}`.
@@ -30,8 +58,11 @@ pub struct Groups {
 pub struct NamedGroups {
     /// The revision of the state that was read.
     pub revision: u64,
-    /// The policy of this name, if one is set.
+    /// The policy of this name without a filter, if one is set.
     pub policy: Option<GroupPolicy>,
+    /// The policies of this name that have a filter.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scoped_policies: Vec<ScopedPolicy>,
     /// The dead letters are the topics beneath this one.
     pub dead_letters: String,
     /// Their number, up to 10,000.
@@ -41,7 +72,7 @@ pub struct NamedGroups {
     pub items: Vec<Group>,
 }
 
-/// The settings of all groups that have one name. Each works without the others.
+/// The settings of the groups that have one name. Each works without the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct GroupPolicy {
@@ -60,6 +91,10 @@ pub struct GroupPolicy {
     /// Messages wait for this long after the last member has left; 0 ends the group at once. The default is a day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_timeout_s: Option<u32>,
+    /// Confirms that the policy is meant for the groups of several users, and that the readers of its dead letters may see the
+    /// messages of all of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shared: bool,
 }
 
 /// Answer to `POST /v1/groups/{name}/skip`.
@@ -98,6 +133,9 @@ pub struct Group {
     pub tenant: Option<String>,
     /// The topic filter.
     pub filter: String,
+    /// The filter of the policy that applies, if that policy has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy_filter: Option<String>,
     /// Number of members, connected or not.
     pub member_count: usize,
     /// The first 100 members, by client identifier.

@@ -61,6 +61,13 @@ impl LetterOwner {
         }
     }
 
+    /// The topic beneath which a group writes the letters that the members of another group must not read.
+    #[must_use]
+    pub fn private_subtree(name: &str) -> String {
+        let usual = Self::Group(name.to_owned()).subtree(None);
+        format!("{DEFAULT_ROOT}/private{}", &usual[DEFAULT_ROOT.len()..])
+    }
+
     /// The publisher of its letters.
     pub(crate) fn publisher(&self) -> Bytes {
         match self {

@@ -184,6 +184,10 @@ pub const SHARES_RECEIPTS: FeatureLevel = FeatureLevel(6);
 /// A user may belong to a [tenant](crate::tenant).
 pub const HAS_TENANTS: FeatureLevel = FeatureLevel(6);
 
+/// The policy of a group may be for one filter. A group names the party that has begun it, and keeps its dead letters from the
+/// members of other groups with its name.
+pub const SCOPES_POLICIES: FeatureLevel = FeatureLevel(6);
+
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);
 

@@ -19,6 +19,7 @@
 //! | [`sync`] | revisions of documents, and the rules that choose their winner |
 //! | [`security`] | rules about who may read and write what, and the decisions |
 //! | [`tenant`] | client identifiers and names of groups that belong to a tenant |
+//! | [`share`] | the part of a common limit that one party may take |
 //! | [`publisher`] | the client and the user that have sent a message |
 //! | [`feature`] | features that all members must support before any member uses them |
 //! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
@@ -49,6 +50,7 @@ pub mod position;
 pub mod publisher;
 pub mod rate;
 pub mod security;
+pub mod share;
 pub mod small_map;
 pub mod spelling;
 pub mod state;

@@ -297,7 +297,7 @@ pub const GROUP_PAUSED_MAX: usize = 1_000;
 /// In an ordered group, only this many connected members own keys.
 pub const GROUP_OWNERS_MAX: usize = 256;
 
-/// Most groups without members, in the cluster and of one name. A further one ends with its last member.
+/// Most groups without members: in the cluster, before the [reserve](crate::share), and of one name and party. A further one ends with its last member.
 pub const IDLE_GROUPS_MAX: (usize, usize) = (4_096, 64);
 
 /// Longest text that describes a failed delivery, bytes.

@@ -23,11 +23,13 @@ pub enum DropCause {
     Unsubscribed = 7,
     /// The session or the group has ended while the message waited.
     Ended = 8,
+    /// Another user has connected with the client identifier, which has ended the session.
+    Displaced = 9,
 }
 
 impl DropCause {
     /// All causes, in the order of their numbers.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Retention,
         Self::Expired,
         Self::Late,
@@ -37,6 +39,7 @@ impl DropCause {
         Self::NotAuthorized,
         Self::Unsubscribed,
         Self::Ended,
+        Self::Displaced,
     ];
 
     /// The name in answers, metrics and log lines.
@@ -52,6 +55,7 @@ impl DropCause {
             Self::NotAuthorized => "not-authorized",
             Self::Unsubscribed => "unsubscribed",
             Self::Ended => "ended",
+            Self::Displaced => "displaced",
         }
     }
 
@@ -197,6 +201,6 @@ mod tests {
         assert_eq!(out, b"\x08\x01\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02");
         let decode = |bytes: Bytes| Tally::decode(&mut FieldReader::new(&bytes, 0..bytes.len()));
         assert_eq!(decode(out.into()), Ok(tally));
-        assert!(decode(Bytes::from_static(b"\x10\0")).is_err());
+        assert!(decode(Bytes::from_static(b"\x20\0")).is_err());
     }
 }

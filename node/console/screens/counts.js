@@ -18,6 +18,7 @@ const CAUSES = new Map([
   ['not-authorized', 'had a topic that the client may no longer read'],
   ['unsubscribed', 'still waited when the client unsubscribed'],
   ['ended', 'still waited when the session or group ended'],
+  ['displaced', 'still waited when another user took the client identifier'],
 ])
 
 /**

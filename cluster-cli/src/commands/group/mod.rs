@@ -3,9 +3,12 @@
 mod policy;
 mod print;
 
-use banyan_api::group::{Groups, NamedGroups, Skipped};
+use std::io::IsTerminal;
+
+use banyan_api::group::{GroupPolicy, Groups, NamedGroups, PolicyChanged, Skipped};
 use banyan_core::dead_letter::LetterOwner;
-use clap::Subcommand;
+use banyan_core::tenant::qualify;
+use clap::{Args, Subcommand};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use ureq::http::Method;
 
@@ -20,28 +23,29 @@ use crate::{ask, complain};
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// List the groups, each with its oldest unacknowledged message
-    List,
-    /// Show a group with its policy and members
-    Show {
-        /// The GROUP of $share/GROUP/FILTER
-        name: String,
+    List {
+        /// Only those of this tenant
+        #[arg(long, value_name = "NAME")]
+        tenant: Option<String>,
     },
+    /// Show a group with its policy and members
+    Show(Named),
     /// Change the policy of a group, which need not exist yet; the other options stay
     Set {
-        /// The GROUP of $share/GROUP/FILTER
-        name: String,
+        #[command(flatten)]
+        scope: Scope,
         #[command(flatten)]
         changes: PolicyChanges,
+        /// Confirm that the policy is meant for the groups of several users, and that its dead letters may mix their messages
+        #[arg(long, short)]
+        yes: bool,
     },
     /// Delete the policy of a group; a group with members keeps its messages
-    Reset {
-        /// The GROUP of $share/GROUP/FILTER
-        name: String,
-    },
+    Reset(Scope),
     /// Make a dead letter of the oldest unacknowledged message; a member that has it is disconnected
     Skip {
-        /// The GROUP of $share/GROUP/FILTER
-        name: String,
+        #[command(flatten)]
+        named: Named,
         /// Skip the message with this cursor, without asking
         #[arg(long)]
         cursor: Option<String>,
@@ -50,27 +54,46 @@ pub(crate) enum Commands {
         yes: bool,
     },
     /// Send the dead letters of a group to that group again, and delete them
-    Retry {
-        /// The GROUP of $share/GROUP/FILTER
-        name: String,
-    },
+    Retry(Named),
+}
+
+/// The groups of one name.
+#[derive(Debug, Args)]
+pub(crate) struct Named {
+    /// The GROUP of $share/GROUP/FILTER
+    name: String,
+    /// The tenant of its members
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
+}
+
+/// The groups that a policy is for.
+#[derive(Debug, Args)]
+pub(crate) struct Scope {
+    #[command(flatten)]
+    named: Named,
+    /// The policy for the groups whose filter this one covers, such as 'a/#'
+    #[arg(long)]
+    filter: Option<String>,
 }
 
 impl Commands {
     /// Executes the command.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
-            Self::List => print::list(&fetch_all(client)?, output),
-            Self::Show { name } => print::named(&client.fetch(&Call::get(&path(name, "")))?, output),
-            Self::Set { name, changes } => change_policy(client, name, Some(changes), output),
-            Self::Reset { name } => change_policy(client, name, None, output),
-            Self::Retry { name } => counts::retry(client, &path(name, "/retry"), output),
-            Self::Skip { name, cursor, yes } => {
-                let cursor = cursor.clone().map_or_else(|| choose_oldest(client, name, *yes), Ok)?;
+            Self::List { tenant } => print::list(&fetch_all(client, tenant.as_ref())?, output),
+            Self::Show(named) => print::named(&named.fetch(client)?, output),
+            Self::Set { scope, changes, yes } => scope.change(client, Some((changes, *yes)), output),
+            Self::Reset(scope) => scope.change(client, None, output),
+            Self::Retry(named) => counts::retry(client, &named.call(&named.path("/retry")), output),
+            Self::Skip { named, cursor, yes } => {
+                let cursor = cursor
+                    .clone()
+                    .map_or_else(|| choose_oldest(named.fetch(client)?, *yes), Ok)?;
                 let skipped: Skipped = client.fetch(&Call {
                     method: Method::POST,
-                    path: &path(name, "/skip"),
-                    query: vec![("cursor", Some(cursor))],
+                    path: &named.path("/skip"),
+                    query: vec![("cursor", Some(cursor)), ("tenant", named.tenant.clone())],
                     ..Call::default()
                 })?;
                 if output.is_json() {
@@ -82,38 +105,107 @@ impl Commands {
     }
 }
 
-/// Without `changes`, deletes the policy.
-fn change_policy(
-    client: &Client,
-    name: &str,
-    changes: Option<&PolicyChanges>,
-    output: &mut Output<'_>,
-) -> Result<(), CliError> {
-    let former = match client.fetch::<NamedGroups>(&Call::get(&path(name, ""))) {
-        Err(CliError::NotFound(_)) => NamedGroups::default(),
-        named => named?,
-    };
-    let policy = changes.map(|changes| changes.applied_to(former.policy.unwrap_or_default()));
-    change_setting(client, Call::get(&path(name, "/policy")), policy.as_ref(), output)?;
-    let root = policy.and_then(|policy| policy.dead_letters);
-    let current = LetterOwner::Group(name.to_owned()).subtree(root.as_deref());
-    counts::warn_of_left_letters(former.stored_letters, &former.dead_letters, &current);
-    Ok(())
+impl Named {
+    fn path(&self, rest: &str) -> String {
+        format!("/v1/groups/{}{rest}", utf8_percent_encode(&self.name, NON_ALPHANUMERIC))
+    }
+
+    fn call<'a>(&self, path: &'a str) -> Call<'a> {
+        Call {
+            query: vec![("tenant", self.tenant.clone())],
+            ..Call::get(path)
+        }
+    }
+
+    fn fetch(&self, client: &Client) -> Result<NamedGroups, CliError> {
+        client.fetch(&self.call(&self.path("")))
+    }
 }
 
-fn path(name: &str, rest: &str) -> String {
-    format!("/v1/groups/{}{rest}", utf8_percent_encode(name, NON_ALPHANUMERIC))
+impl Scope {
+    fn call<'a>(&self, path: &'a str) -> Call<'a> {
+        let mut call = self.named.call(path);
+        call.query.push(("filter", self.filter.clone()));
+        call
+    }
+
+    /// Applies the changes, which may be confirmed. Without them, deletes the policy.
+    fn change(
+        &self,
+        client: &Client,
+        changes: Option<(&PolicyChanges, bool)>,
+        output: &mut Output<'_>,
+    ) -> Result<(), CliError> {
+        let all = match self.named.fetch(client) {
+            Err(CliError::NotFound(_)) => NamedGroups::default(),
+            named => named?,
+        };
+        let scoped = all
+            .scoped_policies
+            .into_iter()
+            .find(|scoped| scoped.filter == self.filter);
+        let former = if self.filter.is_some() {
+            scoped.map(|scoped| scoped.policy)
+        } else {
+            all.policy
+        };
+        let policy = changes.map(|(changes, is_confirmed)| {
+            self.confirmed(
+                client,
+                changes.applied_to(former.clone().unwrap_or_default()),
+                is_confirmed,
+            )
+        });
+        let policy = policy.transpose()?;
+        change_setting(client, self.call(&self.named.path("/policy")), policy.as_ref(), output)?;
+        let owner = LetterOwner::Group(qualify(self.named.tenant.as_deref(), &self.named.name));
+        let [former, current] =
+            [former, policy].map(|policy| owner.subtree(policy.and_then(|policy| policy.dead_letters).as_deref()));
+        counts::warn_of_left_letters(all.stored_letters, &former, &current);
+        Ok(())
+    }
+
+    /// Says whom else `policy` concerns, and asks at a terminal. Returns it as shared if that is confirmed.
+    fn confirmed(&self, client: &Client, policy: GroupPolicy, is_confirmed: bool) -> Result<GroupPolicy, CliError> {
+        let path = self.named.path("/policy");
+        let mut call = self.call(&path);
+        (call.method, call.body) = (Method::PUT, serde_json::to_vec(&policy)?);
+        call.headers.push(("Content-Type", Some("application/json".to_owned())));
+        call.query.push(("dry_run", Some("true".to_owned())));
+        let warnings = match client.fetch::<PolicyChanged>(&call) {
+            // An earlier version has no dry run. Any other refusal is repeated for the change itself.
+            Err(CliError::Failed(_) | CliError::Usage(_)) => Vec::new(),
+            planned => planned?.warnings,
+        };
+        if warnings.is_empty() {
+            return Ok(policy);
+        }
+        for warning in &warnings {
+            complain(&printable(&format!("warning: {warning}")));
+        }
+        if !is_confirmed && !std::io::stdin().is_terminal() {
+            complain(
+                &"warning: without --yes, dead letters that another group's members could read go to dead-letters/private",
+            );
+            return Ok(policy);
+        }
+        if !is_confirmed {
+            ask::to_confirm("Type yes to set it for all of them:", "yes")?;
+        }
+        Ok(GroupPolicy { shared: true, ..policy })
+    }
 }
 
-fn fetch_all(client: &Client) -> Result<Groups, CliError> {
+fn fetch_all(client: &Client, tenant: Option<&String>) -> Result<Groups, CliError> {
     let mut all = Groups::default();
     loop {
         let mut page: Groups = client.fetch(&Call {
-            query: vec![("cursor", all.next.take())],
+            query: vec![("cursor", all.next.take()), ("tenant", tenant.cloned())],
             ..Call::get("/v1/groups")
         })?;
         all.items.append(&mut page.items);
         all.policies.append(&mut page.policies);
+        all.scoped_policies.append(&mut page.scoped_policies);
         (all.revision, all.next) = (page.revision, page.next);
         if all.next.is_none() {
             return Ok(all);
@@ -122,8 +214,7 @@ fn fetch_all(client: &Client) -> Result<Groups, CliError> {
 }
 
 /// The cursor of the oldest message that a member has had.
-fn choose_oldest(client: &Client, name: &str, is_confirmed: bool) -> Result<String, CliError> {
-    let named: NamedGroups = client.fetch(&Call::get(&path(name, "")))?;
+fn choose_oldest(named: NamedGroups, is_confirmed: bool) -> Result<String, CliError> {
     let delivered = named
         .items
         .into_iter()

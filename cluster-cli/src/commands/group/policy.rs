@@ -74,6 +74,8 @@ fn count(text: &str) -> Result<Setting<NonZeroU32>, String> {
 impl PolicyChanges {
     pub(super) fn applied_to(&self, former: GroupPolicy) -> GroupPolicy {
         GroupPolicy {
+            // The confirmation was for the readers of the former topic.
+            shared: former.shared && (self.dead_letters.is_none() || self.dead_letters == former.dead_letters),
             key_levels: self.key_levels.map_or(former.key_levels, |setting| setting.0),
             ack_timeout_s: self.ack_timeout.map_or(former.ack_timeout_s, |setting| setting.0),
             max_deliveries: self.max_deliveries.map_or(former.max_deliveries, |setting| setting.0),
@@ -108,7 +110,8 @@ pub(super) fn options(policy: &GroupPolicy) -> Option<String> {
     let options = Vec::from_iter(
         values
             .into_iter()
-            .filter_map(|(name, value)| Some(format!("{name} {}", value?))),
+            .filter_map(|(name, value)| Some(format!("{name} {}", value?)))
+            .chain(policy.shared.then(|| "shared".to_owned())),
     );
     (!options.is_empty()).then(|| options.join(", "))
 }

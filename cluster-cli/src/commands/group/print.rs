@@ -1,30 +1,51 @@
 //! Groups as text.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use banyan_api::group::{Group, Groups, NamedGroups, OldestMessage};
 
 use super::policy::options;
 use crate::commands::counts::dropped;
 use crate::error::CliError;
-use crate::output::{Output, count_text, counted, duration, or_dash, printable};
+use crate::output::{Output, TENANT, count_text, counted, duration, or_dash, printable};
 
 pub(super) fn list(groups: &Groups, output: &mut Output<'_>) -> Result<(), CliError> {
     if output.is_json() {
         return output.json(groups);
     }
-    let has_members = |name: &String| groups.items.iter().any(|group| group.group == *name);
-    let empty = groups
+    let plain = groups
         .policies
+        .iter()
+        .map(|(name, policy)| ((name, &None, &None), policy));
+    let scoped = groups
+        .scoped_policies
+        .iter()
+        .map(|one| ((&one.group, &one.tenant, &one.filter), &one.policy));
+    let policies = BTreeMap::from_iter(plain.chain(scoped));
+    let used = BTreeSet::from_iter(
+        groups
+            .items
+            .iter()
+            .map(|group| (&group.group, &group.tenant, &group.policy_filter)),
+    );
+    let empty = policies
         .keys()
-        .filter(|name| !has_members(name))
-        .map(|name| Group {
+        .filter(|scope| !used.contains(scope))
+        .map(|&(name, tenant, filter)| Group {
             group: name.clone(),
-            filter: "-".to_owned(),
+            tenant: tenant.clone(),
+            filter: or_dash(filter.as_ref()),
+            policy_filter: filter.clone(),
             ..Group::default()
         });
     let rows = groups.items.iter().cloned().chain(empty).map(|group| {
+        let policy = policies
+            .get(&(&group.group, &group.tenant, &group.policy_filter))
+            .copied();
         let oldest = group.oldest.as_ref();
         [
             group.group.clone(),
+            or_dash(group.tenant.as_ref()),
             group.filter.clone(),
             group.member_count.to_string(),
             waiting(&group),
@@ -32,11 +53,12 @@ pub(super) fn list(groups: &Groups, output: &mut Output<'_>) -> Result<(), CliEr
             or_dash(oldest.map(|oldest| oldest.deliveries)),
             or_dash(oldest.and_then(|oldest| oldest.holder.as_ref())),
             or_dash(oldest.and_then(|oldest| oldest.topic.as_ref())),
-            or_dash(groups.policies.get(&group.group).and_then(options)),
+            or_dash(policy.and_then(options)),
         ]
     });
     let header = [
         "GROUP",
+        TENANT,
         "FILTER",
         "MEMBERS",
         "WAITING",
@@ -55,6 +77,13 @@ pub(super) fn named(named: &NamedGroups, output: &mut Output<'_>) -> Result<(), 
     }
     let policy = named.policy.as_ref().and_then(options);
     output.line(&format!("policy: {}", printable(policy.as_deref().unwrap_or("none"))))?;
+    for scoped in &named.scoped_policies {
+        let (filter, policy) = (or_dash(scoped.filter.as_ref()), options(&scoped.policy));
+        output.line(&printable(&format!(
+            "policy for {filter}: {}",
+            policy.as_deref().unwrap_or("defaults")
+        )))?;
+    }
     output.line(&format!("dead letters: {}/#", printable(&named.dead_letters)))?;
     if named.stored_letters > 0 {
         output.line(&format!(

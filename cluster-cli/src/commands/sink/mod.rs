@@ -83,7 +83,7 @@ impl Commands {
             Self::List => return print::list(&list()?, output),
             Self::Show(Named { name }) if output.is_json() => return output.json(&fetch(name)?),
             Self::Show(Named { name }) => return print::show(&fetch(name)?, list()?.now, output),
-            Self::Retry(Named { name }) => return counts::retry(client, &path(name, "/retry"), output),
+            Self::Retry(Named { name }) => return counts::retry(client, &Call::get(&path(name, "/retry")), output),
             Self::Add(add) => {
                 let (former, sink) = (fetch(&add.name).unwrap_or_default(), add.send(client)?);
                 counts::warn_of_left_letters(former.stored_letters, &former.letters_topic, &sink.letters_topic);

@@ -420,7 +420,7 @@ impl SharedState {
                 .dead_letters
                 .iter()
                 .for_each(|topic| observer.on_dead_letter(topic));
-            if applied.fates.tallies.iter().any(|tally| !tally.is_empty()) {
+            if !applied.fates.is_empty() {
                 observer.on_fates(&applied.fates, position.log_time_us);
             }
             applied

@@ -269,7 +269,7 @@ fn operations() -> Vec<Operation> {
         }
         .into(),
         ChangeGroup::SetPolicy {
-            name,
+            scope: name,
             policy: Some(GroupPolicy::default()),
         }
         .into(),

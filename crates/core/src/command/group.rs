@@ -1,16 +1,17 @@
 //! Changes of groups of shared subscriptions.
 //!
 //! ```text
-//! ChangeGroup  kind u8 | body         1 SetPolicy: name | flag u8 | policy if it is 1      2 Skip: filter | position
-//! policy       key_levels u8 | ack_timeout_s u32 | max_deliveries u32 | flag u8 | topic if it is 1        numbers: 0 for none
-//!              | idle_timeout_s u32, if it is set
+//! ChangeGroup  kind u8 | body         1 SetPolicy: scope | flag u8 | policy if it is 1      2 Skip: filter | position
+//! policy       key_levels u8 | ack_timeout_s u32 | max_deliveries u32 | flags u8 | topic if flag 1 is set      numbers: 0 for none
+//!              | idle_timeout_s u32, if it is set                                                           flag 2: shared
 //! ```
 
+use std::fmt;
 use std::num::{NonZeroU8, NonZeroU32};
 
 use super::body::Body;
 use crate::dead_letter::LetterOwner;
-use crate::feature::{HAS_IDLE_GROUPS, HAS_TENANTS, Need};
+use crate::feature::{HAS_IDLE_GROUPS, HAS_TENANTS, Need, SCOPES_POLICIES};
 use crate::position::MessagePosition;
 use crate::tenant::Qualified;
 use crate::topic::{SharedFilter, SubscriptionFilter, TopicName};
@@ -19,12 +20,15 @@ use crate::wire::{DecodeError, FieldReader, put_field, put_option, put_position}
 const SET_POLICY: u8 = 1;
 const SKIP: u8 = 2;
 
+const HAS_TOPIC: u8 = 1;
+const IS_SHARED: u8 = 2;
+
 /// One member that hangs stops a whole ordered group.
 const ORDERED_ACK_TIMEOUT_S: u32 = 60;
 /// Long enough for workers that fail overnight.
 const IDLE_TIMEOUT_S: u32 = 24 * 3_600;
 
-/// The settings of all groups that have one name.
+/// The settings of the groups in one [`PolicyScope`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GroupPolicy {
     /// This many levels of a topic are its *key*. All unacknowledged messages of a key are with one member, in the order of the log.
@@ -37,6 +41,43 @@ pub struct GroupPolicy {
     pub dead_letters: Option<TopicName>,
     /// A group ends this many seconds after its last member has left; `None` for the default.
     pub idle_timeout_s: Option<u32>,
+    /// An administrator has confirmed that the readers of its dead letters may see the messages of all its groups.
+    pub is_shared: bool,
+}
+
+/// The groups that a policy is for. Its text is `NAME` or `NAME/FILTER`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PolicyScope<'a> {
+    /// Their [qualified](crate::tenant) Share Name.
+    pub name: &'a str,
+    /// Only the groups whose filter this one covers.
+    pub filter: Option<&'a str>,
+}
+
+impl<'a> PolicyScope<'a> {
+    /// The parts of `text`.
+    #[must_use]
+    pub fn of(text: &'a str) -> Self {
+        let (name, filter) = text.split_once('/').unzip();
+        Self {
+            name: name.unwrap_or(text),
+            filter,
+        }
+    }
+
+    /// Its text.
+    #[must_use]
+    pub fn text(self) -> String {
+        self.filter
+            .map_or_else(|| self.name.to_owned(), |filter| format!("{}/{filter}", self.name))
+    }
+}
+
+impl fmt::Display for PolicyScope<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Qualified::of(self.name).fmt(f)?;
+        self.filter.map_or(Ok(()), |filter| write!(f, " for {filter}"))
+    }
 }
 
 /// A request of an operator.
@@ -44,8 +85,8 @@ pub struct GroupPolicy {
 pub enum ChangeGroup {
     /// Sets or removes a policy. No group of that name needs to exist.
     SetPolicy {
-        /// The Share Name.
-        name: String,
+        /// The text of its [`PolicyScope`].
+        scope: String,
         /// `None` removes it.
         policy: Option<GroupPolicy>,
     },
@@ -89,18 +130,23 @@ impl GroupPolicy {
         for number in [self.ack_timeout_s, self.max_deliveries] {
             out.extend(number.map_or(0, NonZeroU32::get).to_be_bytes());
         }
-        put_option(out, self.dead_letters.as_ref(), |topic, out| {
+        out.push(u8::from(self.dead_letters.is_some()) * HAS_TOPIC + u8::from(self.is_shared) * IS_SHARED);
+        if let Some(topic) = &self.dead_letters {
             put_field(out, topic.as_bytes());
-        });
+        }
         out.extend(self.idle_timeout_s.into_iter().flat_map(u32::to_be_bytes));
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let (key_levels, ack_timeout_s, max_deliveries) = (reader.u8()?, reader.u32()?, reader.u32()?);
+        let flags = reader.flags(HAS_TOPIC | IS_SHARED)?;
+        let topic = (flags & HAS_TOPIC != 0).then(|| reader.topic()).transpose()?;
         Ok(Self {
-            key_levels: NonZeroU8::new(reader.u8()?),
-            ack_timeout_s: NonZeroU32::new(reader.u32()?),
-            max_deliveries: NonZeroU32::new(reader.u32()?),
-            dead_letters: reader.option(FieldReader::topic)?.as_ref().map(TopicName::detach),
+            key_levels: NonZeroU8::new(key_levels),
+            ack_timeout_s: NonZeroU32::new(ack_timeout_s),
+            max_deliveries: NonZeroU32::new(max_deliveries),
+            dead_letters: topic.as_ref().map(TopicName::detach),
+            is_shared: flags & IS_SHARED != 0,
             idle_timeout_s: (!reader.is_at_end()).then(|| reader.u32()).transpose()?,
         })
     }
@@ -109,9 +155,9 @@ impl GroupPolicy {
 impl Body for ChangeGroup {
     fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Self::SetPolicy { name, policy } => {
+            Self::SetPolicy { scope, policy } => {
                 out.push(SET_POLICY);
-                put_field(out, name.as_bytes());
+                put_field(out, scope.as_bytes());
                 put_option(out, policy.as_ref(), GroupPolicy::encode);
             }
             Self::Skip { filter, position } => {
@@ -125,7 +171,7 @@ impl Body for ChangeGroup {
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let change = match reader.u8()? {
             SET_POLICY => Self::SetPolicy {
-                name: reader.group_name()?,
+                scope: reader.policy_scope()?,
                 policy: reader.option(GroupPolicy::decode)?,
             },
             SKIP => match (reader.subscription_filter()?, reader.position()?) {
@@ -140,20 +186,23 @@ impl Body for ChangeGroup {
 
     fn held_bytes(&self) -> usize {
         match self {
-            Self::SetPolicy { name, policy } => {
+            Self::SetPolicy { scope, policy } => {
                 let topic = policy.as_ref().and_then(|policy| policy.dead_letters.as_ref());
-                name.len() + topic.map_or(0, TopicName::len)
+                scope.len() + topic.map_or(0, TopicName::len)
             }
             Self::Skip { filter, .. } => filter.as_bytes().len(),
         }
     }
 
     fn need(&self) -> Option<Need> {
-        let Self::SetPolicy { name, policy } = self else {
+        let Self::SetPolicy { scope, policy } = self else {
             return None;
         };
-        if Qualified::of(name).tenant.is_some() {
+        if Qualified::of(scope).tenant.is_some() {
             return Some(Need::of(HAS_TENANTS, "a tenant"));
+        }
+        if PolicyScope::of(scope).filter.is_some() || policy.as_ref()?.is_shared {
+            return Some(Need::of(SCOPES_POLICIES, "a policy with `filter` or `shared`"));
         }
         let timeout = policy.as_ref()?.idle_timeout_s;
         timeout.map(|_| Need::of(HAS_IDLE_GROUPS, "idle_timeout_s"))

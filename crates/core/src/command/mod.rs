@@ -117,7 +117,7 @@ pub use connection::{Connect, Disconnect, Kick, Redirect};
 pub use defaults::{Defaults, SetDefaults};
 pub use entry::{Entry, EntryBuilder, Item, Items};
 pub use found::Found;
-pub use group::{ChangeGroup, GroupPolicy};
+pub use group::{ChangeGroup, GroupPolicy, PolicyScope};
 pub use header::Condition;
 pub use history::{ChangeHistory, EarlierValue, HistoryDefinition, Revert};
 pub use job::{ChangeJob, JobChange};

@@ -5,7 +5,7 @@
 //! | text of the subscription, `$share/GROUP/FILTER` | [`GroupRow`] | the group has members, or outlives them |
 //! | text, 0x00, position (revision u64, ordinal u32) | empty | the message was returned by a lost member and is not assigned again yet |
 //! | text, 0x00, position, 0x01 | [`Retry`]: failed deliveries u32, end of the pause u64 or 0 | a delivery of the message has failed, and the message is not finished |
-//! | 0xFE, name of a group | version 1 u8, and the [`GroupPolicy`] as in its command | the policy is set |
+//! | 0xFE, text of a [`PolicyScope`](crate::command::PolicyScope) | version 1 u8, and the [`GroupPolicy`] as in its command | the policy is set |
 //!
 //! Names of groups and client identifiers are [qualified](crate::tenant). No filter contains U+0000 [MQTT-4.7.3-2], so the byte 0x00 always separates text and position. No text contains 0xFD or 0xFE.
 //!
@@ -18,7 +18,7 @@
 //! | | 8 + 8 | of each gap: last revision before it, last revision in it |
 //! | | 1 | from version 3 on: 1 during a handover, otherwise 0 |
 //! | | 2 + n | from version 3 on: client identifier of the awaited member, may be empty |
-//! | | 8 + 8 | in version 4: the number of messages after the cursor; the log time at which the last member left, or 0 |
+//! | | 8 + 8 + 8 | in version 4: the number of messages after the cursor; the log time at which the last member left, or 0; its party, or 0 |
 //! | | ≥ 2 | in version 4: the [`Tally`] |
 //! | | | client identifier of the member that received the latest message, to the end, may be empty |
 
@@ -84,12 +84,21 @@ pub struct GroupBook {
     pub unread_count: u64,
     /// While it has no members: the log time at which the last one left, microseconds.
     pub idle_since_us: Option<u64>,
+    /// The [party](crate::security::Credential::party) of its first member, in whose share it counts.
+    pub party: Option<u64>,
 }
 
 impl GroupBook {
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(64);
-        put_numbers(&mut out, &[self.unread_count, self.idle_since_us.unwrap_or(0)]);
+        put_numbers(
+            &mut out,
+            &[
+                self.unread_count,
+                self.idle_since_us.unwrap_or(0),
+                self.party.unwrap_or(0),
+            ],
+        );
         self.tally.encode(&mut out);
         out
     }
@@ -101,6 +110,7 @@ impl GroupBook {
         let book = Self {
             unread_count: reader.u64()?,
             idle_since_us: Some(reader.u64()?).filter(|since_us| *since_us > 0),
+            party: Some(reader.u64()?).filter(|party| *party > 0),
             tally: Tally::decode(&mut reader)?,
         };
         bytes.advance(source.len() - reader.rest().len());
@@ -262,10 +272,10 @@ pub fn retry_key(text: &[u8], position: MessagePosition) -> Bytes {
     [&returned_key(text, position)[..], &[RETRY_SUFFIX]].concat().into()
 }
 
-/// Key of the policy of the groups called `name`.
+/// Key of the policy for `scope`.
 #[must_use]
-pub fn policy_key(name: &str) -> Bytes {
-    [&POLICY_PREFIX[..], name.as_bytes()].concat().into()
+pub fn policy_key(scope: &str) -> Bytes {
+    [&POLICY_PREFIX[..], scope.as_bytes()].concat().into()
 }
 
 /// The stored form of a policy.
@@ -363,6 +373,7 @@ mod tests {
                         book: GroupBook {
                             unread_count: latest.len() as u64,
                             idle_since_us: (gaps.len() == 2).then_some(7),
+                            party: cursor.map(|_| 9),
                             ..GroupBook::default()
                         },
                     };

@@ -84,10 +84,11 @@ impl State {
         let Some((group, change)) = self.groups.get(text).zip(change) else {
             return Ok(None);
         };
-        let (shared, policy) = (group.filter.clone(), group.policy().cloned().unwrap_or_default());
+        let shared = group.filter.clone();
         let (name, filter) = (shared.group(), shared.filter().as_str());
+        let subtree = self.letter_subtree(text, &change);
         let has_details = self.position.feature_level >= RETRIES_LETTERS;
-        let mut topic = policy.dead_letter_topic(name, position);
+        let mut topic = TopicName::parse(&format!("{subtree}/{position}")).ok();
         // Groups of one name may have overlapping filters, and each has a letter of its own.
         for number in (2..).take_while(|_| has_details) {
             let Some(taken) = topic.as_ref().map(|topic| self.letter_at(topic)).transpose()?.flatten() else {
@@ -96,7 +97,7 @@ impl State {
             if !letter_format::is_of_other_filter(&taken, filter) {
                 break;
             }
-            topic = TopicName::parse(&format!("{}/{position}-{number}", policy.dead_letters_of(name))).ok();
+            topic = TopicName::parse(&format!("{subtree}/{position}-{number}")).ok();
         }
         let owner = &LetterOwner::Group(name.to_owned());
         let draft = Draft {

@@ -1,9 +1,12 @@
 //! Counts the [fates](crate::tally) of messages: in the row of their consumer, and in the results of the entry.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
-use super::State;
+use super::{Session, State};
 use crate::feature::COUNTS_MESSAGES;
+use crate::security::Credential;
 use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
 use crate::tenant::Qualified;
 use crate::topic::SHARED_PREFIX;
@@ -18,6 +21,27 @@ pub struct Fates {
     pub tallies: [Tally; ConsumerKind::ALL.len()],
     /// The first consumers that have lost messages.
     pub drops: Vec<Dropped>,
+    /// The first sessions that another user has ended.
+    pub displaced: Vec<Displaced>,
+}
+
+impl Fates {
+    /// Whether the entry has decided none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.tallies.iter().all(Tally::is_empty) && self.displaced.is_empty()
+    }
+}
+
+/// A session that has ended because another user has connected with its client identifier.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Displaced {
+    /// The qualified client identifier.
+    pub client_id: Bytes,
+    /// The user of that session.
+    pub owner: Option<Arc<str>>,
+    /// The user that has connected.
+    pub user: Option<Arc<str>>,
 }
 
 /// Messages that one consumer has lost for one cause.
@@ -54,7 +78,7 @@ impl State {
 
     /// Adds messages to the results of the entry. The caller adds them to the row of their consumer.
     pub(super) fn report_fate(&mut self, kind: ConsumerKind, name: &[u8], fate: Fate, count: u64) {
-        let Fates { tallies, drops } = &mut self.scratch.fates;
+        let Fates { tallies, drops, .. } = &mut self.scratch.fates;
         tallies[kind as usize].add(fate, count);
         let (Fate::Dropped(cause), 1..) = (fate, count) else {
             return;
@@ -69,6 +93,19 @@ impl State {
                 name,
                 cause,
                 count,
+            });
+        }
+    }
+
+    /// Adds to the results of the entry that the client with `credential` ends the `session` of another user.
+    pub(super) fn report_displaced(&mut self, session: &Session, credential: Option<&Credential>) {
+        let [owner, user] = [session.credential.as_ref(), credential].map(|one| one.map(|one| Arc::clone(&one.user)));
+        let displaced = &mut self.scratch.fates.displaced;
+        if displaced.len() < NAMED_DROPS_MAX {
+            displaced.push(Displaced {
+                client_id: session.client_id.clone(),
+                owner,
+                user,
             });
         }
     }

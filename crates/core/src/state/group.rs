@@ -15,6 +15,7 @@ use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 
 use super::StateSnapshot;
+use super::policies::Policies;
 use crate::command::GroupPolicy;
 use crate::keyspace::group::{GroupBook, Retry, RevisionGap};
 use crate::limits::{GROUP_OWNERS_MAX, GROUP_PAUSED_MAX};
@@ -63,7 +64,7 @@ pub struct Group {
     pub(super) retries: OrdMap<MessagePosition, Retry>,
     /// Those among them that pause, by the end of the pause.
     pub(super) paused: OrdSet<(u64, MessagePosition)>,
-    /// The policy of its name.
+    /// The policy that applies to it.
     pub(super) policy: Option<Arc<GroupPolicy>>,
     /// Keys have changed their owners, and not all messages that were assigned before are finished.
     pub(super) is_handing_over: bool,
@@ -100,10 +101,16 @@ impl Group {
         self.owner_of(topic).or_else(|| next_of(&self.connected, latest))
     }
 
-    /// The policy of its name, if one is set.
+    /// The policy that applies to it, if any.
     #[must_use]
     pub fn policy(&self) -> Option<&GroupPolicy> {
         self.policy.as_deref()
+    }
+
+    /// The party of its first member, if that had a user.
+    #[must_use]
+    pub const fn party(&self) -> Option<u64> {
+        self.book.party
     }
 
     /// The fates of its messages.
@@ -331,8 +338,7 @@ pub(super) struct Groups {
     by_text: OrdMap<Bytes, Arc<Group>>,
     /// Copied on write if a snapshot shares it when a group begins or ends.
     filters: Arc<FilterTrie<Bytes, ()>>,
-    /// By the name of the group.
-    pub(super) policies: OrdMap<String, Arc<GroupPolicy>>,
+    pub(super) policies: Policies,
     /// Texts of groups, each with a connected client that has unsubscribed and has not finished its messages. The group may have ended.
     pub(super) leavers: OrdSet<(Bytes, Bytes)>,
 }
@@ -354,7 +360,7 @@ impl Groups {
         }
         let group = self.by_text.entry(text.clone());
         Arc::make_mut(group.or_insert_with(|| {
-            let policy = self.policies.get(filter.group()).cloned();
+            let policy = self.policies.of_group(filter).map(|(_, policy)| Arc::clone(policy));
             Arc::new(Group {
                 policy,
                 ..Group::new(filter.clone())

@@ -2,10 +2,12 @@
 
 use bytes::Bytes;
 
+use super::work::SMALL_WORK;
 use super::{ApplyError, Group, State};
 use crate::command::GroupPolicy;
 use crate::feature::HAS_IDLE_GROUPS;
 use crate::limits::IDLE_GROUPS_MAX;
+use crate::share::has_room;
 
 impl Group {
     /// While it has no members: the log time at which it ends, microseconds.
@@ -32,15 +34,16 @@ impl State {
         let Some(group) = self.groups.get(text) else {
             return false;
         };
-        let namesake_count = self
-            .groups
-            .named(group.filter.group())
-            .filter(|other| other.is_empty())
-            .count();
-        let may_outlive = self.position.feature_level >= HAS_IDLE_GROUPS
-            && group.idle_timeout_us() > 0
-            && self.group_marks.idle.len() < IDLE_GROUPS_MAX.0
-            && namesake_count <= IDLE_GROUPS_MAX.1;
+        if self.position.feature_level < HAS_IDLE_GROUPS || group.idle_timeout_us() == 0 {
+            return false;
+        }
+        let idle = &self.group_marks.idle;
+        self.scratch.work.add(idle.len() * SMALL_WORK);
+        let all = idle.iter().filter_map(|text| self.groups.get(text));
+        let own = Vec::from_iter(all.filter(|other| other.party() == group.party()));
+        let namesakes = own.iter().filter(|other| other.filter.group() == group.filter.group());
+        let may_outlive = namesakes.count() < IDLE_GROUPS_MAX.1
+            && has_room(own.len() as u64, idle.len() as u64, IDLE_GROUPS_MAX.0 as u64);
         if may_outlive {
             self.set_idle(text, Some(self.position.log_time_us.max(1)));
         }

@@ -44,7 +44,7 @@
 //! | `interest`, `positions` | filters and cursors of all waiting sessions, summarised |
 //! | `group`, `group_rows` | the members of a shared subscription, and its rows |
 //! | `shared`, `receiver` | assigning messages to members |
-//! | `group_policy`, `group_order` | the policies of groups; the owners of keys |
+//! | `policies`, `group_policy`, `group_order` | the policy that applies to a group, and its changes; the owners of keys |
 //! | `idle_groups` | groups that outlive their members |
 //! | `fates` | counting the messages that are delivered, given up or dropped |
 //! | `retries`, `dead_letters`, `letter_format` | messages that members or the targets of sinks fail on |
@@ -131,6 +131,7 @@ mod interest;
 mod interruptions;
 mod invariants;
 mod letter_format;
+mod letter_readers;
 mod lookups;
 mod losses;
 mod matches;
@@ -139,6 +140,7 @@ mod messages;
 mod names;
 mod origin;
 mod outcome;
+mod policies;
 mod positions;
 mod receipt;
 mod receiver;
@@ -193,7 +195,7 @@ pub use self::defaults::DefaultsByTopic;
 pub use self::definitions::Definitions;
 pub use self::digest::Digest;
 pub use self::expire::TombstoneBounds;
-pub use self::fates::{Dropped, Fates};
+pub use self::fates::{Displaced, Dropped, Fates};
 pub use self::founding::{founding_id, founding_position};
 pub use self::group::Group;
 pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, Reverted};

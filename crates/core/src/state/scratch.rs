@@ -24,6 +24,8 @@ pub(super) struct EntryScratch {
     pub(super) served_rows: usize,
     /// The fates that it has decided.
     pub(super) fates: Fates,
+    /// Whether the session that ends now is displaced by that of another user.
+    pub(super) is_displacing: bool,
     /// The source of the changes that are being applied.
     pub(super) author: Author,
     /// The previous rows of the sessions that it has changed, by client identifier.

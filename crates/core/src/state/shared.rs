@@ -28,7 +28,7 @@ use super::retries::Blame;
 use super::waiting::{PositionReader, Waiting};
 use super::work::{ROW_WORK, SMALL_WORK};
 use super::{ApplyError, Assigned, Change, ChangeKind, Session, State};
-use crate::feature::{COUNTS_MESSAGES, HAS_GROUP_WINDOWS, SERVES_GROUPS_ALIKE};
+use crate::feature::{COUNTS_MESSAGES, HAS_GROUP_WINDOWS, SCOPES_POLICIES, SERVES_GROUPS_ALIKE};
 use crate::gap::Gap;
 use crate::keyspace::FormatError;
 use crate::keyspace::backlog::BacklogName;
@@ -38,6 +38,7 @@ use crate::limits::{
     GROUP_SERVE_ROW_BYTES, GROUP_SERVE_ROWS,
 };
 use crate::position::MessagePosition;
+use crate::security::Credential;
 use crate::store::StoreError;
 use crate::tally::{DropCause, Fate};
 use crate::topic::SharedFilter;
@@ -62,6 +63,10 @@ impl State {
     pub(super) fn group_join(&mut self, filter: &SharedFilter, session: &Session, qos: u8) {
         let unacknowledged = session.unacknowledged_of(filter.as_bytes());
         let group = self.groups.open(filter);
+        // While it has a cursor, its backlog counts for the party that it had then.
+        if self.position.feature_level >= SCOPES_POLICIES && group.book.party.is_none() && group.cursor.is_none() {
+            group.book.party = session.credential.as_ref().map(Credential::party);
+        }
         group.join(&session.client_id, qos, session.open_window(), unacknowledged);
         self.set_idle(filter.as_bytes(), None);
         self.touch_group(filter.as_bytes());
@@ -445,11 +450,11 @@ impl State {
         let former = group.set_cursor(cursor);
         if let Some(cursor) = cursor {
             self.interest
-                .subscribe(group.filter.filter(), Wants::Queued, cursor, None);
+                .subscribe(group.filter.filter(), Wants::Queued, cursor, group.book.party);
         }
         if let Some(former) = former {
             self.interest
-                .unsubscribe(group.filter.filter(), Wants::Queued, former, None);
+                .unsubscribe(group.filter.filter(), Wants::Queued, former, group.book.party);
         }
         self.interest.replace_cursor(former, cursor);
         self.group_marks.changed.insert(text.clone());

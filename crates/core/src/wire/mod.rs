@@ -151,6 +151,15 @@ impl<'a> FieldReader<'a> {
         Ok(text)
     }
 
+    /// Reads the qualified name of a group, which a slash and a filter may follow.
+    pub(crate) fn policy_scope(&mut self) -> Result<String, DecodeError> {
+        let text = self.text()?;
+        for part in Qualified::of(&text).name.splitn(2, '/') {
+            TopicFilter::parse(part)?;
+        }
+        Ok(text)
+    }
+
     pub(crate) fn position(&mut self) -> Result<MessagePosition, DecodeError> {
         Ok(MessagePosition {
             revision: self.u64()?,

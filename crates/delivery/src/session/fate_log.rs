@@ -2,6 +2,7 @@
 
 use banyan_core::state::{Dropped, Fates};
 use banyan_core::tally::{ConsumerKind, DropCause, Tally};
+use banyan_core::tenant::Qualified;
 use banyan_core::topic::TopicName;
 use banyan_runtime::log_limit::LogLimit;
 use parking_lot::Mutex;
@@ -12,6 +13,7 @@ pub struct FateLog {
     totals: Mutex<FateTotals>,
     drop_lines: LogLimit,
     letter_lines: LogLimit,
+    displaced_lines: LogLimit,
 }
 
 /// The sums since the start of the process.
@@ -40,6 +42,19 @@ impl FateLog {
         let mut totals = self.totals.lock();
         for (total, tally) in totals.tallies.iter_mut().zip(&fates.tallies) {
             total.add_all(tally);
+        }
+        for displaced in &fates.displaced {
+            if let Some(suppressed) = self.displaced_lines.pass() {
+                let Qualified { tenant, name } = Qualified::of_bytes(&displaced.client_id);
+                tracing::warn!(
+                    client_id = name,
+                    tenant,
+                    owner = displaced.owner.as_deref(),
+                    user = displaced.user.as_deref(),
+                    suppressed,
+                    "session ended by another user with the same client identifier; give them different tenants"
+                );
+            }
         }
         for dropped in fates.drops.iter().filter(|dropped| !is_intended(dropped)) {
             // The node of a sink also drops messages, so sinks have a watch of their own.

@@ -7,6 +7,7 @@
 //! | `stuck` | the oldest message of each group: metrics, alarm and log |
 
 mod ages;
+pub mod reach;
 mod stuck;
 mod timeouts;
 

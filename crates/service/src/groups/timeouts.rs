@@ -1,6 +1,6 @@
 //! Finds the members of groups that hold messages and acknowledge none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use banyan_broker::Broker;
@@ -18,9 +18,14 @@ impl Timeouts {
     /// Returns the fences of the connections at the node `node_id` whose time is over.
     pub(super) fn check(&mut self, snapshot: &StateSnapshot, broker: &Broker, node_id: u64, now: Instant) -> Vec<u64> {
         let (mut former, mut late) = (std::mem::take(&mut self.0), Vec::new());
-        for (name, policy) in snapshot.group_policies() {
-            let Some(timeout) = timeout_of(policy) else { continue };
+        let timed = snapshot
+            .group_policies()
+            .filter(|(_, policy)| timeout_of(policy).is_some());
+        for name in BTreeSet::from_iter(timed.map(|(scope, _)| scope.name)) {
             for group in snapshot.groups_named(name) {
+                let Some(timeout) = group.policy().and_then(timeout_of) else {
+                    continue;
+                };
                 let text = group.filter().as_bytes();
                 for session in snapshot.holders_of(group) {
                     let Some(connection) = session.connection.filter(|connection| connection.node_id == node_id) else {

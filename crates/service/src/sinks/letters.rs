@@ -1,6 +1,6 @@
 //! Finds the dead letters of a sink or a group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::Selection;
@@ -20,19 +20,28 @@ const CHUNK_ROWS: usize = 256;
 /// Other values in the subtree that a search passes, at most.
 const OTHERS_MAX: usize = 10_000;
 
-/// The topic beneath which `owner` writes its letters now.
+/// The topic beneath which the sink `name` writes its letters now.
 #[must_use]
-pub fn subtree_of(snapshot: &StateSnapshot, owner: &LetterOwner) -> String {
-    let root = match owner {
-        LetterOwner::Group(name) => snapshot
-            .group_policy(name)
-            .and_then(|policy| Some(policy.dead_letters.as_ref()?.to_string())),
-        LetterOwner::Sink(name) => snapshot
-            .sinks()
-            .get(name)
-            .and_then(|sink| Definition::of(sink).ok()?.settings.dead_letters),
+pub fn subtree_of_sink(snapshot: &StateSnapshot, name: &str) -> String {
+    let sink = snapshot.sinks().get(name);
+    let root = sink.and_then(|sink| Definition::of(sink).ok()?.settings.dead_letters);
+    LetterOwner::Sink(name.to_owned()).subtree(root.as_deref())
+}
+
+/// The topics beneath which `owner` may write its letters now.
+fn subtrees_of(snapshot: &StateSnapshot, owner: &LetterOwner) -> BTreeSet<String> {
+    let name = match owner {
+        LetterOwner::Group(name) => name,
+        LetterOwner::Sink(name) => return [subtree_of_sink(snapshot, name)].into(),
     };
-    owner.subtree(root.as_deref())
+    let policies = Vec::from_iter(snapshot.policies_named(name));
+    let has_default = policies.first().is_none_or(|(scope, _)| scope.filter.is_some());
+    let of_policies = policies.iter().map(|(_, policy)| policy.dead_letters_of(name));
+    let default = has_default.then(|| owner.subtree(None));
+    of_policies
+        .chain(default)
+        .chain([LetterOwner::private_subtree(name)])
+        .collect()
 }
 
 /// Up to `count_max` letters of `owner` that were written up to the revision `through`, in the order of their writing. Blocks.
@@ -45,25 +54,24 @@ pub fn find(
     through: u64,
     count_max: usize,
 ) -> Result<Vec<TopicName>, StoreError> {
+    let (mut letters, mut other_count) = (BTreeMap::new(), 0);
+    let subtrees = subtrees_of(snapshot, owner).into_iter();
     // No letter fits beneath a subtree that is no valid filter.
-    let Ok(filter) = TopicFilter::parse(&format!("{}/#", subtree_of(snapshot, owner))) else {
-        return Ok(Vec::new());
-    };
-    let mut scan = snapshot.scan(Selection::Filter(filter), Direction::Ascending);
-    let (mut letters, mut other_count, mut has_more) = (Vec::new(), 0, true);
-    while has_more && letters.len() < count_max && other_count < OTHERS_MAX {
-        let mut rows = Vec::new();
-        has_more = scan.next_chunk((count_max - letters.len()).min(CHUNK_ROWS), CHUNK_BYTES, &mut rows)?;
-        for (topic, record) in rows {
-            match owner.has_written(&record) {
-                true if record.revision() <= through => letters.push((record.position(), topic.detach())),
-                true => {}
-                false => other_count += 1,
+    for filter in subtrees.filter_map(|subtree| TopicFilter::parse(&format!("{subtree}/#")).ok()) {
+        let (mut scan, mut has_more) = (snapshot.scan(Selection::Filter(filter), Direction::Ascending), true);
+        while has_more && letters.len() < count_max && other_count < OTHERS_MAX {
+            let mut rows = Vec::new();
+            has_more = scan.next_chunk((count_max - letters.len()).min(CHUNK_ROWS), CHUNK_BYTES, &mut rows)?;
+            for (topic, record) in rows {
+                match owner.has_written(&record) {
+                    true if record.revision() <= through => drop(letters.insert(record.position(), topic.detach())),
+                    true => {}
+                    false => other_count += 1,
+                }
             }
         }
     }
-    letters.sort_by_key(|(position, _)| *position);
-    Ok(letters.into_iter().map(|(_, topic)| topic).collect())
+    Ok(letters.into_values().collect())
 }
 
 /// The sinks and groups that have letters. Blocks.
@@ -73,7 +81,7 @@ pub(crate) fn owners(snapshot: &StateSnapshot) -> Vec<LetterOwner> {
         .filter(|group| group.tally().of(Fate::DeadLetter) > 0);
     let names = snapshot
         .group_policies()
-        .map(|(name, _)| name)
+        .map(|(scope, _)| scope.name)
         .chain(counted.map(|group| group.filter().group()));
     let groups = BTreeSet::from_iter(names)
         .into_iter()

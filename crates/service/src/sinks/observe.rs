@@ -120,8 +120,7 @@ impl Sinks {
                     break;
                 }
             }
-            let owner = LetterOwner::Sink(name.clone());
-            described.letters_topic = letters::subtree_of(snapshot, &owner);
+            described.letters_topic = letters::subtree_of_sink(snapshot, name);
             let progress = &mut described.progress;
             progress.oldest_at = oldest_at.or(progress.oldest_at.filter(|_| described.waiting_is_partial));
             let oldest_s = progress.oldest_s(ages.now_us);

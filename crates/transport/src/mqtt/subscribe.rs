@@ -96,8 +96,8 @@ impl Task {
             SubscriptionFilter::Shared(shared) => {
                 let snapshot = self.service.reader().local();
                 snapshot
-                    .group_policy(shared.group())
-                    .is_some_and(|policy| policy.key_levels.is_some())
+                    .policy_of_group(shared)
+                    .is_some_and(|(_, policy)| policy.key_levels.is_some())
             }
             SubscriptionFilter::Plain(_) => false,
         };

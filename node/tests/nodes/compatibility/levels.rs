@@ -70,7 +70,11 @@ fn commands() -> Vec<Command> {
             topics: Vec::new(),
         }
         .into(),
-        ChangeGroup::SetPolicy { name, policy: None }.into(),
+        ChangeGroup::SetPolicy {
+            scope: name,
+            policy: None,
+        }
+        .into(),
         ChangeSink::new(job, SinkHold::default()).into(),
         DeleteFilter {
             filter,

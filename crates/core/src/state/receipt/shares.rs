@@ -1,13 +1,14 @@
 //! The receipts of each user.
 //!
-//! No receipt can give way before its time, because its command could then take effect twice. So a reserve follows the limits of all
-//! receipts, and a user may take from it only while it has less than what is left of the reserve.
+//! No receipt can give way before its time, because its command could then take effect twice. So receipts have a
+//! [reserve](crate::share).
 
 use bytes::Bytes;
 
 use super::writer;
 use crate::keyspace::receipt::{OF_WRITER, ReceiptTotals, party_key};
 use crate::limits::{RECEIPT_BYTES_MAX, RECEIPTS_MAX};
+use crate::share::has_room;
 use crate::state::{ApplyError, State};
 
 /// The size for which `receipt` counts. That of a writer grows, and counts with its final size from the beginning.
@@ -27,7 +28,6 @@ impl State {
             return Ok(!is_full);
         };
         let own = self.receipts_of(party)?;
-        let has_room = |own: u64, all: u64, max: u64| all < max || own + all < max + max / 2;
         Ok(has_room(own.count, count, RECEIPTS_MAX) && has_room(own.bytes, bytes, RECEIPT_BYTES_MAX))
     }
 

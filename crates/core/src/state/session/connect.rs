@@ -55,7 +55,13 @@ impl State {
                     if is_spared {
                         self.take_will(&former.client_id)?;
                     }
+                    let is_alive = former.connection.is_some() || self.is_resumable(former);
+                    if is_alive && !self.is_owned(former, connect) {
+                        self.report_displaced(former, connect.credential.as_ref());
+                        self.scratch.is_displacing = true;
+                    }
                     self.end_session_as(former, former.has_will && !is_spared, applied)?;
+                    self.scratch.is_displacing = false;
                 }
                 // A copy, which does not keep the log entry in memory.
                 let client_id = session_key(&connect.client_id).slice(1..);

@@ -84,7 +84,7 @@ impl State {
         let cause = if new.is_some() {
             DropCause::Unsubscribed
         } else {
-            DropCause::Ended
+            self.end_cause()
         };
         let mut left = Tally::default();
         left.add(Fate::Dropped(cause), self.count_stored(&ended)?);
@@ -157,10 +157,17 @@ impl State {
         Ok(count)
     }
 
+    const fn end_cause(&self) -> DropCause {
+        match self.scratch.is_displacing {
+            true => DropCause::Displaced,
+            false => DropCause::Ended,
+        }
+    }
+
     /// Counts the messages in flight of a session that ends. Those of groups with QoS 1 go to other members.
     fn count_in_flight(&mut self, session: &Session) {
         let mut own = Tally::default();
-        let fate = Fate::Dropped(DropCause::Ended);
+        let fate = Fate::Dropped(self.end_cause());
         for message in session.in_flight.iter().filter(|message| !message.received) {
             match &message.shared {
                 Some(text) if message.qos == 2 => self.count_for_group(text, fate, 1),

@@ -13,7 +13,7 @@ const SECOND_US: u64 = 1_000_000;
 impl World {
     pub(super) fn set_policy(&mut self, policy: GroupPolicy) {
         let (name, policy) = ("g".to_owned(), Some(policy));
-        self.run(Operation::from(ChangeGroup::SetPolicy { name, policy }));
+        self.run(Operation::from(ChangeGroup::SetPolicy { scope: name, policy }));
     }
 
     /// The leader's housekeeping after `micros`.

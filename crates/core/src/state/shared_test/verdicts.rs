@@ -144,7 +144,7 @@ fn a_group_without_members_ends_with_its_policy() {
     w.end("a");
     assert!(w.h.state.has_groups());
     w.run(Operation::from(ChangeGroup::SetPolicy {
-        name: "g".to_owned(),
+        scope: "g".to_owned(),
         policy: None,
     }));
     w.wait(0);

@@ -1,18 +1,23 @@
 //! The routes of shared subscriptions.
 
 use banyan_api::counts::Retried;
-use banyan_api::group::{GroupPolicy, Groups, NamedGroups, Skipped};
+use banyan_api::group::{GroupPolicy, Groups, NamedGroups, PolicyChanged, Skipped};
 use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind::*;
 
 use super::cluster::{CONTAINS, OF_TENANT, ONLY_TENANT};
-use super::parameters::{CONSISTENCY, CURSOR, LETTERS_SINCE, limit};
+use super::parameters::{CONSISTENCY, CURSOR, DRY_RUN, LETTERS_SINCE, limit};
 use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};
 use crate::http::openapi::Values::Text;
 use crate::http::openapi::{Parameter, call, path, query};
 use crate::http::sessions::{groups, policies};
 
 const NAME: Parameter = path("name", Text, "The GROUP of `$share/GROUP/FILTER`.");
+const SCOPE: Parameter = query(
+    "filter",
+    Text,
+    "The policy is only for the groups whose filter this one covers.",
+);
 
 pub(super) fn routes() -> [Route; 6] {
     const POLICY: &str = "/v1/groups/{name}/policy";
@@ -32,12 +37,14 @@ pub(super) fn routes() -> [Route; 6] {
             .fails(&[UpgradeIncomplete, OutcomeUnknown])
     };
     let put = change("put_group_policy", "Replace the policy of a group")
+        .with(&[SCOPE, DRY_RUN])
         .body::<GroupPolicy>(r#"{"key_levels":2,"max_deliveries":5}"#)
-        .returns::<SettingChanged>()
-        .fails(&[InvalidTopic]);
+        .returns::<PolicyChanged>()
+        .fails(&[InvalidTopic, InvalidFilter]);
     let delete = change("delete_group_policy", "Delete the policy of a group")
+        .with(&[SCOPE])
         .returns::<SettingChanged>()
-        .fails(&[GroupNotFound]);
+        .fails(&[GroupNotFound, InvalidFilter]);
     let skip = change("skip_group_message", "Make a dead letter of a message")
         .explained("A member that has the message is disconnected.")
         .with(&[query(

@@ -38,24 +38,26 @@ pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap
     let read = consistency::read(&http, &query).await?;
     let renderer = Renderer::new(&http);
     let page = http.service.inspector().run(&read.snapshot, move |snapshot| -> Answer {
+        let is_selected = |own: Option<&str>| tenant.as_deref().is_none_or(|wanted| wanted == own.unwrap_or_default());
         let mut groups = snapshot.groups_after(after.as_deref()).filter(|group| {
             let (group, filter) = (Qualified::of(group.filter().group()), group.filter().filter());
-            tenant
-                .as_deref()
-                .is_none_or(|wanted| wanted == group.tenant.unwrap_or_default())
-                && (needle.is_in(group.name.as_bytes()) || needle.is_in(filter.as_bytes()))
+            is_selected(group.tenant) && (needle.is_in(group.name.as_bytes()) || needle.is_in(filter.as_bytes()))
         });
         let listed: Vec<_> = groups.by_ref().take(limit).collect();
         let last = listed.last().filter(|_| groups.next().is_some());
-        let policies = snapshot.group_policies().filter(|_| after.is_none());
+        let policies = snapshot
+            .group_policies()
+            .filter(|_| after.is_none())
+            .map(policies::render_scoped);
+        let (scoped_policies, plain): (Vec<_>, _) = policies
+            .filter(|scoped| is_selected(scoped.tenant.as_deref()))
+            .partition(|scoped| scoped.tenant.is_some() || scoped.filter.is_some());
         let page = Groups {
             revision: snapshot.revision,
             items: renderer.groups(snapshot, &listed)?,
             next: last.map(|last| encode_base64url(last.filter().as_bytes())),
-            policies: policies
-                .filter(|(name, _)| Qualified::of(name).tenant.is_none())
-                .map(|(name, policy)| (name.to_owned(), policies::render(policy)))
-                .collect(),
+            policies: plain.into_iter().map(|plain| (plain.group, plain.policy)).collect(),
+            scoped_policies,
         };
         Ok(Json(page).into_response())
     });
@@ -70,16 +72,18 @@ pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
     let read = consistency::read(&http, &target.query()?).await?;
     let renderer = Renderer::new(&http);
     let named = http.service.inspector().run(&read.snapshot, move |snapshot| -> Answer {
-        let (policy, groups) = (
-            snapshot.group_policy(&name),
-            Vec::from_iter(snapshot.groups_named(&name).take(LIMIT)),
-        );
-        if policy.is_none() && groups.is_empty() {
+        let (scoped, plain): (Vec<_>, _) = snapshot
+            .policies_named(&name)
+            .partition(|(scope, _)| scope.filter.is_some());
+        let policy = plain.first().map(|(_, policy)| *policy);
+        let groups = Vec::from_iter(snapshot.groups_named(&name).take(LIMIT));
+        if policy.is_none() && scoped.is_empty() && groups.is_empty() {
             return Err(policies::not_found());
         }
         let named = NamedGroups {
             revision: snapshot.revision,
             policy: policy.map(policies::render),
+            scoped_policies: scoped.into_iter().map(policies::render_scoped).collect(),
             dead_letters: policy.cloned().unwrap_or_default().dead_letters_of(&name),
             stored_letters: letters::find(snapshot, &LetterOwner::Group(name.clone()), u64::MAX, LETTERS_MAX)?.len()
                 as u64,
@@ -131,6 +135,9 @@ impl Renderer {
             group: name.to_owned(),
             tenant: tenant.map(str::to_owned),
             filter: group.filter().filter().as_str().to_owned(),
+            policy_filter: snapshot
+                .policy_of_group(group.filter())
+                .and_then(|(scope, _)| scope.filter.map(str::to_owned)),
             member_count: group.len(),
             members: members.take(MEMBERS_LISTED_MAX).collect(),
             waiting_messages: lag.messages,

@@ -2,18 +2,20 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
-use banyan_api::group::{self, Skipped};
+use banyan_api::group::{self, PolicyChanged, ScopedPolicy, Skipped};
 use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::{ChangeGroup, GroupPolicy};
+use banyan_core::command::{ChangeGroup, GroupPolicy, PolicyScope};
 use banyan_core::control::parse_cursor;
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::feature::{HAS_GROUP_POLICIES, Need};
 use banyan_core::limits::{GROUP_POLICIES_MAX, TOPIC_LEVELS_MAX};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
-use banyan_core::topic::TopicName;
+use banyan_core::tenant::Qualified;
+use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use banyan_service::Consistency;
+use banyan_service::groups::reach;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -39,8 +41,23 @@ pub(super) fn group_name(target: &RequestTarget) -> Result<String, Failure> {
     super::selection::qualified(&target.query()?, &name)
 }
 
+/// The text of the scope of the policy that a request is about.
+fn scope(target: &RequestTarget) -> Result<String, Failure> {
+    let (name, query) = (&group_name(target)?, target.query()?);
+    let filter = query.get("filter").map(TopicFilter::parse).transpose()?;
+    let filter = filter.as_ref().map(TopicFilter::as_str);
+    let unqualified = PolicyScope {
+        name: Qualified::of(name).name,
+        filter,
+    };
+    if filter.is_some() {
+        SubscriptionFilter::parse(&format!("$share/{}", unqualified.text()))?;
+    }
+    Ok(PolicyScope { name, filter }.text())
+}
+
 pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<group::GroupPolicy>) -> Answer {
-    let name = group_name(&target)?;
+    let (scope, is_dry_run) = (scope(&target)?, target.query()?.flag("dry_run", false)?);
     let settings = body.read().await?;
     if settings
         .key_levels
@@ -58,24 +75,33 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
         max_deliveries: settings.max_deliveries,
         dead_letters,
         idle_timeout_s: settings.idle_timeout_s,
+        is_shared: settings.shared,
     };
-    dead_letter_topic(&policy, &name, MessagePosition::END)?;
-    set(&http, &target, name, Some(policy)).await
+    dead_letter_topic(&policy, PolicyScope::of(&scope).name, MessagePosition::END)?;
+    let (snapshot, planned) = (http.service.reader().local(), (scope.clone(), policy.clone()));
+    let warnings = http.service.inspector().run(&snapshot, move |snapshot| {
+        reach::warnings(snapshot, PolicyScope::of(&planned.0), &planned.1)
+    });
+    let warnings = warnings.await;
+    let revision = match is_dry_run {
+        true => snapshot.revision,
+        false => set(&http, scope, Some(policy)).await?,
+    };
+    Ok(Json(PolicyChanged { revision, warnings }).into_response())
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
-    set(&http, &target, group_name(&target)?, None).await
+    let revision = set(&http, scope(&target)?, None).await?;
+    Ok(Json(SettingChanged { revision }).into_response())
 }
 
-async fn set(http: &Caller, target: &RequestTarget, name: String, policy: Option<GroupPolicy>) -> Answer {
-    target.query()?;
-    match http.write(ChangeGroup::SetPolicy { name, policy }).await? {
-        Outcome::Applied { revision, .. } | Outcome::Deleted { revision } => {
-            Ok(Json(SettingChanged { revision }).into_response())
-        }
+/// Returns the revision of the change.
+async fn set(http: &Caller, scope: String, policy: Option<GroupPolicy>) -> Result<u64, Failure> {
+    match http.write(ChangeGroup::SetPolicy { scope, policy }).await? {
+        Outcome::Applied { revision, .. } | Outcome::Deleted { revision } => Ok(revision),
         Outcome::NotFound => Err(Failure::new(
             ProblemKind::GroupNotFound,
-            "No policy has this name. GET /v1/groups lists them.",
+            "No policy has this name, tenant and filter. GET /v1/groups lists them.",
         )),
         Outcome::TooManyPolicies => Err(Failure::body(format!(
             "{GROUP_POLICIES_MAX} groups have a policy already; delete one."
@@ -95,8 +121,6 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
     })?;
     require_level(&http.service, Need::of(HAS_GROUP_POLICIES, "skipping a message")).await?;
     let snapshot = consistency::read(&http, &query).await?.snapshot;
-    let policy = snapshot.group_policy(&name).cloned().unwrap_or_default();
-    let dead_letter = dead_letter_topic(&policy, &name, position)?.to_string();
     let search = http.service.inspector().run(&snapshot, move |snapshot| {
         let group = snapshot
             .groups_named(&name)
@@ -109,9 +133,11 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
         Failure::new(ProblemKind::MessageNotFound, detail)
     };
     let filter = search.await.ok_or_else(gone)?;
+    let policy = snapshot.policy_of_group(&filter).map(|(_, policy)| policy.clone());
+    let dead_letter = dead_letter_topic(&policy.unwrap_or_default(), filter.group(), position)?.to_string();
     match http.write(ChangeGroup::Skip { filter, position }).await? {
         Outcome::Applied { revision, .. } => {
-            // The topic has a suffix if a group with another filter has given up the same message.
+            // The letter may be private, or have a suffix because a group with another filter has given up the same message.
             let (snapshot, position) = (http.service.reader().local(), MessagePosition::first_of(revision));
             let written = http
                 .service
@@ -130,7 +156,7 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
 pub(crate) async fn retry(http: Caller, target: RequestTarget) -> Answer {
     let name = group_name(&target)?;
     let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
-    if snapshot.group_policy(&name).is_none() && snapshot.groups_named(&name).next().is_none() {
+    if snapshot.policies_named(&name).next().is_none() && snapshot.groups_named(&name).next().is_none() {
         return Err(not_found());
     }
     letters::retry(&http, &target, &snapshot, LetterOwner::Group(name)).await
@@ -151,6 +177,17 @@ pub(super) fn render(policy: &GroupPolicy) -> group::GroupPolicy {
         max_deliveries: policy.max_deliveries,
         dead_letters: policy.dead_letters.as_ref().map(ToString::to_string),
         idle_timeout_s: policy.idle_timeout_s,
+        shared: policy.is_shared,
+    }
+}
+
+pub(super) fn render_scoped((scope, policy): (PolicyScope<'_>, &GroupPolicy)) -> ScopedPolicy {
+    let Qualified { tenant, name } = Qualified::of(scope.name);
+    ScopedPolicy {
+        group: name.to_owned(),
+        tenant: tenant.map(str::to_owned),
+        filter: scope.filter.map(str::to_owned),
+        policy: render(policy),
     }
 }
 

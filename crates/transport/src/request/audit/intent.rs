@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use banyan_api::job::JobSettings;
 use banyan_core::command::{
-    ChangeGroup, ChangeJob, ChangeSync, JobChange, Operation, SecurityChange, Step, SyncChange, ViewChange,
+    ChangeGroup, ChangeJob, ChangeSync, JobChange, Operation, PolicyScope, SecurityChange, Step, SyncChange, ViewChange,
 };
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::security::{Bounds, Tenancy};
@@ -119,19 +119,20 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
             None => "presence switched off".to_owned(),
         }),
         Operation::ChangeGroup(change) => match &**change {
-            ChangeGroup::SetPolicy { name, policy: None } => {
-                setting(format!("policy of group {} deleted", Qualified::of(name)))
+            ChangeGroup::SetPolicy { scope, policy: None } => {
+                setting(format!("policy of group {} deleted", PolicyScope::of(scope)))
             }
             ChangeGroup::SetPolicy {
-                name,
+                scope,
                 policy: Some(policy),
             } => setting(format!(
-                "policy of group {} set: key_levels {}, ack_timeout_s {}, max_deliveries {}, dead_letters {}",
-                Qualified::of(name),
+                "policy of group {} set: key_levels {}, ack_timeout_s {}, max_deliveries {}, dead_letters {}{}",
+                PolicyScope::of(scope),
                 or_none(policy.key_levels),
                 or_none(policy.ack_timeout_s),
                 or_none(policy.max_deliveries),
-                or_none(policy.dead_letters.as_ref())
+                or_none(policy.dead_letters.as_ref()),
+                if policy.is_shared { ", shared" } else { "" }
             )),
             ChangeGroup::Skip { filter, position } => {
                 let text = format!("message {position} of group {} skipped", Qualified::of(filter.group()));
