@@ -52,6 +52,8 @@ export interface Version<T = unknown> {
   revision: number
   timestamp: Date
   publisher?: string
+  /** The user who has written it, if that is known. A client can choose its `publisher`, but not this name. */
+  user?: string
   /** The revision that has replaced or deleted this value. */
   replacedBy?: number
   /** Whether this deletion is the expiry of the value. */

@@ -138,6 +138,8 @@ export interface TopicRecord<T = unknown> extends Message<T> {
   readonly timestamp: Date
   readonly expiresAt?: Date
   readonly publisher?: string
+  /** The user who has written it, if that is known. A client can choose its `publisher`, but not this name. */
+  readonly user?: string
   /** Whether it is a queued write that is not confirmed yet. */
   readonly pending: boolean
   /** Present if `value` does not fit the schema, and so is not a `T`. */
@@ -168,7 +170,7 @@ export interface TransactionResult {
   results: any[]
 }
 
-/** An event of QoS 0 has no `cursor`, `timestamp` or `publisher`. */
+/** An event of QoS 0 has no `cursor`, `timestamp`, `publisher` or `user`. */
 export interface ServedMessage<T = unknown> extends Message<T> {
   /** A deletion has an empty payload, and an event can have one. */
   readonly kind: 'value' | 'deletion' | 'event'
@@ -177,6 +179,8 @@ export interface ServedMessage<T = unknown> extends Message<T> {
   /** The timestamp of a value, or the time at which the cluster has accepted an event. */
   readonly timestamp?: Date
   readonly publisher?: string
+  /** The user who has written it, if that is known. A client can choose its `publisher`, but not this name. */
+  readonly user?: string
   /** 1 at first, and one more after each failure. Only a group counts failures across workers and connections. */
   readonly attempt: number
 }

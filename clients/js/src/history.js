@@ -36,8 +36,8 @@ const stepOf = (step) => ({ ...step, at: dateOf(step.at) })
 
 /** @type {(item: any) => api.Version<any>} */
 function versionOf(item) {
-  const { topic, revision, publisher, replaced_by: replacedBy, expired = false, late = false } = item
-  const write = { topic, revision, timestamp: dateOf(item.timestamp), publisher }
+  const { topic, revision, publisher, user, replaced_by: replacedBy, expired = false, late = false } = item
+  const write = { topic, revision, timestamp: dateOf(item.timestamp), publisher, user }
   const expiresAt = item.expires_at ? dateOf(item.expires_at) : undefined
   const record = item.deleted ? undefined : withValue({ ...contentOf(packetOf(item)), ...write, expiresAt, pending: false })
   return { ...write, record, replacedBy, expired, late }

@@ -28,7 +28,8 @@ export const KEY = 'banyan-key'
 /** The number of this delivery, if a group would take the message back; and the group's limit, if it has one. */
 export const ATTEMPT = 'banyan-attempt'
 export const ATTEMPTS_MAX = 'banyan-max-attempts'
-const OF_WORKERS = ['banyan-cursor', 'banyan-time', 'banyan-publisher', KEY, ATTEMPT, ATTEMPTS_MAX]
+const USER = 'banyan-user'
+const OF_WORKERS = ['banyan-cursor', 'banyan-time', 'banyan-publisher', USER, KEY, ATTEMPT, ATTEMPTS_MAX]
 /** The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them. */
 const PROPERTIES_MAX = 27
 const METADATA_BYTES_MAX = 15_000
@@ -149,13 +150,13 @@ export function contentOf({ topic, payload, retain, properties: { contentType, u
  */
 export function servedOf(packet, retries) {
   const content = contentOf(packet)
-  const [cursor, time, publisher] = OF_WORKERS.map((name) => annotation(packet, name))
+  const [cursor, time, publisher, user] = OF_WORKERS.map((name) => annotation(packet, name))
   const properties = Object.fromEntries(Object.entries(content.properties).filter(([name]) => !OF_WORKERS.includes(name)))
   const timestamp = time ? new Date(Math.round(Number(time) * 1000)) : undefined
   /** @type {ServedMessage['kind']} */
   const kind = !packet.retain ? 'event' : content.bytes.length ? 'value' : 'deletion'
   const attempt = (countOf(packet, ATTEMPT) ?? 1) + retries
-  return withValue({ ...content, kind, properties, cursor, timestamp, publisher, attempt })
+  return withValue({ ...content, kind, properties, cursor, timestamp, publisher, user, attempt })
 }
 
 /** @type {(packet: IPublishPacket) => TopicRecord | undefined} `undefined` for a deletion */
@@ -167,6 +168,7 @@ export function recordOf(packet) {
     timestamp: new Date(Math.round(Number(annotation(packet, 'timestamp')) * 1000)),
     expiresAt: expiresIn === undefined ? undefined : new Date(Date.now() + expiresIn * 1000),
     publisher: annotation(packet, 'publisher'),
+    user: annotation(packet, USER),
     pending: false,
   })
   noteExtras(record, packet)

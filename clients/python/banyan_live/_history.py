@@ -56,6 +56,8 @@ class Version:
     """Whether this deletion is the expiry of the value."""
     late: bool
     """Whether it has lost by its timestamp, and never was the state of the topic."""
+    user: str | None = None
+    """The user who has written it, if that is known. A client can choose its `publisher`, but not this name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +88,7 @@ def _record_of(item: dict[str, Any]) -> TopicRecord[Any]:
         timestamp=_time_of(item["timestamp"]),
         expires_at=item["expires_at"] and _time_of(item["expires_at"]),
         publisher=item.get("publisher"),
+        user=item.get("user"),
     )
 
 
@@ -100,6 +103,7 @@ def versions_of(page: dict[str, Any]) -> Iterable[Version]:
             replaced_by=item.get("replaced_by"),
             expired=item.get("expired", False),
             late=item.get("late", False),
+            user=item.get("user"),
         )
 
 

@@ -24,7 +24,8 @@ KEY = "banyan-key"
 # The number of this delivery, if a group would take the message back; and the group's limit, if it has one.
 ATTEMPT = "banyan-attempt"
 ATTEMPTS_MAX = "banyan-max-attempts"
-OF_WORKERS = ("banyan-cursor", "banyan-time", "banyan-publisher", KEY, ATTEMPT, ATTEMPTS_MAX)
+USER = "banyan-user"
+OF_WORKERS = ("banyan-cursor", "banyan-time", "banyan-publisher", USER, KEY, ATTEMPT, ATTEMPTS_MAX)
 # The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them.
 PROPERTIES_MAX = 27
 METADATA_BYTES_MAX = 15_000
@@ -59,6 +60,8 @@ class ServedMessage(Message[T]):
     """A deletion has an empty payload, and an event can have one."""
     attempt: int = 1
     """1 at first, and one more after each failure. Only a group counts failures across workers and connections."""
+    user: str | None = None
+    """The user who has written it, if that is known. A client can choose its `publisher`, but not this name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +77,8 @@ class TopicRecord(Message[T]):
     """Present if `value` does not fit the schema, and so is not a `T`."""
     extras: dict[str, Any] | None = field(default=None, repr=False, compare=False)
     """Further properties of MQTT, for `edit`."""
+    user: str | None = field(default=None, compare=False)
+    """The user who has written it, if that is known. A client cannot choose this name. A store does not keep it."""
 
 
 @dataclass(frozen=True)
@@ -192,7 +197,7 @@ def count_of(message: Received, name: str) -> int | None:
 def served_of(message: Received, retries: int) -> ServedMessage[Any]:
     """For the connection of a worker, with Retain As Published. `retries` counts the worker's own repetitions."""
     event = event_of(message)
-    cursor, seconds, publisher, *_ = map(dict(message.pairs).get, OF_WORKERS)
+    cursor, seconds, publisher, user, *_ = map(dict(message.pairs).get, OF_WORKERS)
     properties = {name: value for name, value in event.properties.items() if name not in OF_WORKERS}
     timestamp = datetime.fromtimestamp(float(seconds), UTC) if seconds else None
     return ServedMessage(
@@ -206,6 +211,7 @@ def served_of(message: Received, retries: int) -> ServedMessage[Any]:
         publisher,
         kind="event" if not message.retain else "value" if message.payload else "deletion",
         attempt=(count_of(message, ATTEMPT) or 1) + retries,
+        user=user,
     )
 
 
@@ -226,6 +232,7 @@ def record_of(message: Received, annotations: dict[str, str]) -> TopicRecord[Any
         else datetime.fromtimestamp(time.time() + message.expires_in, UTC),
         publisher=annotations.get("publisher"),
         extras=_extras_of(message),
+        user=annotations.get(USER),
     )
 
 

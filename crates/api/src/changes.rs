@@ -28,9 +28,6 @@ pub struct ChangeItem {
     /// From a history: the revision that has replaced or deleted this value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<u64>,
-    /// From a history: the user who has made the change. Unlike `publisher`, a client cannot choose it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub user: Option<String>,
     /// With `every`: the time of the commit, microseconds since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed_at: Option<u64>,
@@ -51,7 +48,6 @@ struct Position {
     #[serde(default)]
     late: bool,
     replaced_by: Option<u64>,
-    user: Option<String>,
     committed_at: Option<u64>,
     #[serde(default)]
     progress: bool,
@@ -117,7 +113,6 @@ impl<'de> Deserialize<'de> for FeedLine {
                 expired_at,
                 late,
                 replaced_by,
-                user,
                 committed_at,
                 progress,
             } = serde_json::from_str(text)?;
@@ -132,7 +127,6 @@ impl<'de> Deserialize<'de> for FeedLine {
                 expired_at,
                 late,
                 replaced_by,
-                user,
                 committed_at,
                 record,
             })))

@@ -27,6 +27,9 @@ pub struct MessageItem {
     pub retain: bool,
     /// Client identifier or principal of the publisher.
     pub publisher: String,
+    /// The user of the publisher, if that is known. Unlike `publisher`, a client cannot choose it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     /// The time at which it expires, microseconds since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<u64>,

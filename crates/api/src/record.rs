@@ -47,6 +47,9 @@ pub struct Record {
     /// Client identifier or principal of the writer. Only with `view=record` or `details=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub publisher: Option<String>,
+    /// With `publisher`: the user who has written it, if that is known. Unlike `publisher`, a client cannot choose it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     /// In a database: the revision of the document that has this value. Only with `view=record`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rev: Option<String>,
@@ -81,6 +84,7 @@ struct RecordMembers {
     #[serde(default)]
     user_properties: Vec<(String, String)>,
     publisher: Option<String>,
+    user: Option<String>,
     rev: Option<String>,
     conflicts: Option<Vec<String>>,
     size: Option<u64>,
@@ -108,6 +112,7 @@ impl<'de> Deserialize<'de> for Record {
             correlation_data_base64: members.correlation_data_base64,
             user_properties: members.user_properties,
             publisher: members.publisher,
+            user: members.user,
             rev: members.rev,
             conflicts: members.conflicts,
             size: members.size,

@@ -501,7 +501,7 @@ fn find_matches(
 
 impl Subscription {
     fn wants(&self, message: &Message) -> bool {
-        if self.options.no_local && message.publisher() == self.outbox.client_id() {
+        if self.options.no_local && message.is_from(self.outbox.client_id()) {
             return false;
         }
         message.revision().is_none_or(|revision| revision > self.after)

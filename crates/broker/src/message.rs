@@ -207,7 +207,13 @@ impl Message {
         &self.topic
     }
 
-    /// Client identifier or principal of the publisher.
+    /// Whether the client with this qualified identifier has published it.
+    #[must_use]
+    pub fn is_from(&self, client_id: &[u8]) -> bool {
+        banyan_core::publisher::client_id(&self.publisher) == client_id
+    }
+
+    /// Its [publisher](banyan_core::publisher).
     #[must_use]
     pub fn publisher(&self) -> &Bytes {
         &self.publisher

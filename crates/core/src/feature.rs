@@ -188,6 +188,9 @@ pub const HAS_TENANTS: FeatureLevel = FeatureLevel(6);
 /// members of other groups with its name.
 pub const SCOPES_POLICIES: FeatureLevel = FeatureLevel(6);
 
+/// The [publisher](crate::publisher) of a message names its user.
+pub const SIGNS_MESSAGES: FeatureLevel = FeatureLevel(6);
+
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);
 

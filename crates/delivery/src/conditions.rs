@@ -58,7 +58,7 @@ impl Conditions {
         self.subscriptions
             .for_each_match(message.topic(), &mut |(), found| matching.push(found.clone()));
         matching.retain(|(filter, options)| {
-            !(options.no_local && message.publisher() == client_id) && self.admit(filter, message)
+            !(options.no_local && message.is_from(client_id)) && self.admit(filter, message)
         });
         let options = || matching.iter().map(|(_, options)| options);
         delivery.qos = delivery.qos.min(options().map(|options| options.qos).max()?);

@@ -259,7 +259,7 @@ impl Replay {
         for _ in 0..CHUNKS_MAX {
             while let Some(message) = rows.front() {
                 let is_later = message.position().is_none_or(|position| position > self.moment);
-                let is_own = filter.no_local && message.publisher() == client_id; // [MQTT-3.8.3-3]
+                let is_own = filter.no_local && message.is_from(client_id); // [MQTT-3.8.3-3]
                 if !is_later && !is_own {
                     break;
                 }

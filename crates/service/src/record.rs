@@ -88,6 +88,7 @@ pub fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Record {
         item.correlation_data_base64 = metadata.correlation_data().map(encode_base64);
         item.user_properties = user_properties(&metadata, shown);
         item.publisher = Some(record.publisher().to_owned());
+        item.user = record.user().map(str::to_owned);
     }
     item
 }
@@ -103,6 +104,7 @@ pub fn message(message: &Message, shown: Shown) -> MessageItem {
         qos: message.qos() as u8,
         retain: message.retain(),
         publisher: publisher::name(message.publisher()).to_owned(),
+        user: publisher::user(message.publisher()).map(str::to_owned),
         expires_at: message.expires_at_us(),
         content_type: metadata.content_type().map(str::to_owned),
         payload_format: metadata.payload_format(),

@@ -210,7 +210,8 @@ fn count(
             return;
         };
         let subscription = &row.subscription;
-        let is_own = subscription.options.no_local && publisher == session.client_id;
+        let is_own =
+            subscription.options.no_local && banyan_core::publisher::client_id(&publisher) == session.client_id;
         let is_due = position > session.cursor && change.revision > row.since && (is_latest || !subscription.latest);
         if is_due && !is_own && counted.insert(*index) {
             lag.messages += 1;

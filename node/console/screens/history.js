@@ -115,7 +115,7 @@ function treeOf({ topic, filter, revision, moment, signal }) {
           ],
           ['Value', ({ record }) => record && button(oneLine(record), () => showRecord(record.topic), LINK), 'mono clip'],
           ['Time', ({ record }) => format.dateTime(record?.timestamp)],
-          ['Written by', ({ record }) => record?.publisher || null],
+          ['Written by', ({ record }) => (record ? format.writer(record) : null)],
           ['Topics', (child) => (child.beneath ? format.atLeast(child.beneath, child.beneath_is_partial) : null), 'number'],
         ],
         empty('No topics were beneath it at this moment'),

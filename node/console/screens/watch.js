@@ -135,7 +135,7 @@ const tableOf = (messages, filter) =>
         'mono clip',
       ],
       ['Payload', oneLine, 'mono clip'],
-      ['Publisher', ({ publisher }) => publisher, 'clip'],
+      ['Publisher', format.writer, 'clip'],
       ['QoS', ({ qos }) => qos, 'number'],
     ],
     empty('Waiting for messages', `Messages to “${filter}” appear here from now on. Stored values are in Topics.`),

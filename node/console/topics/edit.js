@@ -149,7 +149,7 @@ async function replace(put, replaced, isForced) {
 /** @type {(mine: Api['MessageOperation'], present: Stored) => HTMLElement} */
 function conflictOf(mine, present) {
   const theirs = present
-    ? { title: `Written by ${present.publisher} at ${format.time(present.timestamp)}`, text: linesOf(present) }
+    ? { title: `Written by ${format.writer(present)} at ${format.time(present.timestamp)}`, text: linesOf(present) }
     : { title: 'Deleted or expired', text: '' }
   const versions = sideBySide([
     { ...theirs, action: submit(KEEP, { class: null }) },

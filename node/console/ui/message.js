@@ -105,7 +105,7 @@ export function propertiesOf(message) {
     ['Size', format.bytes(sizeOf(message))],
     ['Timestamp', moment(message.timestamp)],
     ['Expires', moment(message.expires_at)],
-    ['Written by', message.publisher],
+    ['Written by', format.writer(message)],
     ['Revision', message.revision || null],
     ['First revision', message.created_revision],
     ['QoS', message.qos],

@@ -113,7 +113,7 @@ fn value_row(item: &ChangeItem) -> [String; 6] {
         format_utc(record.timestamp),
         record.revision.to_string(),
         or_dash(record.publisher.as_ref().filter(|name| !name.is_empty())),
-        or_dash(item.user.as_ref()),
+        or_dash(record.user.as_ref()),
         shorten(&change_text(item), VALUE_CHARACTERS),
     ]
 }

@@ -44,6 +44,8 @@ struct Members<'a> {
     _created_revision: Option<IgnoredAny>,
     #[serde(rename = "publisher")]
     _publisher: Option<IgnoredAny>,
+    #[serde(rename = "user")]
+    _user: Option<IgnoredAny>,
     #[serde(rename = "size")]
     _size: Option<IgnoredAny>,
 }

@@ -22,6 +22,9 @@ const PREFIX: &str = "banyan-";
 /// in an ordered group.
 pub const CURSOR_PROPERTIES: [&str; 4] = ["banyan-cursor", "banyan-time", "banyan-publisher", "banyan-key"];
 
+/// The user property with the authenticated user of the publisher. Clients get it with [`Control::Annotate`] or [`Control::Cursors`].
+pub const USER_PROPERTY: &str = "banyan-user";
+
 /// The user properties of a message whose failure a client with [`Control::Failures`] can report: the number of this delivery, and the
 /// most that its group permits.
 pub const ATTEMPT_PROPERTIES: [&str; 2] = ["banyan-attempt", "banyan-max-attempts"];
@@ -214,7 +217,7 @@ pub fn check_name(name: &str, place: Place) -> Result<(), ControlError> {
         Some(control) if control.places().contains(&place) => Ok(()),
         Some(control) => Err(ControlError::Misplaced(control)),
         // A program may pass a message on with the properties that it has received.
-        None if place != Place::Connect && CURSOR_PROPERTIES.contains(&name) => Ok(()),
+        None if place != Place::Connect && (CURSOR_PROPERTIES.contains(&name) || name == USER_PROPERTY) => Ok(()),
         None => spelling::meant(rest, Control::all().map(Control::name))
             .map_or(Ok(()), |meant| Err(ControlError::Misspelt(name.to_owned(), meant))),
     }

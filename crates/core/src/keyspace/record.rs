@@ -132,7 +132,7 @@ impl TopicRecord {
         if std::str::from_utf8(&record.0[HEADER_BYTES..record.metadata_at()]).is_err() {
             return Err(FormatError::new("topic record", "has a publisher that is not UTF-8"));
         }
-        if flags & USER != 0 && record.user().is_none() {
+        if flags & USER != 0 && record.stored_user().is_none() {
             return Err(FormatError::new("topic record", "has a user that is not UTF-8"));
         }
         Ok(record)
@@ -214,9 +214,15 @@ impl TopicRecord {
         self.slice(HEADER_BYTES..self.metadata_at())
     }
 
-    /// The user who has written it, if the topic had a history then.
+    /// The user who has written it, if that is known.
     #[must_use]
     pub fn user(&self) -> Option<&str> {
+        self.stored_user()
+            .or_else(|| crate::publisher::user(&self.0[HEADER_BYTES..self.metadata_at()]))
+    }
+
+    /// The user beside a publisher that does not name it, if the topic had a history then.
+    fn stored_user(&self) -> Option<&str> {
         let name = self.0.get(self.metadata_end() + USER_LENGTH_BYTES..self.payload_at())?;
         std::str::from_utf8(name).ok()
     }

@@ -1,7 +1,8 @@
 //! The format of dead letters, which sinks and groups share: a value with the payload and the properties of the message.
 //!
 //! The user properties `dead-…` follow those of the message, and the first of them is `dead-topic`. So the last `dead-topic` separates
-//! both, whatever names the publisher has used.
+//! both, whatever names the publisher has used. From feature level 6 on, a property of the message whose name begins with `dead-` is
+//! stored as `dead-own-NAME`, so that no reader takes it for one of the letter.
 
 use std::cell::Cell;
 
@@ -11,18 +12,22 @@ use super::{Change, ChangeKind};
 use crate::command::{Condition, Put};
 use crate::dead_letter::{Failure, LetterOwner, SINK_PREFIX};
 use crate::keyspace::{Message, MessageContent, RecordFields, TopicRecord};
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, MetadataError};
 use crate::position::MessagePosition;
 use crate::publisher;
 use crate::tenant::Qualified;
 use crate::timestamp::{format_timestamp_us, parse_timestamp_us};
 use crate::topic::{SHARED_PREFIX, TopicName};
 
+const PREFIX: &str = "dead-";
+const OWN_PREFIX: &str = "dead-own-";
 const TOPIC: &str = "dead-topic";
 const KIND: &str = "dead-kind";
 const CURSOR: &str = "dead-cursor";
 const TIME: &str = "dead-time";
 const PUBLISHER: &str = "dead-publisher";
+const USER: &str = "dead-user";
+const CAUSE: &str = "dead-cause";
 const FILTER: &str = "dead-filter";
 const EMPTY: &str = "dead-empty";
 const LATE: &str = "dead-late";
@@ -64,7 +69,9 @@ impl LetterOwner {
 /// The publisher of `record` without `prefix`, if it is a dead letter.
 fn writer_of<'a>(record: &'a TopicRecord, prefix: &str) -> Option<Qualified<'a>> {
     let Qualified { tenant, name } = Qualified::of(record.stored_publisher());
-    let name = name.strip_prefix(prefix)?;
+    let name = name
+        .strip_prefix(prefix)
+        .filter(|name| !publisher::is_signed(name.as_bytes()))?;
     record
         .metadata()
         .user_property(CURSOR)
@@ -145,17 +152,21 @@ impl Draft<'_> {
             self.failure.deliveries.to_string(),
             expired_at_us.map(format_timestamp_us),
         );
-        let publisher = publisher::name(&publisher);
+        let user = match &change.kind {
+            ChangeKind::Put { record, .. } => record.user(),
+            _ => publisher::user(&publisher),
+        };
         let mut own = vec![
             (TOPIC, change.topic.as_str()),
             (KIND, kind),
             (CURSOR, cursor.as_str()),
             (TIME, time.as_str()),
-            (PUBLISHER, publisher),
+            (PUBLISHER, publisher::name(&publisher)),
             ("dead-deliveries", deliveries.as_str()),
         ];
         if self.has_details {
-            own.push(("dead-cause", self.failure.cause.name()));
+            own.extend(user.map(|user| (USER, user)));
+            own.push((CAUSE, self.failure.cause.name()));
             own.extend(Some(("dead-error", self.failure.error.as_str())).filter(|(_, error)| !error.is_empty()));
             own.extend(self.filter.map(|filter| (FILTER, filter)));
             own.extend(expired.as_deref().map(|time| (EXPIRED, time)));
@@ -163,11 +174,16 @@ impl Draft<'_> {
         }
         // A value cannot be empty.
         own.extend(payload.is_empty().then_some((EMPTY, "on")));
-        let metadata = metadata.with_user_properties(&own).or_else(|_| {
-            own.push(("dead-omitted", "properties"));
-            let shorter = metadata.without_user_properties(|_| true).with_user_properties(&own);
-            shorter.or_else(|_| Metadata::empty().with_user_properties(&own))
+        let escaped = renamed(&metadata, |name| {
+            (self.has_details && name.starts_with(PREFIX)).then(|| format!("{OWN_PREFIX}{name}"))
         });
+        let metadata = escaped
+            .and_then(|escaped| escaped.with_user_properties(&own))
+            .or_else(|_| {
+                own.push(("dead-omitted", "properties"));
+                let shorter = metadata.without_user_properties(|_| true).with_user_properties(&own);
+                shorter.or_else(|_| Metadata::empty().with_user_properties(&own))
+            });
         Some(Put {
             topic,
             payload: if payload.is_empty() {
@@ -186,6 +202,24 @@ impl Draft<'_> {
     }
 }
 
+/// `metadata` with another name for each user property for which `rename` returns one.
+fn renamed(metadata: &Metadata, rename: impl Fn(&str) -> Option<String>) -> Result<Metadata, MetadataError> {
+    let pairs = Vec::from_iter(
+        metadata
+            .user_properties()
+            .map(|(name, value)| (name, rename(name), value)),
+    );
+    if pairs.iter().all(|(_, new, _)| new.is_none()) {
+        return Ok(metadata.clone());
+    }
+    let pairs = Vec::from_iter(
+        pairs
+            .iter()
+            .map(|(name, new, value)| (new.as_deref().unwrap_or(name), *value)),
+    );
+    metadata.without_user_properties(|_| true).with_user_properties(&pairs)
+}
+
 /// The message in `letter`, as a new one of QoS 1 at `position`; `None` if the letter is malformed.
 pub(super) fn open(letter: &TopicRecord, position: MessagePosition) -> Option<Opened> {
     let all = letter.metadata();
@@ -195,10 +229,10 @@ pub(super) fn open(letter: &TopicRecord, position: MessagePosition) -> Option<Op
     let time_of = |name| parse_timestamp_us(get(name)?).ok().flatten();
     let passed_count = Cell::new(0);
     let metadata = all.without_user_properties(|_| passed_count.replace(passed_count.get() + 1) >= original.len());
-    let (timestamp_us, publisher) = (
-        time_of(TIME).unwrap_or(0),
-        Bytes::copy_from_slice(get(PUBLISHER)?.as_bytes()),
-    );
+    let unescaped = |name: &str| get(CAUSE).and(name.strip_prefix(OWN_PREFIX)).map(str::to_owned);
+    let metadata = renamed(&metadata, unescaped).ok()?;
+    let timestamp_us = time_of(TIME).unwrap_or(0);
+    let publisher = publisher::sign(get(PUBLISHER)?.as_bytes(), get(USER));
     let payload = if get(EMPTY).is_some() {
         Bytes::new()
     } else {

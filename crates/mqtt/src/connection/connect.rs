@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use banyan_core::control::Control;
 use banyan_core::limits::CLIENT_ID_BYTES_MAX;
+use banyan_core::publisher;
 use banyan_core::tenant::qualify;
 use banyan_core::timestamp::format_timestamp_us;
 use bytes::Bytes;
@@ -183,6 +184,14 @@ impl Connection {
     pub fn set_tenant(&mut self, tenant: Arc<str>) {
         self.client.tenant = Some(tenant);
         self.client.publisher = self.qualified_client_id().into();
+    }
+
+    /// From now on its messages name `user`.
+    pub fn sign_as(&mut self, user: Option<&str>) {
+        let signed = publisher::sign(publisher::client_id(&self.client.publisher), user);
+        if signed != self.client.publisher {
+            self.client.publisher = signed;
+        }
     }
 
     /// The client identifier by which the cluster distinguishes it from the clients of other tenants.

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use banyan_core::control::{ATTEMPT_PROPERTIES, CURSOR_PROPERTIES};
+use banyan_core::control::{ATTEMPT_PROPERTIES, CURSOR_PROPERTIES, USER_PROPERTY};
 use banyan_core::metadata::Metadata;
 use banyan_core::position::MessagePosition;
 use banyan_core::publisher;
@@ -286,6 +286,10 @@ impl Connection {
         let (has_renamed, cursors) = (!added.is_empty(), self.client.cursors);
         if let Some(logged) = message.logged.as_ref().filter(|_| cursors) {
             added.append(&mut logged.properties(message.topic));
+            // Annotations contain it. The workers of the libraries of 0.4 would take it for a property of an event's publisher.
+            let is_wanted = annotations.is_none() && (self.client.failures || !self.client.own_properties);
+            let user = publisher::user(logged.publisher).filter(|_| is_wanted);
+            added.extend(user.map(|user| (USER_PROPERTY.to_owned(), user.to_owned())));
         }
         let failures = self.client.failures;
         if let Some(logged) = message.logged.as_ref().filter(|_| failures && qos == QoS::AtLeastOnce) {
@@ -295,6 +299,7 @@ impl Connection {
         let is_withheld = |name: &str| {
             !names.is_delivered(name)
                 || (annotate && name == properties::REVISION)
+                || ((annotate || cursors) && name == USER_PROPERTY)
                 || (has_renamed && name.starts_with(properties::OWN_PREFIX))
                 || (cursors && CURSOR_PROPERTIES.contains(&name))
                 || (failures && ATTEMPT_PROPERTIES.contains(&name))
@@ -401,6 +406,7 @@ fn encode(
     if !publisher.is_empty() && message.metadata.user_property(properties::PUBLISHER).is_none() {
         user_properties.push((properties::PUBLISHER, publisher::name(publisher)));
     }
+    user_properties.extend(publisher::user(publisher).map(|user| (USER_PROPERTY, user)));
     user_properties.extend(own);
     make(&user_properties)
 }

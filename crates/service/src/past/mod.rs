@@ -23,6 +23,7 @@ use banyan_api::changes::ChangeItem;
 use banyan_api::past as api;
 use banyan_api::record::Record;
 use banyan_core::keyspace::history::{Version, VersionContent};
+use banyan_core::publisher;
 use banyan_core::state::{Horizon, Past};
 use banyan_core::topic::TopicName;
 
@@ -76,19 +77,19 @@ pub(crate) fn item(topic: &TopicName, version: &Version, shown: Shown) -> Change
         late: version.is_late,
         replaced_by: version.replaced_by,
         committed_at: None,
-        user: match &version.content {
-            VersionContent::Value(value) => value.user().map(str::to_owned),
-            VersionContent::Deleted { user, .. } => user.clone(),
-            VersionContent::Expired => None,
-        },
         record: match &version.content {
             VersionContent::Value(value) => Record {
                 publisher: Some(value.publisher().to_owned()),
+                user: value.user().map(str::to_owned),
                 ..record::item(topic, value, shown)
             },
-            VersionContent::Deleted { publisher, .. } => {
-                deletion(Some(banyan_core::publisher::name(publisher).to_owned()))
-            }
+            VersionContent::Deleted { publisher, user } => Record {
+                user: user
+                    .as_deref()
+                    .or_else(|| publisher::user(publisher))
+                    .map(str::to_owned),
+                ..deletion(Some(publisher::name(publisher).to_owned()))
+            },
             VersionContent::Expired => deletion(None),
         },
     }

@@ -12,6 +12,8 @@ use axum::http::{Extensions, HeaderMap};
 use axum::response::Response;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeSync, Command, Operation, OperationKind, RequestKey, Transaction};
+use banyan_core::feature::SIGNS_MESSAGES;
+use banyan_core::publisher;
 use banyan_core::security::{ANONYMOUS, Action, ClusterRight};
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -112,6 +114,9 @@ impl Caller {
     /// The name under which writes are stored.
     pub(super) fn publisher(&self) -> bytes::Bytes {
         match self.user() {
+            Some(user) if self.service.levels().current() >= SIGNS_MESSAGES => {
+                publisher::sign(user.as_bytes(), Some(&user))
+            }
             Some(user) => bytes::Bytes::copy_from_slice(user.as_bytes()),
             None => bytes::Bytes::from_static(ANONYMOUS.as_bytes()),
         }

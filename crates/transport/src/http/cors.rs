@@ -35,7 +35,8 @@ const REQUEST_HEADERS: HeaderValue = HeaderValue::from_static(
 /// Response headers that such pages may read, in addition to those that browsers always expose.
 const RESPONSE_HEADERS: HeaderValue = HeaderValue::from_static(
     "ETag, Retry-After, Allow, Banyan-Revision, Banyan-As-Of, Banyan-Created-Revision, Banyan-Timestamp, Banyan-Expires, \
-     Banyan-Publisher, Banyan-User-Property, Banyan-Staleness, Banyan-Digest, Banyan-Data-Digest, Banyan-Ignored",
+     Banyan-Publisher, Banyan-User-Property, Banyan-Staleness, Banyan-Digest, Banyan-Data-Digest, Banyan-Ignored, \
+     Banyan-User",
 );
 /// Seconds that a browser may cache the response to a preflight. Chromium's maximum.
 const PREFLIGHT_MAX_AGE_S: HeaderValue = HeaderValue::from_static("7200");

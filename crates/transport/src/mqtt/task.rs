@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use banyan_budget::TINY_BYTES_MAX;
 use banyan_core::cause::Cause;
+use banyan_core::feature::SIGNS_MESSAGES;
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::Effect;
 use banyan_mqtt::connection::{Connection, Counters, FilterLimit};
@@ -78,6 +79,7 @@ pub(super) fn run(
         peer,
         access: Access::nobody(),
         rules_revision: Some(0),
+        is_signing: false,
         service,
         settings,
         start: Instant::now(),
@@ -114,6 +116,8 @@ pub(super) struct Task {
     pub(super) access: Arc<Access>,
     /// The revision of the rules that `connection` applies; `None` after the client has presented another credential.
     rules_revision: Option<u64>,
+    /// Whether the messages of `connection` name its user.
+    is_signing: bool,
     pub(super) service: Service,
     pub(super) settings: Arc<MqttSettings>,
     /// The time from which `connection` counts its milliseconds.
@@ -370,7 +374,7 @@ impl Task {
 
     /// Authorizes everything anew, because the client has presented another credential.
     pub(super) fn forget_rules(&mut self) {
-        self.rules_revision = None;
+        (self.rules_revision, self.is_signing) = (None, false);
         if let (Some(driver), Some(credential)) = (self.driver.get_mut(), self.access.credential()) {
             driver.renew(credential);
         }
@@ -378,6 +382,10 @@ impl Task {
 
     /// Lets the connection refuse subscriptions, and pause, by the latest rules.
     fn follow_rules(&mut self) {
+        if !self.is_signing && self.driver.outbox().is_some() && self.service.levels().current() >= SIGNS_MESSAGES {
+            self.connection.sign_as(self.access.user().as_deref());
+            self.is_signing = true;
+        }
         let revision = self.access.revision();
         if self.rules_revision.replace(revision) != Some(revision) {
             self.connection.set_rights(match self.access.permissions() {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::feature::STORES_USERS;
 use crate::keyspace::history::VersionContent;
+use crate::publisher::is_signed;
 use crate::security::ANONYMOUS;
 use crate::state::State;
 use crate::topic::TopicName;
@@ -31,11 +32,11 @@ impl State {
         written
     }
 
-    /// The user to store with a change of `topic`.
+    /// The user to store with a change of `topic`, unless `publisher` names it.
     pub(in crate::state) fn user_for(&self, topic: &TopicName, publisher: &[u8]) -> Option<Arc<str>> {
         self.definitions.histories.covering(topic)?;
         match &self.scratch.author {
-            _ if self.feature_level() < STORES_USERS => None,
+            _ if self.feature_level() < STORES_USERS || is_signed(publisher) => None,
             Author::Publisher => {
                 let user = str::from_utf8(publisher).ok()?;
                 (!user.is_empty() && user != ANONYMOUS).then(|| user.into())

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 
 use crate::command::{Condition, Delete, Event, Operation, Put, Redirect, Will};
-use crate::feature::DELIVERS_EMPTY_RETAINED;
+use crate::feature::{DELIVERS_EMPTY_RETAINED, SIGNS_MESSAGES};
 use crate::keyspace::session::seconds_after;
 use crate::keyspace::will::{encode_will, parse_will, will_key};
 use crate::keyspace::{FormatError, Session};
 use crate::planted::{Bug, planted};
+use crate::publisher;
 use crate::security::{Action, Credential, Mode};
 use crate::state::history::Author;
 use crate::state::{Applied, ApplyError, Outcome, State};
@@ -82,7 +83,10 @@ impl State {
             delay_s: _,
             expiry_s,
         } = will;
-        let publisher = client_id;
+        let publisher = match self.feature_level() >= SIGNS_MESSAGES {
+            true => publisher::sign(&client_id, credential.map(|credential| &*credential.user)),
+            false => client_id,
+        };
         let operation = match (retain, payload.is_empty()) {
             (false, _) => Operation::Event(Event {
                 topic,

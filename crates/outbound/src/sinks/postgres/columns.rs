@@ -85,6 +85,7 @@ fn properties(item: &Item, message: &Message, shown: Shown) -> Option<String> {
             "correlation_data_base64",
             metadata.correlation_data().map(encode_base64).map(Value::from),
         ),
+        ("user", publisher::user(message.publisher()).map(Value::from)),
         ("late", item.is_late.then_some(true.into())),
         ("expired", item.expired_at_us.map(|_| true.into())),
         ("expires_at", message.expires_at_us().map(Value::from)),

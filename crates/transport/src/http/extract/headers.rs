@@ -33,6 +33,8 @@ const BANYAN_EXPIRY: HeaderName = HeaderName::from_static("banyan-expiry");
 const BANYAN_USER_PROPERTY: HeaderName = HeaderName::from_static("banyan-user-property");
 /// The client that wrote the record.
 const BANYAN_PUBLISHER: HeaderName = HeaderName::from_static("banyan-publisher");
+/// The authenticated user of the writer.
+const BANYAN_USER: HeaderName = HeaderName::from_static("banyan-user");
 /// In requests: whether all user properties are data.
 const BANYAN_VERBATIM: HeaderName = HeaderName::from_static("banyan-verbatim");
 /// One name in the request that has had no effect, percent-encoded.
@@ -241,6 +243,9 @@ pub(crate) fn describe(record: &TopicRecord, form: Form, headers: &mut HeaderMap
     }
     if let Ok(value) = HeaderValue::from_bytes(record.publisher().as_bytes()) {
         headers.insert(BANYAN_PUBLISHER, value);
+    }
+    if let Some(Ok(value)) = record.user().map(|user| HeaderValue::from_bytes(user.as_bytes())) {
+        headers.insert(BANYAN_USER, value);
     }
 }
 

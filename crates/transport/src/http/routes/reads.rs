@@ -138,6 +138,11 @@ fn get_topic() -> Description {
             header("Banyan-Timestamp", Text, "When the value was true, Unix seconds."),
             header("Banyan-Expires", Text, "When it expires, Unix seconds."),
             header("Banyan-Publisher", Text, "The client or user that wrote it."),
+            header(
+                "Banyan-User",
+                Text,
+                "The user that wrote it. A client cannot choose this name.",
+            ),
         ])
         .with(AS_OF)
         .sets(&[header(
