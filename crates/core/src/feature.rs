@@ -191,6 +191,9 @@ pub const SCOPES_POLICIES: FeatureLevel = FeatureLevel(6);
 /// The [publisher](crate::publisher) of a message names its user.
 pub const SIGNS_MESSAGES: FeatureLevel = FeatureLevel(6);
 
+/// A role may limit subscriptions, groups, and the rates of CONNECT and SUBSCRIBE.
+pub const LIMITS_SUBSCRIPTIONS: FeatureLevel = FeatureLevel(6);
+
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);
 

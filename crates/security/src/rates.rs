@@ -1,11 +1,10 @@
-//! The rates that roles permit, at this node. Writes and bytes of a user add to its *debt*, which falls at the permitted rate. A client
+//! The rates that roles permit, at this node. The writes, bytes, subscriptions and connects of a user add to its *debt*, which falls at the permitted rate. A client
 //! waits after its write, until the debt of that moment is within the burst. So the clients of a user take turns, and the size of a
 //! write need not be known before it is read.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use banyan_core::security::Limits;
 use banyan_runtime::swept_map::SweptMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -17,23 +16,26 @@ const PAYING_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// The debts of all users, by [`Credential::user_key`](banyan_core::security::Credential::user_key).
 #[derive(Debug, Default)]
-pub(crate) struct Debts(Mutex<SweptMap<u128, Debt>>);
+pub(crate) struct Debts<const KINDS: usize>(Mutex<SweptMap<u128, Debt<KINDS>>>);
+
+/// The permitted amount a second, of each kind.
+type Rates<const KINDS: usize> = [Option<NonZeroU64>; KINDS];
 
 /// Amounts and not times, so that a new limit applies to them at once.
 #[derive(Debug, Clone, Copy)]
-struct Debt {
-    /// Writes and bytes at the time `at`.
-    amounts: [f64; 2],
+struct Debt<const KINDS: usize> {
+    /// Of each kind, at the time `at`.
+    amounts: [f64; KINDS],
     at: Instant,
     /// When it is paid at the rates of that time.
     paid_at: Instant,
 }
 
-impl Debt {
+impl<const KINDS: usize> Debt<KINDS> {
     /// The debt at `now`, with `usage` added.
-    fn after(former: Option<&Self>, usage: [usize; 2], limits: Limits, now: Instant) -> Self {
-        let (mut amounts, mut paying_s) = ([0.0; 2], 0.0_f64);
-        for (kind, rate) in [limits.writes_per_s, limits.bytes_per_s].into_iter().enumerate() {
+    fn after(former: Option<&Self>, usage: [usize; KINDS], limits: Rates<KINDS>, now: Instant) -> Self {
+        let (mut amounts, mut paying_s) = ([0.0; KINDS], 0.0_f64);
+        for (kind, rate) in limits.into_iter().enumerate() {
             let Some(rate) = rate.map(NonZeroU64::get).map(|rate| rate as f64) else {
                 continue;
             };
@@ -54,14 +56,14 @@ impl Debt {
     }
 }
 
-impl Debts {
+impl<const KINDS: usize> Debts<KINDS> {
     /// The time until the debt of `user` is within the burst.
-    pub(crate) fn wait(&self, user: u128, limits: Limits, now: Instant) -> Duration {
-        Debt::after(self.0.lock().get(&user), [0; 2], limits, now).wait()
+    pub(crate) fn wait(&self, user: u128, limits: Rates<KINDS>, now: Instant) -> Duration {
+        Debt::after(self.0.lock().get(&user), [0; KINDS], limits, now).wait()
     }
 
-    /// Adds the writes and bytes in `usage` to the debt of `user`. Returns the [`wait`](Self::wait) after that.
-    pub(crate) fn add(&self, user: u128, usage: [usize; 2], limits: Limits, now: Instant) -> Duration {
+    /// Adds `usage` to the debt of `user`. Returns the [`wait`](Self::wait) after that.
+    pub(crate) fn add(&self, user: u128, usage: [usize; KINDS], limits: Rates<KINDS>, now: Instant) -> Duration {
         let mut debts = self.0.lock();
         let debt = debts
             .entry(user, |debt| debt.paid_at <= now)
@@ -77,12 +79,8 @@ mod tests {
 
     use super::*;
 
-    fn limits(writes_per_s: u64, bytes_per_s: u64) -> Limits {
-        Limits {
-            sessions: None,
-            writes_per_s: NonZeroU64::new(writes_per_s),
-            bytes_per_s: NonZeroU64::new(bytes_per_s),
-        }
+    fn limits(writes_per_s: u64, bytes_per_s: u64) -> Rates<2> {
+        [writes_per_s, bytes_per_s].map(NonZeroU64::new)
     }
 
     #[test]

@@ -23,7 +23,8 @@ struct Inner {
     revision: Arc<AtomicU64>,
     log_time_us: Box<dyn Fn() -> u64 + Send + Sync>,
     refusals: Refusals,
-    debts: Debts,
+    debts: Debts<3>,
+    connect_debts: Debts<1>,
     compiled: Mutex<Compiled>,
 }
 
@@ -50,6 +51,7 @@ impl Rules {
             log_time_us: Box::new(log_time_us),
             refusals: Refusals::default(),
             debts: Debts::default(),
+            connect_debts: Debts::default(),
             compiled: Mutex::default(),
         }))
     }
@@ -84,8 +86,13 @@ impl Rules {
         directory.has_limits() && directory.mode() != Mode::Open
     }
 
-    pub(crate) fn debts(&self) -> &Debts {
+    pub(crate) fn debts(&self) -> &Debts<3> {
         &self.0.debts
+    }
+
+    /// Apart from the others, so that devices which return do not delay those that are connected.
+    pub(crate) fn connect_debts(&self) -> &Debts<1> {
+        &self.0.connect_debts
     }
 
     /// Counts a refusal.

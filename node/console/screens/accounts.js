@@ -164,11 +164,15 @@ export function roles(signal) {
 }
 
 /** @param {Api['RoleLimits']} limits */
-const allowance = ({ sessions, writes_per_s, bytes_per_s }) =>
+const allowance = ({ sessions, writes_per_s, bytes_per_s, subscriptions, groups, connects_per_s, subscribes_per_s }) =>
   [
     sessions && format.counted(sessions, 'session'),
     writes_per_s && `${format.counted(writes_per_s, 'write')}/s`,
     bytes_per_s && `${format.bytes(bytes_per_s)}/s`,
+    subscriptions && format.counted(subscriptions, 'subscription'),
+    groups && format.counted(groups, 'group'),
+    connects_per_s && `${format.counted(connects_per_s, 'connect')}/s`,
+    subscribes_per_s && `${format.counted(subscribes_per_s, 'subscribe')}/s`,
   ]
     .filter(Boolean)
     .join(', ')
@@ -182,6 +186,14 @@ function editRole(role) {
       field('Sessions of each user', 'sessions', role?.limits?.sessions, LIMIT),
       field('Writes a second', 'writes_per_s', role?.limits?.writes_per_s, LIMIT),
       field('Bytes a second', 'bytes_per_s', role?.limits?.bytes_per_s, LIMIT),
+    ),
+    beside(
+      field('Subscriptions of a session', 'subscriptions', role?.limits?.subscriptions, LIMIT),
+      field('Groups of a session', 'groups', role?.limits?.groups, LIMIT),
+    ),
+    beside(
+      field('Connects a second', 'connects_per_s', role?.limits?.connects_per_s, LIMIT),
+      field('Subscribes a second', 'subscribes_per_s', role?.limits?.subscribes_per_s, LIMIT),
     ),
   ]
   const guard = guardOf(role)

@@ -48,14 +48,26 @@ pub(crate) enum Commands {
 #[group(required = true)]
 pub(crate) struct LimitChanges {
     /// MQTT sessions in the whole cluster, with or without a connection; or `none`
-    #[arg(long, value_name = "NUMBER", value_parser = sessions)]
+    #[arg(long, value_name = "NUMBER", value_parser = number)]
     sessions: Option<Limit>,
     /// Writes and events at each node, such as 10/s; or `none`
-    #[arg(long, value_name = "RATE", value_parser = writes)]
+    #[arg(long, value_name = "RATE", value_parser = rate)]
     writes: Option<Limit>,
     /// Their bytes at each node, such as 64K/s; or `none`
     #[arg(long, value_name = "RATE", value_parser = bytes)]
     bytes: Option<Limit>,
+    /// Subscriptions of each session; or `none`
+    #[arg(long, value_name = "NUMBER", value_parser = number)]
+    subscriptions: Option<Limit>,
+    /// Shared subscriptions of each session; or `none`
+    #[arg(long, value_name = "NUMBER", value_parser = number)]
+    groups: Option<Limit>,
+    /// New MQTT connections at each node, such as 1/s; or `none`
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    connects: Option<Limit>,
+    /// Filters in SUBSCRIBE packets at each node, such as 5/s; or `none`
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    subscribes: Option<Limit>,
 }
 
 /// `None` removes a limit.
@@ -71,11 +83,11 @@ impl Limit {
     }
 }
 
-fn sessions(text: &str) -> Result<Limit, String> {
+fn number(text: &str) -> Result<Limit, String> {
     Limit::parse(text, text.parse().ok(), "a whole number")
 }
 
-fn writes(text: &str) -> Result<Limit, String> {
+fn rate(text: &str) -> Result<Limit, String> {
     Limit::parse(
         text,
         text.trim_end_matches("/s").parse().ok(),
@@ -97,6 +109,10 @@ impl LimitChanges {
             sessions: self.sessions.map_or(former.sessions, |limit| limit.0),
             writes_per_s: self.writes.map_or(former.writes_per_s, |limit| limit.0),
             bytes_per_s: self.bytes.map_or(former.bytes_per_s, |limit| limit.0),
+            subscriptions: self.subscriptions.map_or(former.subscriptions, |limit| limit.0),
+            groups: self.groups.map_or(former.groups, |limit| limit.0),
+            connects_per_s: self.connects.map_or(former.connects_per_s, |limit| limit.0),
+            subscribes_per_s: self.subscribes.map_or(former.subscribes_per_s, |limit| limit.0),
         }
     }
 }
@@ -164,6 +180,18 @@ fn limits_text(limits: &RoleLimits) -> String {
             .writes_per_s
             .map(|count| format!("{}/s", counted(count.get(), "write"))),
         limits.bytes_per_s.map(|bytes| format!("{}/s", bytes_text(bytes.get()))),
+        limits
+            .subscriptions
+            .map(|count| format!("{} a session", counted(count.get(), "subscription"))),
+        limits
+            .groups
+            .map(|count| format!("{} a session", counted(count.get(), "group"))),
+        limits
+            .connects_per_s
+            .map(|count| format!("{}/s", counted(count.get(), "connect"))),
+        limits
+            .subscribes_per_s
+            .map(|count| format!("{}/s", counted(count.get(), "subscribe"))),
     ];
     match Vec::from_iter(parts.into_iter().flatten()) {
         parts if parts.is_empty() => "no limits".to_owned(),

@@ -125,6 +125,18 @@ pub struct RoleLimits {
     /// Bytes of their topics, payloads and properties a second, at each node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_s: Option<NonZeroU64>,
+    /// Subscriptions of each session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subscriptions: Option<NonZeroU64>,
+    /// Shared subscriptions of each session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<NonZeroU64>,
+    /// MQTT connections that begin in a second, at each node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connects_per_s: Option<NonZeroU64>,
+    /// Filters of SUBSCRIBE packets a second, at each node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subscribes_per_s: Option<NonZeroU64>,
 }
 
 /// A role.

@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use super::body::Body;
 use super::{Condition, Operation};
-use crate::feature::{
-    DENIES_JOINING, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_ROLE_LIMITS, HAS_TENANTS, Need,
-};
+use crate::feature::{DENIES_JOINING, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_TENANTS, Need};
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
 };
@@ -152,7 +150,9 @@ impl SecurityChange {
                 token: Token { rules, .. },
                 ..
             } if rules.iter().any(Rule::denies_joining) => Need::of(DENIES_JOINING, "a rule with `join`"),
-            Self::PutRole { limits: Some(_), .. } => Need::of(HAS_ROLE_LIMITS, "a role with `limits`"),
+            Self::PutRole {
+                limits: Some(limits), ..
+            } => limits.need(),
             _ => return None,
         })
     }

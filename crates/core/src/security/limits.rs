@@ -3,7 +3,12 @@
 use std::num::NonZeroU64;
 
 use super::{Credential, Directory};
+use crate::feature::{HAS_ROLE_LIMITS, LIMITS_SUBSCRIPTIONS, Need};
 use crate::wire::{DecodeError, FieldReader, put_numbers};
+
+/// The number of kinds of limits, and of those that feature level 5 has.
+const COUNT: usize = 7;
+const FIRST_COUNT: usize = 3;
 
 /// What each user of a role may use, together with its tokens. `None`: the role sets no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -14,38 +19,105 @@ pub struct Limits {
     pub writes_per_s: Option<NonZeroU64>,
     /// Their bytes a second, at each node.
     pub bytes_per_s: Option<NonZeroU64>,
+    /// Subscriptions of each session.
+    pub subscriptions: Option<NonZeroU64>,
+    /// The shared ones among them.
+    pub groups: Option<NonZeroU64>,
+    /// MQTT connections that begin in a second, at each node.
+    pub connects_per_s: Option<NonZeroU64>,
+    /// Filters of SUBSCRIBE packets a second, at each node.
+    pub subscribes_per_s: Option<NonZeroU64>,
 }
 
 impl Limits {
-    /// Whether writes or bytes are limited.
+    /// The rates beyond which a connection is not read: of writes, bytes and subscriptions.
     #[must_use]
-    pub const fn has_rate(&self) -> bool {
-        self.writes_per_s.is_some() || self.bytes_per_s.is_some()
+    pub const fn rates(&self) -> [Option<NonZeroU64>; 3] {
+        [self.writes_per_s, self.bytes_per_s, self.subscribes_per_s]
     }
 
-    fn highest(self, other: Self) -> Self {
-        Self {
-            sessions: self.sessions.max(other.sessions),
-            writes_per_s: self.writes_per_s.max(other.writes_per_s),
-            bytes_per_s: self.bytes_per_s.max(other.bytes_per_s),
+    /// Whether one of the [`rates`](Self::rates) is limited.
+    #[must_use]
+    pub fn has_rate(&self) -> bool {
+        self.rates().iter().any(Option::is_some)
+    }
+
+    /// All kinds by their names in the API, in the stored order.
+    #[must_use]
+    pub const fn named(self) -> [(&'static str, Option<NonZeroU64>); COUNT] {
+        [
+            ("sessions", self.sessions),
+            ("writes_per_s", self.writes_per_s),
+            ("bytes_per_s", self.bytes_per_s),
+            ("subscriptions", self.subscriptions),
+            ("groups", self.groups),
+            ("connects_per_s", self.connects_per_s),
+            ("subscribes_per_s", self.subscribes_per_s),
+        ]
+    }
+
+    /// The number of the first kinds that are stored.
+    #[must_use]
+    pub fn stored_count(self) -> usize {
+        match self.numbers()[FIRST_COUNT..].iter().all(|number| *number == 0) {
+            true => FIRST_COUNT,
+            false => COUNT,
         }
     }
 
+    /// The level that they need.
+    pub(crate) fn need(self) -> Need {
+        match self.stored_count() {
+            FIRST_COUNT => Need::of(HAS_ROLE_LIMITS, "a role with `limits`"),
+            _ => Need::of(LIMITS_SUBSCRIPTIONS, "a limit of subscriptions, groups or connects"),
+        }
+    }
+
+    fn numbers(self) -> [u64; COUNT] {
+        self.named().map(|(_, limit)| limit.map_or(0, NonZeroU64::get))
+    }
+
+    fn of_numbers(numbers: [u64; COUNT]) -> Self {
+        let [
+            sessions,
+            writes_per_s,
+            bytes_per_s,
+            subscriptions,
+            groups,
+            connects_per_s,
+            subscribes_per_s,
+        ] = numbers.map(NonZeroU64::new);
+        Self {
+            sessions,
+            writes_per_s,
+            bytes_per_s,
+            subscriptions,
+            groups,
+            connects_per_s,
+            subscribes_per_s,
+        }
+    }
+
+    fn highest(self, other: Self) -> Self {
+        let (own, others) = (self.numbers(), other.numbers());
+        Self::of_numbers(std::array::from_fn(|kind| own[kind].max(others[kind])))
+    }
+
     pub(crate) fn encode(self, out: &mut Vec<u8>) {
-        let limits = [self.sessions, self.writes_per_s, self.bytes_per_s];
-        put_numbers(out, &limits.map(|limit| limit.map_or(0, NonZeroU64::get)));
+        put_numbers(out, &self.numbers()[..self.stored_count()]);
     }
 
     /// Decodes the limits that may end a row or a command.
     pub(crate) fn decode_rest(reader: &mut FieldReader<'_>) -> Result<Option<Self>, DecodeError> {
-        if reader.is_at_end() {
-            return Ok(None);
+        let (mut numbers, has_limits) = ([0; COUNT], !reader.is_at_end());
+        for kinds in [0..FIRST_COUNT, FIRST_COUNT..COUNT] {
+            if !reader.is_at_end() {
+                for number in &mut numbers[kinds] {
+                    *number = reader.u64()?;
+                }
+            }
         }
-        Ok(Some(Self {
-            sessions: NonZeroU64::new(reader.u64()?),
-            writes_per_s: NonZeroU64::new(reader.u64()?),
-            bytes_per_s: NonZeroU64::new(reader.u64()?),
-        }))
+        Ok(has_limits.then(|| Self::of_numbers(numbers)))
     }
 }
 

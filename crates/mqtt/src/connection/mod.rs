@@ -69,10 +69,11 @@ mod will;
 #[cfg(test)]
 mod connection_test;
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use banyan_core::command;
-use banyan_core::security::Rights;
+use banyan_core::security::{Limits, Rights};
 use bytes::BytesMut;
 
 use self::acks::AckQueue;
@@ -136,6 +137,8 @@ pub struct Connection {
     unknown_acks: u64,
     /// What the client may read; `None`: everything.
     rights: Option<Arc<Rights>>,
+    /// The most subscriptions, and shared ones, that its roles permit.
+    counts_max: [u32; 2],
     refused_filters: Option<Box<RefusedFilters>>,
     refused_packet: Option<usize>,
     ending: Option<Box<Ending>>,
@@ -166,6 +169,7 @@ impl Connection {
             outbound_aliases: OutboundAliases::new(0),
             unknown_acks: 0,
             rights: None,
+            counts_max: [u32::MAX; 2],
             refused_filters: None,
             refused_packet: None,
             ending: None,
@@ -236,6 +240,12 @@ impl Connection {
     /// Refuses later subscriptions to what `rights` do not permit to read; `None`: to nothing.
     pub fn set_rights(&mut self, rights: Option<Arc<Rights>>) {
         self.rights = rights;
+    }
+
+    /// Refuses later subscriptions beyond `limits`.
+    pub fn set_limits(&mut self, limits: &Limits) {
+        let count_max = |limit: Option<NonZeroU64>| limit.and_then(|limit| limit.get().try_into().ok());
+        self.counts_max = [limits.subscriptions, limits.groups].map(|limit| count_max(limit).unwrap_or(u32::MAX));
     }
 
     /// Stops reading for `wait_ms`, because of a rate that the client shares with others; `None`: it shares none. While it does,

@@ -181,15 +181,22 @@ impl Subscriptions {
 
     /// Number of current and pending subscriptions to views.
     pub(super) fn view_count(&self) -> usize {
+        self.count_of(|filter| filter.filter().as_bytes().starts_with(VIEW_PREFIX.as_bytes()))
+    }
+
+    /// Number of current and pending shared subscriptions.
+    pub(super) fn shared_count(&self) -> usize {
+        self.count_of(|filter| matches!(filter, SubscriptionFilter::Shared(_)))
+    }
+
+    fn count_of(&self, is_counted: impl Fn(&SubscriptionFilter) -> bool) -> usize {
         let pending = self
             .pending_filters
             .iter()
             .map(|(filter, ())| filter)
             .filter(|filter| !self.is_held(filter));
         let filters = self.held.iter().map(|(filter, _)| filter).chain(pending);
-        filters
-            .filter(|filter| filter.filter().as_bytes().starts_with(VIEW_PREFIX.as_bytes()))
-            .count()
+        filters.filter(|filter| is_counted(filter)).count()
     }
 
     /// Completes an UNSUBSCRIBE; with `remove` its subscriptions are removed. `None` if no UNSUBSCRIBE with this token

@@ -18,7 +18,7 @@ pub enum FilterLimit {
     NoRootWildcard,
     /// [`ConnectionSettings::refuse_shared`](super::ConnectionSettings::refuse_shared)
     NoShared,
-    /// The rules of the client, which are no setting.
+    /// The rules and limits of the client, which are no setting.
     Rules,
 }
 

@@ -212,6 +212,21 @@ impl Connection {
         }));
     }
 
+    /// The limit of the client's roles that a further subscription would exceed.
+    fn reached_limit(&self, is_shared: bool) -> Option<String> {
+        let [all_max, shared_max] = self.counts_max;
+        let (kind, limit) = if self.subscriptions.count() >= all_max as usize {
+            ("subscriptions", all_max)
+        } else if is_shared && shared_max < u32::MAX && self.subscriptions.shared_count() >= shared_max as usize {
+            ("groups", shared_max)
+        } else {
+            return None;
+        };
+        Some(format!(
+            "the session has reached its limit of {kind}, {limit}; unsubscribe from one"
+        ))
+    }
+
     /// `view_count` caches the number of subscriptions to views for one packet.
     fn take_filter(
         &mut self,
@@ -282,6 +297,9 @@ impl Connection {
         if is_new && is_shared && self.subscriptions.count() >= SHARED_SUBSCRIPTIONS_PER_SESSION_MAX {
             let detail = format!("a shared subscription beside {SHARED_SUBSCRIPTIONS_PER_SESSION_MAX} others");
             return quota(FilterLimit::Subscriptions, detail);
+        }
+        if is_new && let Some(detail) = self.reached_limit(is_shared) {
+            return quota(FilterLimit::Rules, detail);
         }
         if ViewFilter::of(filter.filter()).is_some() {
             let count = view_count.get_or_insert_with(|| self.subscriptions.view_count());

@@ -21,7 +21,7 @@ struct Limited<'a> {
 impl Limited<'_> {
     fn wait(&self) -> Duration {
         let user = self.credential.user_key();
-        self.rules.debts().wait(user, self.limits, Instant::now())
+        self.rules.debts().wait(user, self.limits.rates(), Instant::now())
     }
 }
 
@@ -68,28 +68,73 @@ impl Access {
         let Some(limited) = self.limited().filter(|limited| limited.limits.has_rate()) else {
             return Ok(());
         };
-        let usage = <[usize; 2]>::from(operation.usage());
-        if usage == [0; 2] {
-            return Ok(());
+        let (writes, bytes) = operation.usage();
+        if (writes, bytes) != (0, 0) {
+            self.begin_writing()?;
+            self.add_debt(&limited, [writes, bytes, 0], "write");
         }
-        self.begin_writing()?;
+        Ok(())
+    }
+
+    /// Counts the `count` filters of a SUBSCRIBE against the rates of the user. The connection then [waits](Self::wait).
+    pub fn charge_subscribe(&self, count: usize) {
+        if let Some(limited) = self
+            .limited()
+            .filter(|limited| limited.limits.subscribes_per_s.is_some())
+        {
+            self.add_debt(&limited, [0, 0, count], "subscribe");
+        }
+    }
+
+    fn add_debt(&self, limited: &Limited<'_>, usage: [usize; 3], action: &str) {
+        let rates = limited.limits.rates();
         // A client that is only observed does not wait, so its debt would grow without end.
         let is_over = !limited.is_enforced && !limited.wait().is_zero() || {
             let (debts, user) = (limited.rules.debts(), limited.credential.user_key());
-            !debts.add(user, usage, limited.limits, Instant::now()).is_zero()
+            !debts.add(user, usage, rates, Instant::now()).is_zero()
         };
         if is_over {
-            let rates = [
-                (limited.limits.writes_per_s, "writes"),
-                (limited.limits.bytes_per_s, "bytes"),
-            ];
-            let rates = rates
-                .into_iter()
-                .filter_map(|(rate, unit)| Some(format!("{} {unit}", rate?)));
+            let rates = rates.into_iter().zip(["writes", "bytes", "subscriptions"]);
+            let rates = rates.filter_map(|(rate, unit)| Some(format!("{} {unit}", rate?)));
             let reason = format!("slowed down to {} a second", Vec::from_iter(rates).join(" and "));
-            self.record(limited.rules, "write".to_owned(), None, reason);
+            self.record(limited.rules, action.to_owned(), None, reason);
         }
-        Ok(())
+    }
+
+    /// Counts a CONNECT, and returns the time for which it must wait because of a rate. `None`, without counting, if that time would
+    /// exceed `wait_max`.
+    #[must_use]
+    pub fn charge_connect(&self, wait_max: Duration) -> Option<Duration> {
+        let Some(limited) = self.limited() else {
+            return Some(Duration::ZERO);
+        };
+        let mut wait = self.wait().unwrap_or_default();
+        if let Some(rate) = limited.limits.connects_per_s.filter(|_| wait <= wait_max) {
+            let (debts, user, now) = (
+                limited.rules.connect_debts(),
+                limited.credential.user_key(),
+                Instant::now(),
+            );
+            let own = debts.wait(user, [Some(rate)], now);
+            if own.is_zero() || limited.is_enforced && own <= wait_max {
+                debts.add(user, [1], [Some(rate)], now);
+            }
+            // A CONNECT that cannot wait here is counted again when it is held.
+            let is_deferred = limited.is_enforced && wait_max.is_zero();
+            if !own.is_zero() && !is_deferred {
+                let reason = format!("slowed down to {rate} connects a second");
+                self.record(limited.rules, "connect".to_owned(), None, reason);
+            }
+            wait = if limited.is_enforced { wait.max(own) } else { wait };
+        }
+        (wait <= wait_max).then_some(wait)
+    }
+
+    /// The limits that are enforced for the client.
+    #[must_use]
+    pub fn enforced_limits(&self) -> Limits {
+        let limited = self.limited().filter(|limited| limited.is_enforced);
+        limited.map(|limited| limited.limits).unwrap_or_default()
     }
 
     /// Records that the user has reached its `limit` of sessions. Returns the reason.

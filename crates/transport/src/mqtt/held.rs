@@ -91,10 +91,10 @@ impl HeldConnects {
                 None => return Decided::Unavailable("this node lags, and may not know the credentials yet".to_owned()),
             };
             // Otherwise each new connection would have a will and a message for free.
-            match access.wait().filter(|wait| !wait.is_zero()) {
-                Some(wait) if wait > RATE_WAIT_MAX => return Decided::TooFast(access),
+            match access.charge_connect(RATE_WAIT_MAX) {
+                None => return Decided::TooFast(access),
+                Some(Duration::ZERO) => {}
                 Some(wait) => tokio::time::sleep(wait).await,
-                None => {}
             }
             match timeout(left, turns.take()).await {
                 Ok(turn) => Decided::Admitted(authenticated, access, turn),

@@ -1,6 +1,7 @@
 //! Commands that a connection proposes to the cluster, and how it handles the results.
 
 use std::io;
+use std::time::Duration;
 
 use banyan_budget::Turn;
 use banyan_core::cause::Cause;
@@ -42,6 +43,8 @@ impl Task {
                 Effect::Subscribe(request) => {
                     let filters = request.subscriptions.iter().map(|new| &new.filter);
                     filters.for_each(|filter| self.access.observe_filter(filter));
+                    self.access.charge_subscribe(request.subscriptions.len());
+                    self.keep_rate();
                     self.request_subscribe(request);
                 }
                 Effect::Unsubscribe { token, filters } => self.request_unsubscribe(token, filters),
@@ -199,8 +202,7 @@ impl Task {
             && admitted
                 .as_ref()
                 .ok()
-                .and_then(|access| access.wait())
-                .is_none_or(|wait| wait.is_zero())
+                .is_none_or(|access| access.charge_connect(Duration::ZERO).is_some())
         {
             return self.decided(match admitted {
                 Ok(access) => Decided::Admitted(authenticated, access, turn),

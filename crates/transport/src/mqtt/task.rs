@@ -392,6 +392,7 @@ impl Task {
                 Permissions::Limited(rights) => Some(rights),
                 Permissions::Unrestricted | Permissions::Ended(_) => None,
             });
+            self.connection.set_limits(&self.access.enforced_limits());
             let wait = self.access.wait();
             // A client that is being read has waited for its turn.
             let is_paused = self.connection.shares_rate() && !self.connection.wants_read();

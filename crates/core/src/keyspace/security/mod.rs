@@ -14,6 +14,7 @@
 //!         | (attribute | value)* | password if bit 2 | tenant if bit 3
 //! role    revision u64 | rule* | limits, if it has any
 //! limits  sessions u64 | writes a second u64 | bytes a second u64; 0: none
+//!         | if one is set: subscriptions u64 | groups u64 | connects a second u64 | subscribes a second u64
 //! token   flags u8: bit 0 expires, 1 parent, 2 minted, 3 ends by disuse, 4 was used | hash, 32 bytes | revision u64 | created_at_us u64
 //!         | expires_at_us u64 if bit 0 | parent if bit 1 | idle_us u64 if bit 3 | last_used_us u64 if bit 4 | bounds | user | note | rule*
 //! issuer  flags u8: bit 0 not_before, 1 CA, 2 denies, 3 URL, 4 paths, 5 splits roles, 6 does not, 7 more | created u64 | revision u64

@@ -37,6 +37,10 @@ pub(in crate::http) async fn put(
         sessions: limits.sessions,
         writes_per_s: limits.writes_per_s,
         bytes_per_s: limits.bytes_per_s,
+        subscriptions: limits.subscriptions,
+        groups: limits.groups,
+        connects_per_s: limits.connects_per_s,
+        subscribes_per_s: limits.subscribes_per_s,
     });
     let changed = apply(&caller, &headers, SecurityChange::PutRole { name, rules, limits }).await?;
     answer(&caller, &changed, warnings).await
@@ -55,6 +59,10 @@ fn render(name: &str, role: &Role) -> api::Role {
             sessions: role.limits.sessions,
             writes_per_s: role.limits.writes_per_s,
             bytes_per_s: role.limits.bytes_per_s,
+            subscriptions: role.limits.subscriptions,
+            groups: role.limits.groups,
+            connects_per_s: role.limits.connects_per_s,
+            subscribes_per_s: role.limits.subscribes_per_s,
         }),
         revision: role.revision,
         warnings: warnings(&role.rules),

@@ -251,8 +251,11 @@ fn of_security(change: &SecurityChange) -> String {
         SecurityChange::DeleteUser(name) => format!("user {name} deleted"),
         SecurityChange::PutRole { name, rules, limits } => {
             let limits = limits.map(|limits| {
-                let [sessions, writes, bytes] = [limits.sessions, limits.writes_per_s, limits.bytes_per_s].map(or_none);
-                format!("limits: sessions {sessions}, writes_per_s {writes}, bytes_per_s {bytes}")
+                let texts = limits.named().map(|(name, limit)| format!("{name} {}", or_none(limit)));
+                format!(
+                    "limits: {}",
+                    Vec::from_iter(texts.into_iter().take(limits.stored_count())).join(", ")
+                )
             });
             let parts = limits.into_iter().chain(rules.iter().map(ToString::to_string));
             format!("role {name} set: {}", Vec::from_iter(parts).join("; "))
