@@ -4,15 +4,17 @@
 //! The queue serves its oldest and its newest entry in turn. So every entry is served eventually, and a client that
 //! arrives after a thousand stalled ones does not wait for all of them.
 
-use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use banyan_runtime::party::{Party, PartyMember};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
+
+use crate::queue::{Order, Place, Queue};
 
 /// Reservations up to this size are always granted: they are less than the buffers of their connection. Bytes.
 pub const TINY_BYTES_MAX: usize = 4 * 1024;
@@ -24,15 +26,6 @@ const REFUSAL_LASTS: Duration = Duration::from_secs(5);
 /// See the module. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Budget(Arc<Shared>);
-
-/// The order in which a queue is served.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Order {
-    /// The oldest and the newest entry in turn.
-    Alternating,
-    /// The oldest entry first.
-    Arrival,
-}
 
 #[derive(Debug)]
 struct Shared {
@@ -48,16 +41,9 @@ struct Shared {
 struct State {
     used: usize,
     /// The small and the large reservations that wait.
-    queues: [Queue; 2],
+    queues: [Queue<(usize, oneshot::Sender<Reservation>)>; 2],
     last_number: u64,
     refused_at: Option<Instant>,
-}
-
-#[derive(Debug, Default)]
-struct Queue {
-    /// By order of arrival.
-    entries: BTreeMap<u64, (usize, oneshot::Sender<Reservation>)>,
-    serves_newest: bool,
 }
 
 /// Bytes of a [`Budget`], released when dropped.
@@ -72,7 +58,7 @@ pub struct Reservation {
 pub struct Waiting {
     budget: Budget,
     queue: usize,
-    number: u64,
+    place: Option<Place>,
     granted: oneshot::Receiver<Reservation>,
 }
 
@@ -142,20 +128,28 @@ impl Budget {
     /// Reserves `bytes` as soon as there is room.
     #[must_use]
     pub fn reserve(&self, bytes: usize) -> Waiting {
+        // Clients that hold bytes must keep their pace instead, so all count as one party.
+        self.reserve_for(bytes, &Party::Administrator)
+    }
+
+    pub(crate) fn reserve_for(&self, bytes: usize, client: &impl PartyMember) -> Waiting {
         let (grant, granted) = oneshot::channel();
-        let (queue, mut number) = (queue_of(bytes), 0);
+        let (queue, mut place) = (queue_of(bytes), None);
         match self.try_reserve(bytes) {
             Some(reservation) => drop(grant.send(reservation)),
-            None => self.change(|state| {
-                state.last_number += 1;
-                number = state.last_number;
-                state.queues[queue].entries.insert(number, (bytes, grant));
-            }),
+            None => {
+                let party = client.party();
+                self.change(|state| {
+                    state.last_number += 1;
+                    let place = *place.insert((party, state.last_number));
+                    state.queues[queue].entries.insert(place, (bytes, grant));
+                });
+            }
         }
         Waiting {
             budget: self.clone(),
             queue,
-            number,
+            place,
             granted,
         }
     }
@@ -233,18 +227,10 @@ impl Budget {
         change(&mut state);
         let State { used, queues, .. } = &mut *state;
         let is_overdrawn = *used > used_before.max(self.0.bytes_max);
-        for Queue { entries, serves_newest } in queues {
-            loop {
-                let next = match *serves_newest {
-                    true => entries.last_entry(),
-                    false => entries.first_entry(),
-                };
-                let Some(entry) = next.filter(|entry| self.fits(*used, entry.get().0)) else {
-                    break;
-                };
-                *used += entry.get().0;
-                *serves_newest ^= self.0.order == Order::Alternating;
-                granted.push(entry.remove());
+        for queue in queues {
+            while let Some(entry) = queue.serve(self.0.order, |(bytes, _)| self.fits(*used, *bytes)) {
+                *used += entry.0;
+                granted.push(entry);
             }
         }
         drop(state);
@@ -296,8 +282,8 @@ impl Future for Waiting {
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        if self.number > 0 {
-            let remove = |state: &mut State| drop(state.queues[self.queue].entries.remove(&self.number));
+        if let Some(place) = self.place {
+            let remove = |state: &mut State| drop(state.queues[self.queue].entries.remove(&place));
             self.budget.change(remove);
         }
     }
@@ -305,6 +291,8 @@ impl Drop for Waiting {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use futures_util::FutureExt;
 
     use super::*;

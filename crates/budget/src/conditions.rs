@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use banyan_document::{Condition, SyntaxError};
 use banyan_runtime::blocking;
+use banyan_runtime::party::PartyMember;
 use parking_lot::Mutex;
 
 use crate::Turns;
@@ -50,11 +51,11 @@ impl Default for Conditions {
 }
 
 impl Conditions {
-    /// Parses `text`.
+    /// Parses `text` for `client`.
     ///
     /// # Errors
     /// See [`ConditionError`].
-    pub async fn parse(&self, text: &str) -> Result<Condition, ConditionError> {
+    pub async fn parse(&self, text: &str, client: &impl PartyMember) -> Result<Condition, ConditionError> {
         if !Condition::may_compile(text) {
             return Condition::parse(text).map_err(ConditionError::Invalid);
         }
@@ -62,7 +63,7 @@ impl Conditions {
         if let Some(condition) = known() {
             return Ok(condition);
         }
-        let turn = tokio::time::timeout(WAIT_MAX, self.turns.take()).await;
+        let turn = tokio::time::timeout(WAIT_MAX, self.turns.take(client)).await;
         let turn = turn.map_err(|_| ConditionError::Busy)?;
         if let Some(condition) = known() {
             return Ok(condition);

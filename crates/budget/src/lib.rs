@@ -5,7 +5,9 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `bytes` | a [`Budget`] of bytes, and its queue |
+//! | `bytes` | a [`Budget`] of bytes |
+//! | `queue` | the order in which waiting clients are served |
+//! | `slots` | [`Slots`] for streams |
 //! | `turns` | [`Turns`] for work that takes long or needs much memory |
 //! | `pace` | detects stalled clients |
 //! | `conditions` | compiled regular expressions of `where` |
@@ -13,17 +15,21 @@
 mod bytes;
 mod conditions;
 mod pace;
+mod queue;
+mod slots;
 mod turns;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use banyan_runtime::log_limit::LogLimit;
+use banyan_runtime::party::PartyMember;
 use banyan_runtime::processors;
 
 pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
 pub use self::conditions::{ConditionError, Conditions};
 pub use self::pace::TransferPace;
+pub use self::slots::{Slot, Slots};
 pub use self::turns::{Busy, Turn, Turns};
 
 /// Longest time for which a request waits for memory or for a turn.
@@ -69,9 +75,9 @@ impl Default for Budgets {
 impl Budgets {
     /// Lets other tasks run between any two reads while the output is contended. Then many reads are large, and a
     /// thousand of them in a row would delay consensus by seconds.
-    pub async fn space_out_read(&self) {
+    pub async fn space_out_read(&self, client: &impl PartyMember) {
         if self.output.is_contended() {
-            let _turn = self.reads.take().await;
+            let _turn = self.reads.take(client).await;
             tokio::task::yield_now().await;
         }
     }

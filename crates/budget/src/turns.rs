@@ -1,6 +1,8 @@
 //! Limits how many clients do a kind of work at a time.
 
-use crate::bytes::Order;
+use banyan_runtime::party::PartyMember;
+
+use crate::queue::Order;
 use crate::{Budget, Reservation, WAIT_MAX, Waiting};
 
 /// A number of turns, with the queue of a [`Budget`]. Cheap to clone.
@@ -16,14 +18,14 @@ pub type Turn = Reservation;
 pub struct Busy;
 
 impl Turns {
-    /// Lets `count` clients work at a time. The queue serves its oldest and its newest entry in turn, so that a client does not wait
-    /// for all that have stalled before it.
+    /// Lets `count` clients work at a time. The queue serves the parties in turn, and of each party its oldest and its newest entry in
+    /// turn, so that a client does not wait for all that have stalled before it.
     #[must_use]
     pub fn new(count: usize) -> Self {
         Self(Budget::with_queue(count, 0, Order::Alternating))
     }
 
-    /// As [`new`](Self::new), but served in the order of arrival: for work whose duration does not depend on its client.
+    /// As [`new`](Self::new), but each party is served in the order of arrival: for work whose duration does not depend on its client.
     #[must_use]
     pub fn in_order(count: usize) -> Self {
         Self(Budget::with_queue(count, 0, Order::Arrival))
@@ -37,21 +39,24 @@ impl Turns {
 
     /// Waits for a turn.
     #[must_use]
-    pub fn take(&self) -> Waiting {
-        self.0.reserve(1)
+    pub fn take(&self, client: &impl PartyMember) -> Waiting {
+        self.0.reserve_for(1, client)
     }
 
     /// Waits for a turn on behalf of a request that can still be refused.
     ///
     /// # Errors
     /// None became free in time.
-    pub async fn take_soon(&self) -> Result<Turn, Busy> {
-        tokio::time::timeout(WAIT_MAX, self.take()).await.map_err(|_| Busy)
+    pub async fn take_soon(&self, client: &impl PartyMember) -> Result<Turn, Busy> {
+        tokio::time::timeout(WAIT_MAX, self.take(client))
+            .await
+            .map_err(|_| Busy)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use banyan_runtime::party::Party;
     use futures_util::FutureExt;
 
     use super::*;
@@ -60,7 +65,7 @@ mod tests {
     async fn turns_in_order_are_granted_by_arrival() {
         let turns = Turns::in_order(1);
         let mut held = turns.try_take();
-        for mut waiting in [(); 4].map(|()| turns.take()) {
+        for mut waiting in [(); 4].map(|()| turns.take(&Party::Client(1))) {
             assert!((&mut waiting).now_or_never().is_none());
             drop(held);
             assert!(turns.try_take().is_none(), "a newcomer does not overtake");

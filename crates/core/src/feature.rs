@@ -194,6 +194,9 @@ pub const SIGNS_MESSAGES: FeatureLevel = FeatureLevel(6);
 /// A role may limit subscriptions, groups, and the rates of CONNECT and SUBSCRIBE.
 pub const LIMITS_SUBSCRIPTIONS: FeatureLevel = FeatureLevel(6);
 
+/// Users with few tokens get more while others are refused.
+pub const SHARES_TOKENS: FeatureLevel = FeatureLevel(6);
+
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);
 

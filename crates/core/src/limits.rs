@@ -239,7 +239,7 @@ pub const SECURITY_LIST_MAX: usize = 256;
 /// Maximum number of users.
 pub const SECURITY_USERS_MAX: usize = 100_000;
 
-/// Maximum number of tokens that act for users.
+/// Maximum number of tokens that act for users, before the [reserve](crate::share).
 pub const SECURITY_TOKENS_MAX: usize = 100_000;
 
 /// Maximum number of roles.

@@ -281,7 +281,7 @@ impl Driver {
             let finished = match message.filter(|change| permissions.may_receive(&change.topic)) {
                 Some(change) => {
                     let message = Message::of_change(&change, snapshot.log_time_us);
-                    if !self.room.admit(message.bytes(), false) {
+                    if !self.room.admit(message.bytes(), None) {
                         return Ok(false);
                     }
                     let (retain, subscription_ids) = resend.options_for(&message);
@@ -350,9 +350,9 @@ impl Driver {
         if let Some(collected) = self.take_gap_notice(connection) {
             return collected;
         }
-        let (room, is_tested) = (&mut self.room, self.conditions.is_some());
+        let (room, tested_for) = (&mut self.room, self.conditions.as_ref().map(|_| self.outbox.access()));
         let may_send = |delivery: &Delivery| {
-            connection.can_deliver(delivery.qos) && room.admit(delivery.message.bytes(), is_tested)
+            connection.can_deliver(delivery.qos) && room.admit(delivery.message.bytes(), tested_for)
         };
         let workload = self.member.as_deref().map_or(Workload::Idle, Member::workload);
         match self.outbox.pop(workload, may_send) {

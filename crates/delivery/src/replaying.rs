@@ -56,7 +56,11 @@ impl Driver {
             }
             Next::Message(message, filter, reset) => {
                 let qos = message.qos().min(filter.qos);
-                if !connection.can_deliver(qos) || !self.room.admit(message.bytes(), self.conditions.is_some()) {
+                if !connection.can_deliver(qos)
+                    || !self
+                        .room
+                        .admit(message.bytes(), self.conditions.as_ref().map(|_| self.outbox.access()))
+                {
                     replay.put_back(qos);
                     Collected::Blocked
                 } else if let Some(conditions) = &mut self.conditions

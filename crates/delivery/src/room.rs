@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use banyan_budget::{Budget, Budgets, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, TransferPace, Waiting};
+use banyan_security::Access;
 use tokio::time::Instant;
 
 use crate::Driver;
@@ -56,14 +57,17 @@ impl Room {
         self.waiting.is_none() && self.pace.is_none()
     }
 
-    /// Whether a message of `bytes` can be encoded now, after a condition if it `is_tested`. If not, the connection joins
+    /// Whether a message of `bytes` can be encoded now, after a condition if it is `tested_for` a client. If not, the connection joins
     /// the queue for it.
-    pub(crate) fn admit(&mut self, bytes: usize, is_tested: bool) -> bool {
-        if is_tested && bytes > TESTED_INLINE_BYTES_MAX && self.turn.is_none() {
+    pub(crate) fn admit(&mut self, bytes: usize, tested_for: Option<&Arc<Access>>) -> bool {
+        if let Some(client) = tested_for
+            && bytes > TESTED_INLINE_BYTES_MAX
+            && self.turn.is_none()
+        {
             self.turn = self.budgets.feeds.try_take();
             if self.turn.is_none() {
                 let turns = &self.budgets.feeds;
-                self.waiting.get_or_insert_with(|| (Awaited::Turn, turns.take()));
+                self.waiting.get_or_insert_with(|| (Awaited::Turn, turns.take(client)));
                 return false;
             }
         }

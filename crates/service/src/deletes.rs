@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_budget::{Turn, Turns};
 use banyan_consensus::replica::Replica;
 use banyan_core::command::{DeleteFilter, Found};
 use banyan_core::limits::FOUND_BYTES_MAX;
@@ -14,9 +15,9 @@ use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
 use banyan_peer::{Codec, Lane, Peers, Request, kinds};
 use banyan_runtime::blocking;
+use banyan_runtime::party::PartyMember;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use crate::layers::Layers;
@@ -37,17 +38,17 @@ const SEARCHES_MAX: usize = 4;
 pub struct Deletes {
     replica: Arc<Replica>,
     peers: Peers,
-    turn: Semaphore,
+    turn: Turns,
     /// The latest search of filters that had more topics, oldest first. A repetition continues it.
     searches: Mutex<VecDeque<(TopicFilter, Box<Found>)>>,
 }
 
 /// A delete that is ready to be proposed.
-pub struct PreparedDelete<'a> {
+pub struct PreparedDelete {
     /// The command.
     pub delete: DeleteFilter,
     /// To be held until the command has its outcome.
-    pub turn: Option<SemaphorePermit<'a>>,
+    pub turn: Option<Turn>,
 }
 
 impl Deletes {
@@ -55,7 +56,7 @@ impl Deletes {
         Self {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
-            turn: Semaphore::new(1),
+            turn: Turns::in_order(1),
             searches: Mutex::default(),
         }
     }
@@ -68,7 +69,8 @@ impl Deletes {
         &self,
         mut delete: DeleteFilter,
         kept_max: usize,
-    ) -> Result<Option<PreparedDelete<'_>>, StoreError> {
+        client: &impl PartyMember,
+    ) -> Result<Option<PreparedDelete>, StoreError> {
         let limit = delete.limit.min(SMALL_TOPICS_MAX);
         let (is_limited, found) = (limit == delete.limit, self.earlier_search(&delete.filter));
         if (is_limited || found.is_none())
@@ -89,7 +91,7 @@ impl Deletes {
             return Ok(Some(PreparedDelete { delete, turn: None }));
         }
         let deadline = Instant::now() + STORAGE_WAIT_MAX;
-        let turn = self.turn.acquire().await.ok();
+        let turn = Some(self.turn.take(client).await);
         while Instant::now() < deadline && (self.is_behind_here() || self.is_behind_elsewhere().await) {
             tokio::time::sleep(STORAGE_INTERVAL).await;
         }

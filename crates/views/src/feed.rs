@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_budget::{Slot, Turn};
 use banyan_core::security::is_covered;
 use banyan_index::{FeedCursor, FeedItem, FollowError, Followed, Follower, IndexSnapshot};
 use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions, Readable, Refused};
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 
 use crate::{ViewError, Views, opaque};
 
@@ -66,7 +67,7 @@ pub struct FeedBatch {
     /// Whether more may follow at once; otherwise the copy is exact at the revision of the cursor.
     pub more: bool,
     /// The turn in which the items were read. It limits the batches that wait to be rendered: drop it before waiting for the client.
-    pub turn: Option<OwnedSemaphorePermit>,
+    pub turn: Option<Turn>,
     name: String,
     rights: u32,
 }
@@ -95,14 +96,14 @@ pub struct ViewFeed {
     follower: Option<Follower>,
     /// Also shows the worker that its index is followed.
     snapshots: Option<watch::Receiver<Option<Arc<IndexSnapshot>>>>,
-    _slot: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 impl Views {
-    /// Whether the node has room for another follower.
+    /// Whether the node has room for another follower with `access`.
     #[must_use]
-    pub fn accepts_followers(&self) -> bool {
-        self.followers.available_permits() > 0
+    pub fn accepts_follower(&self, access: &Access) -> bool {
+        self.followers.has_room_for(access)
     }
 
     /// Checks that a client may read the groups of the view `name`, if it exists.
@@ -128,9 +129,7 @@ impl Views {
         since: Since,
     ) -> Result<ViewFeed, ViewError> {
         Ok(ViewFeed {
-            _slot: Arc::clone(&self.followers)
-                .try_acquire_owned()
-                .map_err(|_| ViewError::TooManyFollowers)?,
+            _slot: self.followers.try_take(access).ok_or(ViewError::TooManyFollowers)?,
             views: Arc::clone(self),
             access: Arc::clone(access),
             name,
@@ -229,7 +228,7 @@ impl ViewFeed {
         let mut turn = None;
         while more && items.is_empty() {
             drop(turn);
-            turn = Arc::clone(&self.views.feed_turns).acquire_owned().await.ok();
+            turn = Some(self.views.feed_turns.take(&self.access).await);
             let (readable, topics, read) = (self.readable(&snapshot)?, self.topics.clone(), Arc::clone(&snapshot));
             // The thread holds the turn, since it continues if the client disconnects.
             let reading = blocking::run_in_background(move || {

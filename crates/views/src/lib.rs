@@ -38,6 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::Alarms;
+use banyan_budget::{Slots, Turns};
 use banyan_consensus::Replica;
 use banyan_core::command::{ChangeView, Condition, Operation, ViewChange};
 use banyan_core::state::StateSnapshot;
@@ -100,10 +101,10 @@ pub struct Views {
     recent_state: Mutex<Option<(Instant, StateSnapshot)>>,
     space: watch::Sender<Space>,
     pace: IndexPace,
-    query_turns: Arc<Semaphore>,
-    feed_turns: Arc<Semaphore>,
+    query_turns: Turns,
+    feed_turns: Turns,
     trials: Arc<Semaphore>,
-    followers: Arc<Semaphore>,
+    followers: Slots,
     stop: CancellationToken,
 }
 
@@ -119,10 +120,10 @@ impl Views {
             recent_state: Mutex::default(),
             space: watch::Sender::new(Space::Enough),
             pace: IndexPace::new(cores),
-            query_turns: Arc::new(Semaphore::new(2 * cores)),
-            feed_turns: Arc::new(Semaphore::new(cores)),
+            query_turns: Turns::in_order(2 * cores),
+            feed_turns: Turns::in_order(cores),
             trials: Arc::new(Semaphore::new(TRIALS_MAX)),
-            followers: Arc::new(Semaphore::new(FOLLOWERS_MAX)),
+            followers: Slots::new(FOLLOWERS_MAX),
             stop: CancellationToken::new(),
         })
     }

@@ -11,6 +11,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_index::{Chunk, Content, IndexSnapshot, Item, Query, Subject};
 use banyan_peer::wire;
 use banyan_runtime::blocking;
+use banyan_runtime::party::PartyMember;
 use banyan_security::{Access, Permissions};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -125,17 +126,19 @@ impl Views {
         snapshot: Arc<IndexSnapshot>,
         query: Query,
         items_max: usize,
+        client: &impl PartyMember,
     ) -> Result<Chunk, ViewError> {
-        self.read_in_turn(id, move || query.read(&snapshot, items_max.min(CHUNK_ITEMS)))
+        self.read_in_turn(id, client, move || query.read(&snapshot, items_max.min(CHUNK_ITEMS)))
             .await
     }
 
     async fn read_in_turn<T: Send + 'static>(
         &self,
         id: SnapshotId,
+        client: &impl PartyMember,
         read: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ViewError> {
-        let turn = Arc::clone(&self.query_turns).acquire_owned().await;
+        let turn = self.query_turns.take(client).await;
         let read = blocking::run(move || {
             // Held by the thread, which continues if the client disconnects.
             let _turn = turn;
@@ -301,7 +304,7 @@ impl Reading {
             return Ok(None);
         };
         let read = move || query.read_by_topic(&snapshot, &readable, items_max.min(CHUNK_ITEMS));
-        let chunk = self.views.read_in_turn(self.cursor.id, read).await?;
+        let chunk = self.views.read_in_turn(self.cursor.id, &self.access, read).await?;
         self.hidden_count.take_if(|_| chunk.is_none());
         Ok(chunk.map(|chunk| (filter, chunk)))
     }
@@ -332,7 +335,7 @@ impl Reading {
         Ok((
             snapshot.filter.clone(),
             views
-                .read_chunk(self.cursor.id, snapshot, query.clone(), items_max)
+                .read_chunk(self.cursor.id, snapshot, query.clone(), items_max, &self.access)
                 .await?,
         ))
     }

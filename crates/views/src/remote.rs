@@ -97,7 +97,10 @@ impl Views {
         Ok(ChunkAnswer {
             id,
             filter: snapshot.filter.to_string(),
-            chunk: self.read_chunk(id, snapshot, query, items_max).await?,
+            // The clients of other nodes count as one party.
+            chunk: self
+                .read_chunk(id, snapshot, query, items_max, &Party::Administrator)
+                .await?,
         })
     }
 }

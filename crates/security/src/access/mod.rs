@@ -13,7 +13,7 @@ use banyan_core::keyspace::Scan;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, is_covered};
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
-use banyan_runtime::party::Party;
+use banyan_runtime::party::{Party, PartyMember};
 use parking_lot::{Mutex, RwLock};
 
 use crate::jwt::SPLIT_ADVICE;
@@ -181,6 +181,12 @@ impl Permissions {
     #[must_use]
     pub fn may_receive(&self, topic: &TopicName) -> bool {
         topic.as_str().starts_with("$SYS/gap") || self.may_read(topic) || planted(Bug::P14)
+    }
+}
+
+impl PartyMember for Access {
+    fn party(&self) -> Party {
+        self.party()
     }
 }
 

@@ -192,12 +192,12 @@ impl Lists {
     ///
     /// # Errors
     /// The condition cannot be compiled now; inside, [`ListError::InvalidCursor`].
-    pub async fn decode_cursor(&self, text: &str) -> Result<Result<Cursor, ListError>, Busy> {
+    pub async fn decode_cursor(&self, text: &str, access: &Access) -> Result<Result<Cursor, ListError>, Busy> {
         let (mut cursor, condition) = match Cursor::decode(text) {
             Ok((cursor, Some(condition))) => (cursor, condition),
             other => return Ok(other.map(|(cursor, _)| cursor)),
         };
-        match self.broker.budgets().conditions.parse(&condition).await {
+        match self.broker.budgets().conditions.parse(&condition, access).await {
             Ok(condition) => cursor.search.condition = Some(condition),
             Err(ConditionError::Invalid(_)) => return Ok(Err(ListError::InvalidCursor)),
             Err(ConditionError::Busy) => return Err(Busy),
@@ -311,7 +311,7 @@ impl List {
             }
             if let Some(turn) = turn.as_deref_mut() {
                 turn.resize(0);
-                *turn = self.lists.broker.budgets().pages.take().await;
+                *turn = self.lists.broker.budgets().pages.take(&self.access).await;
             }
         }
     }
@@ -376,7 +376,7 @@ impl List {
         let mut count = 0;
         loop {
             let rows_max = usize::try_from(count_max - count).unwrap_or(usize::MAX);
-            let turn = &mut self.lists.broker.budgets().pages.take().await;
+            let turn = &mut self.lists.broker.budgets().pages.take(&self.access).await;
             // The last row is read as a page, which shows exactly whether there are more.
             if let Pages::Local(pages) = &mut self.pages
                 && count > 0

@@ -111,6 +111,14 @@ impl Caller {
         self.internal_name.clone().or_else(|| self.access.user())
     }
 
+    /// A copy for a stream, which outlives the audit line of its request.
+    pub(super) fn for_stream(&self) -> Self {
+        Self {
+            audit: None,
+            ..self.clone()
+        }
+    }
+
     /// The name under which writes are stored.
     pub(super) fn publisher(&self) -> bytes::Bytes {
         match self.user() {
@@ -210,11 +218,6 @@ impl Caller {
             pending.end(end);
         }
         changed
-    }
-
-    /// The interface without the client.
-    pub(super) fn shared(&self) -> Http {
-        self.http.clone()
     }
 
     /// The client, for requests that MQTT has too.

@@ -56,6 +56,7 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use axum::Router;
+use banyan_budget::{Slots, Turns};
 use banyan_core::limits;
 use banyan_outbound::jobs::ServeCouch;
 use banyan_outbound::sinks::Permitted;
@@ -139,12 +140,12 @@ struct Http(Arc<Shared>);
 struct Shared {
     service: Service,
     settings: Arc<HttpSettings>,
-    list_streams: Arc<Semaphore>,
-    document_streams: Arc<Semaphore>,
-    uploads: Arc<Semaphore>,
+    list_streams: Slots,
+    document_streams: Slots,
+    uploads: Turns,
     snapshots: Arc<Semaphore>,
-    feeds: Arc<Semaphore>,
-    message_streams: Arc<Semaphore>,
+    feeds: Slots,
+    message_streams: Slots,
     /// Held while a sign-in counts and adds tokens.
     sign_in: Arc<tokio::sync::Mutex<RecentSignIns>>,
     /// Logs the first request of a trusted proxy that does not identify its client.
@@ -165,12 +166,12 @@ impl Http {
     fn new(service: Service, settings: HttpSettings, shutdown: CancellationToken) -> Self {
         Self(Arc::new(Shared {
             service,
-            list_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
-            document_streams: Arc::new(Semaphore::new(settings.list_streams_max)),
-            uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
+            list_streams: Slots::new(settings.list_streams_max),
+            document_streams: Slots::new(settings.list_streams_max),
+            uploads: Turns::in_order(UPLOADS_MAX),
             snapshots: Arc::new(Semaphore::new(settings.snapshots_max)),
-            feeds: Arc::new(Semaphore::new(settings.feeds_max)),
-            message_streams: Arc::new(Semaphore::new(settings.message_streams_max)),
+            feeds: Slots::new(settings.feeds_max),
+            message_streams: Slots::new(settings.message_streams_max),
             settings: Arc::new(settings),
             sign_in: Arc::default(),
             unknown_client_warning: Once::new(),

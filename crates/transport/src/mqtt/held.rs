@@ -96,7 +96,7 @@ impl HeldConnects {
                 Some(Duration::ZERO) => {}
                 Some(wait) => tokio::time::sleep(wait).await,
             }
-            match timeout(left, turns.take()).await {
+            match timeout(left, turns.take(&access)).await {
                 Ok(turn) => Decided::Admitted(authenticated, access, turn),
                 Err(_) => Decided::Unavailable("more clients connect than connects_pending_max permits".to_owned()),
             }

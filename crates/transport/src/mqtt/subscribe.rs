@@ -70,7 +70,7 @@ impl Task {
         {
             outbox.expect_current_state();
         }
-        let service = self.service.clone();
+        let (service, access) = (self.service.clone(), std::sync::Arc::clone(&self.access));
         let consistency = match request.consistency_local {
             true => Consistency::Local,
             false => Consistency::Linearizable,
@@ -78,7 +78,7 @@ impl Task {
         self.subscribing.get_or_insert_default().push(Box::pin(async move {
             let received = Instant::now();
             let condition = match &request.condition {
-                Some(text) => service.budgets().conditions.parse(text).await.map(Some),
+                Some(text) => service.budgets().conditions.parse(text, &access).await.map(Some),
                 None => Ok(None),
             };
             let fresh = service.reader().read(consistency).await.map(|_| received);
@@ -112,7 +112,7 @@ impl Task {
         let authorize = |new: &NewSubscription| {
             match ViewFilter::of(new.filter.filter()) {
             Some(_) if has_condition => unsupported("write the condition into the definition of the view"),
-            Some(_) if new.is_new && !views.accepts_followers() => {
+            Some(_) if new.is_new && !views.accepts_follower(&self.access) => {
                 Err((ReasonCode::QuotaExceeded, ViewError::TooManyFollowers.to_string()))
             }
             Some(ViewFilter { name, rows: None }) => views

@@ -20,7 +20,7 @@ impl Task {
         match turns.try_take() {
             Some(turn) => self.request(Operation::Progress(progress), SessionRequest::Progress(Some(turn))),
             None => {
-                let turn = turns.take();
+                let turn = turns.take(&self.access);
                 self.session_requests.waiting_progress = Some(Box::new(WaitingProgress { progress, turn }));
             }
         }

@@ -16,6 +16,7 @@ use banyan_core::store::Direction;
 use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
+use banyan_security::Access;
 use banyan_service::needle::Needle;
 use banyan_service::record::Shown;
 use banyan_service::{Consistency, Service};
@@ -150,9 +151,13 @@ impl Query {
     }
 
     /// The parameter `where`.
-    pub(crate) async fn condition(&self, conditions: &Conditions) -> Result<Option<Condition>, Failure> {
+    pub(crate) async fn condition(
+        &self,
+        conditions: &Conditions,
+        access: &Access,
+    ) -> Result<Option<Condition>, Failure> {
         match self.get("where") {
-            Some(text) => Ok(Some(conditions.parse(text).await?)),
+            Some(text) => Ok(Some(conditions.parse(text, access).await?)),
             None => Ok(None),
         }
     }

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use super::SecurityRefusal;
 use crate::command::SecurityChange;
-use crate::feature::{ENDS_LOGINS, FeatureLevel};
+use crate::feature::{ENDS_LOGINS, FeatureLevel, SHARES_TOKENS};
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
 use crate::limits::{
     RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX, SECURITY_ISSUERS_MAX, SECURITY_ROLES_MAX, SECURITY_TOKENS_MAX,
     SECURITY_USERS_MAX,
 };
 use crate::security::{ADMIN, ClusterRight, Directory, EVERYONE, Issuer, Limits, Role, Rule, Token, User};
+use crate::share::has_room;
 
 /// How long an expired token is kept at least, log time.
 const EXPIRED_TOKENS_KEPT_US: u64 = 24 * 3600 * 1_000_000;
@@ -147,7 +148,7 @@ impl Directory {
                     true => self.long_expired(now_us),
                     false => Vec::new(),
                 };
-                if self.tokens().len() - expired.len() >= SECURITY_TOKENS_MAX {
+                if !self.has_room_for_token(&token.user, self.tokens().len() - expired.len(), level) {
                     return Err(SecurityRefusal::TooMany);
                 }
                 let parent = match &token.parent {
@@ -231,6 +232,19 @@ impl Directory {
         };
         let old = self.tokens().iter().filter(|(_, token)| is_old(token));
         old.map(|(id, _)| Arc::clone(id)).take(EXPIRED_TOKENS_CHUNK).collect()
+    }
+
+    /// Whether the user `name` may have a further token beside the `count` of all users.
+    fn has_room_for_token(&self, name: &str, count: usize, level: FeatureLevel) -> bool {
+        if count < SECURITY_TOKENS_MAX || level < SHARES_TOKENS {
+            return count < SECURITY_TOKENS_MAX;
+        }
+        let tenant_of = |name: &str| self.user(name).and_then(|user| user.tenant.as_ref());
+        let tenant = tenant_of(name);
+        let is_own = |token: &&Arc<Token>| *token.user == *name || tenant.is_some() && tenant_of(&token.user) == tenant;
+        let own = self.tokens().values().filter(is_own).count();
+        has_room(own as u64, count as u64, SECURITY_TOKENS_MAX as u64)
+            || self.administrators().contains(name) && count < 2 * SECURITY_TOKENS_MAX
     }
 
     fn plan_user(

@@ -183,8 +183,7 @@ impl Http {
                 counter("banyan_http_requests", count, "HTTP requests answered.").label("about", about).label("status", status)
             }));
         }
-        let feeds = self.settings.feeds_max.saturating_sub(self.feeds.available_permits());
-        let streams = self.settings.list_streams_max.saturating_sub(self.list_streams.available_permits());
+        let (feeds, streams) = (self.feeds.taken_count(), self.list_streams.taken_count());
         let leases = self.service.lists().lease_count();
         families.add([
             gauge("banyan_http_feeds", feeds, "Change feeds that are open."),

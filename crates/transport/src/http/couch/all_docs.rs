@@ -27,7 +27,7 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
     let (body, memory) = call.json(&scope.http).await?;
     let options = ListOptions::of(body, &call)?;
     let snapshot = scope.complete_snapshot().await?;
-    let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+    let response = output::respond(scope.http.for_stream(), JSON, async move |mut out| {
         out.parameters = Some(memory);
         List {
             snapshot: &snapshot,
@@ -51,7 +51,7 @@ pub(super) async fn queries(scope: Scope, call: Call) -> Answer {
         tokio::task::consume_budget().await;
     }
     let snapshot = scope.complete_snapshot().await?;
-    let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+    let response = output::respond(scope.http.for_stream(), JSON, async move |mut out| {
         out.parameters = Some(memory);
         let mut line = lines();
         out.text(r#"{"results":["#);

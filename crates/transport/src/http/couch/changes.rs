@@ -67,14 +67,14 @@ struct Feed {
 
 pub(super) async fn get(scope: Scope, call: Call) -> Answer {
     let feed = Feed::of(scope, &call).await?;
-    let http = feed.scope.http.shared();
-    let too_many = |_| {
+    let http = feed.scope.http.for_stream();
+    let too_many = || {
         Failure::new(
             ProblemKind::TooManyRequests,
             "This node has too many open feeds. Use another node.",
         )
     };
-    let slot = Arc::clone(&http.feeds).try_acquire_owned().map_err(too_many)?;
+    let slot = http.feeds.try_take(&http.access).ok_or_else(too_many)?;
     let memory = http
         .service
         .budgets()

@@ -39,7 +39,7 @@ struct Wanted {
 pub(super) async fn revs_diff(scope: Scope, call: Call) -> Answer {
     let (offered, memory) = call.json::<BTreeMap<String, Vec<String>>>(&scope.http).await?;
     let snapshot = scope.snapshot()?;
-    let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+    let response = output::respond(scope.http.for_stream(), JSON, async move |mut out| {
         out.parameters = Some(memory);
         let mut comma = commas();
         out.text("{");
@@ -82,7 +82,7 @@ pub(super) async fn bulk_get(scope: Scope, call: Call) -> Answer {
         .map(|wanted| wanted.id.as_str())
         .collect();
     let snapshot = scope.revised_snapshot(&current).await?;
-    let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+    let response = output::respond(scope.http.for_stream(), JSON, async move |mut out| {
         out.parameters = Some(memory);
         let mut line = lines();
         out.text(r#"{"results":["#);

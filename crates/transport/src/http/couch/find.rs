@@ -1,6 +1,5 @@
 //! `_find`: a scan of one snapshot, within limits of time and memory.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_budget::Reservation;
@@ -29,8 +28,9 @@ struct Scan {
 
 pub(super) async fn post(scope: Scope, call: Call) -> Answer {
     let (request, memory) = call.json::<FindRequest>(&scope.http).await?;
-    let slot = Arc::clone(&scope.http.document_streams).try_acquire_owned();
-    let slot = slot.map_err(|_| Failure::unavailable("This node is busy with too many large requests. Try again."))?;
+    let slot = scope.http.document_streams.try_take(&scope.http.access);
+    let slot =
+        slot.ok_or_else(|| Failure::unavailable("This node is busy with too many large requests. Try again."))?;
     let mut scan = Scan {
         snapshot: scope.complete_snapshot().await?,
         find: Find::new(&request)?,
@@ -45,7 +45,7 @@ pub(super) async fn post(scope: Scope, call: Call) -> Answer {
         .await
         .map_err(|_| Find::exceeds(format_args!("scans for at most {} s", SCAN_TIME_MAX.as_secs())))??;
     let end = after_documents(&request, &scan.find, begun.elapsed());
-    let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+    let response = output::respond(scope.http.for_stream(), JSON, async move |mut out| {
         (out.parameters, out.slot) = (Some(memory), Some(slot));
         let mut line = lines();
         out.text(r#"{"docs":["#);

@@ -1,20 +1,19 @@
 //! Responses of any size in constant memory. A short one is sent whole, so an error can still replace it; a longer one becomes a stream.
 
-use std::sync::Arc;
-
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use banyan_api::record::encode_base64;
+use banyan_budget::Slot;
 use banyan_budget::{Busy, Reservation, SMALL_BYTES_MAX};
 use banyan_core::sync::Attachment;
 use banyan_couch::{Part, Parts};
 use banyan_runtime::tasks;
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 
 use super::error::{Answer, CouchError, Result};
-use crate::http::Http;
+use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;
 use crate::http::respond::stream;
 use crate::http::respond::stream::{CHUNK_BYTES, Writer};
@@ -23,19 +22,19 @@ pub(super) const JSON: &str = "application/json";
 
 /// The body of a response.
 pub(super) struct Output {
-    http: Http,
+    http: Caller,
     buffer: Vec<u8>,
     writer: Writer,
     /// Its first message decides the response: the whole body, or `None` for a stream. Taken when the stream begins.
     head: Option<mpsc::Sender<Result<Option<Vec<u8>>>>>,
     /// Limits the number of streams, which may hold a snapshot of the state. A feed brings its own.
-    pub(super) slot: Option<OwnedSemaphorePermit>,
+    pub(super) slot: Option<Slot>,
     /// The memory of the request's body, if the response is produced from it.
     pub(super) parameters: Option<Reservation>,
 }
 
 /// Responds with what `produce` writes.
-pub(super) async fn respond<F>(http: Http, content_type: &str, produce: impl FnOnce(Output) -> F) -> Answer
+pub(super) async fn respond<F>(http: Caller, content_type: &str, produce: impl FnOnce(Output) -> F) -> Answer
 where
     F: Future<Output = Result<Output>> + Send + 'static,
 {
@@ -134,11 +133,10 @@ impl Output {
     /// Sends all that was appended.
     pub(super) async fn flush(&mut self) -> Result<()> {
         if self.slot.is_none() {
-            let slot = Arc::clone(&self.http.document_streams).try_acquire_owned();
-            let slot = slot.inspect_err(|_| self.http.service.budgets().output.note_refusal());
-            self.slot = Some(
-                slot.map_err(|_| Failure::unavailable("This node is sending too many large responses. Try again."))?,
-            );
+            self.slot = Some(self.http.document_streams.try_take(&self.http.access).ok_or_else(|| {
+                self.http.service.budgets().output.note_refusal();
+                Failure::unavailable("This node is sending too many large responses. Try again.")
+            })?);
         }
         // While the status can still report that there is no room.
         drop(self.reserve(self.buffer.len())?);

@@ -33,7 +33,7 @@ pub(super) async fn document(scope: Scope, id: String, call: Call) -> Answer {
         return Ok((StatusCode::NOT_MODIFIED, [(ETAG, tag)]).into_response());
     }
     let parts = snapshot.json(&found, leaf, &shown, ["", "\n"])?;
-    let response = output::respond(scope.http.shared(), JSON, async move |mut out| {
+    let response = output::respond(scope.http.for_stream(), JSON, async move |mut out| {
         out.parts(parts).await.map(|()| out)
     });
     Ok(([(ETAG, tag)], response.await?).into_response())
@@ -63,7 +63,7 @@ pub(super) async fn attachment(scope: Scope, id: &str, name: &str, call: Call) -
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
     let content_type = attachment.content_type.clone();
-    let response = output::respond(scope.http.shared(), &content_type, async move |mut out| {
+    let response = output::respond(scope.http.for_stream(), &content_type, async move |mut out| {
         out.attachment(&attachment).await.map(|()| out)
     });
     Ok((described, confined, response.await?).into_response())
@@ -89,7 +89,7 @@ async fn open_revs(scope: Scope, id: &str, call: &Call) -> Answer {
     let (outer, inner) = (scope.random_id(), scope.random_id());
     let multipart = format!("multipart/mixed; boundary=\"{outer}\"");
     let content_type = if is_multipart { &multipart } else { JSON };
-    let response = output::respond(scope.http.shared(), content_type, async move |mut out| {
+    let response = output::respond(scope.http.for_stream(), content_type, async move |mut out| {
         let (mut comma, mut sent) = (commas(), Vec::new());
         out.text(if is_multipart {
             format!("--{outer}")

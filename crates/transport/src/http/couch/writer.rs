@@ -136,7 +136,7 @@ CouchError::too_large(format!("the document has {bytes} bytes, and with its id m
         let mut attachments = Vec::new();
         for attached in sent {
             // Limits the memory of all requests together.
-            let _turn = self.scope.http.uploads.acquire().await;
+            let _turn = self.scope.http.uploads.take(&self.scope.http.access).await;
             let bytes_max = self.scope.http.settings.attachment_bytes_max;
             let Some(bytes) = attached.decode(bytes_max, |range| self.body.read(range).map_err(CouchError::from))?
             else {

@@ -8,6 +8,7 @@ use banyan_core::state::StateSnapshot;
 use banyan_service::Consistency;
 
 use crate::http::Http;
+use crate::http::access::Caller;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::query::Query;
@@ -78,13 +79,13 @@ impl Read {
 }
 
 /// Returns a snapshot with the consistency that the query requests.
-pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
+pub(crate) async fn read(http: &Caller, query: &Query) -> Result<Read, Failure> {
     let consistency = query.consistency()?;
     let staleness = matches!(consistency, Consistency::Local)
         .then(|| http.service.currency().staleness())
         .flatten();
     let snapshot = http.service.reader().read(consistency).await?;
-    http.service.budgets().space_out_read().await;
+    http.service.budgets().space_out_read(&http.access).await;
     Ok(Read {
         revision_min: match consistency {
             Consistency::Linearizable => snapshot.revision,
@@ -102,13 +103,13 @@ pub(crate) async fn read(http: &Http, query: &Query) -> Result<Read, Failure> {
 }
 
 /// As [`read`], for a handler that needs no other parameter and does not report staleness.
-pub(crate) async fn snapshot(http: &Http, target: &RequestTarget) -> Result<StateSnapshot, Failure> {
+pub(crate) async fn snapshot(http: &Caller, target: &RequestTarget) -> Result<StateSnapshot, Failure> {
     Ok(read(http, &target.query()?).await?.snapshot)
 }
 
 /// Answers a request whose only parameter is its consistency, with what `select` returns for the state.
 pub(crate) async fn respond<T: IntoResponse>(
-    http: &Http,
+    http: &Caller,
     target: &RequestTarget,
     select: impl FnOnce(&StateSnapshot) -> Result<T, Failure>,
 ) -> Answer {

@@ -16,15 +16,14 @@ use axum::response::Response;
 use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
+use banyan_budget::Slot;
 use banyan_core::state::StateSnapshot;
 use banyan_service::changes::{Bounds, ChangeReader, FeedCursor};
 use banyan_service::lists::PAGE_BYTES_MAX;
 use banyan_service::past::Coverage;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::feed::{self, Feed, Format, Reset};
-use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::consistency::{Freshness, Read};
@@ -98,7 +97,9 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
     }
     let filters = query.filters()?;
     http.require_some_of_each(&filters)?;
-    let condition = query.condition(&http.service.budgets().conditions).await?;
+    let condition = query
+        .condition(&http.service.budgets().conditions, &http.access)
+        .await?;
     let read = consistency::read(http, query).await?;
     let last_event_id = match kind {
         Kind::Stream(Format::EventStream) => headers.get("last-event-id").filter(|id| !id.is_empty()),
@@ -207,13 +208,13 @@ fn resume(
 }
 
 /// Reserves one of the feeds that this node may serve at a time.
-pub(crate) fn slot(http: &Http, freshness: Freshness) -> Result<OwnedSemaphorePermit, Failure> {
+pub(crate) fn slot(http: &Caller, freshness: Freshness) -> Result<Slot, Failure> {
     freshness.check(http)?;
     if http.service.drain().is_draining() {
         let reason = "This node is shutting down and accepts no new feeds. Use another node.";
         return Err(Failure::unavailable(reason));
     }
-    http.feeds.clone().try_acquire_owned().map_err(|_| {
+    http.feeds.try_take(&http.access).ok_or_else(|| {
         Failure::new(
             ProblemKind::TooManyRequests,
             "Too many feeds are open on this node. Use another node, or feed=normal.",
@@ -242,8 +243,13 @@ fn too_old(snapshot: &StateSnapshot) -> Failure {
 }
 
 /// Returns one page of the existing changes.
-async fn normal(http: &Http, read: &Read, mut reader: ChangeReader, limit: Option<usize>) -> Result<Response, Failure> {
-    let _turn = http.service.budgets().pages.take_soon().await?;
+async fn normal(
+    http: &Caller,
+    read: &Read,
+    mut reader: ChangeReader,
+    limit: Option<usize>,
+) -> Result<Response, Failure> {
+    let _turn = http.service.budgets().pages.take_soon(&http.access).await?;
     let (page, weight) = page_of(&read.snapshot, &mut reader, limit).await?;
     render::respond(weight, move || page).await
 }
@@ -276,7 +282,7 @@ async fn page_of(
 
 /// Returns one page as soon as there is a change, or an empty one after `timeout`.
 async fn long_poll(
-    http: &Http,
+    http: &Caller,
     mut reader: ChangeReader,
     limit: Option<usize>,
     timeout: Duration,
@@ -286,7 +292,7 @@ async fn long_poll(
     let deadline = Instant::now() + timeout;
     let mut is_last = false;
     loop {
-        let turn = http.service.budgets().feeds.take().await;
+        let turn = http.service.budgets().feeds.take(&http.access).await;
         let (page, weight) = page_of(&snapshot, &mut reader, limit).await?;
         if is_last || !page.items.is_empty() || reader.has_ended() {
             return render::respond(weight, move || page).await;

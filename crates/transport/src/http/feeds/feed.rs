@@ -16,13 +16,12 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::Response;
 use banyan_api::changes::Progress;
 use banyan_api::{EVENT_STREAM, NDJSON};
+use banyan_budget::Slot;
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
 use banyan_service::changes::{Bounds, ChangeReader};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency::Freshness;
 use crate::http::respond::stream::{CHUNK_BYTES, CHUNK_ROWS, Closed, Writer};
@@ -104,7 +103,7 @@ pub(crate) fn stream_of(body: Body, format: Format) -> Response {
 }
 
 /// Streams changes until the limit is reached.
-pub(crate) fn respond(http: &Caller, feed: Feed, reset: Option<Reset>, slot: OwnedSemaphorePermit) -> Response {
+pub(crate) fn respond(http: &Caller, feed: Feed, reset: Option<Reset>, slot: Slot) -> Response {
     spawn(http, feed.format, feed.freshness, slot, |http, writer| async move {
         feed.run(&http, reset, &writer).await
     })
@@ -115,15 +114,15 @@ pub(crate) fn spawn<F>(
     http: &Caller,
     format: Format,
     freshness: Freshness,
-    slot: OwnedSemaphorePermit,
-    run: impl FnOnce(Http, Writer) -> F,
+    slot: Slot,
+    run: impl FnOnce(Caller, Writer) -> F,
 ) -> Response
 where
     F: Future<Output = Result<Infallible, Ended>> + Send + 'static,
 {
     let (writer, body) = stream::body(http);
     let expired = http.access.clone().expired();
-    let http = Http::clone(http);
+    let http = http.for_stream();
     let running = run(http.clone(), writer.clone());
     let streaming = http.service.drain().streaming();
     tasks::spawn(async move {
@@ -146,7 +145,7 @@ where
 
 impl Feed {
     /// Writes changes as they are applied.
-    async fn run(mut self, http: &Http, reset: Option<Reset>, writer: &Writer) -> Result<Infallible, Ended> {
+    async fn run(mut self, http: &Caller, reset: Option<Reset>, writer: &Writer) -> Result<Infallible, Ended> {
         if self.format == Format::EventStream {
             let mut head = RETRY.to_vec();
             head.extend(reset.iter().flat_map(Reset::event));
@@ -186,12 +185,12 @@ impl Feed {
     }
 
     /// Writes the changes that this node has applied. Returns whether there were any.
-    async fn catch_up(&mut self, http: &Http, writer: &Writer) -> Result<bool, Ended> {
+    async fn catch_up(&mut self, http: &Caller, writer: &Writer) -> Result<bool, Ended> {
         let remaining_before = self.remaining;
         let keep_until = Instant::now() + BATCH_SNAPSHOT_TIME_MAX;
         let (mut kept, mut room) = (None, None);
         loop {
-            let turn = http.service.budgets().feeds.take().await;
+            let turn = http.service.budgets().feeds.take(&http.access).await;
             let before = (self.reader.cursor, self.remaining);
             let snapshot = kept.take().unwrap_or_else(|| http.service.reader().local());
             let (chunk, more) = self.next_chunk(&snapshot).await?;

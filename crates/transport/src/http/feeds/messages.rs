@@ -41,7 +41,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap)
         ));
     }
     Freshness::Current.check(&http)?;
-    let Ok(slot) = http.message_streams.clone().try_acquire_owned() else {
+    let Some(slot) = http.message_streams.try_take(&http.access) else {
         let detail = "Too many message streams are open on this node. Use another node, or subscribe over MQTT.";
         return Err(Failure::new(ProblemKind::TooManyRequests, detail));
     };
@@ -82,7 +82,7 @@ impl MessageStream {
         loop {
             let _ = tokio::time::timeout_at(period_end, self.tap.filled()).await;
             http.service.feeds().wait_for_turn().await;
-            let turn = http.service.budgets().feeds.take().await;
+            let turn = http.service.budgets().feeds.take(&http.access).await;
             let ends_period = Instant::now() >= period_end;
             if ends_period {
                 period_end = Instant::now() + PERIOD;

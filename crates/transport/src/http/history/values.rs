@@ -4,7 +4,6 @@ use axum::http::HeaderMap;
 use banyan_api::list::{LIMIT_DEFAULT, ListEnd};
 use banyan_api::past::PastPage;
 use banyan_runtime::blocking;
-use banyan_service::Service;
 use banyan_service::lists::PAGE_BYTES_MAX;
 
 use crate::http::access::Caller;
@@ -23,20 +22,20 @@ pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: H
     let pages = Pages::begin(http.requester(), &query).await?;
     let response = if is_stream {
         ndjson::spawn(&http, |http, writer| {
-            stream(pages, http.service.clone(), limit.unwrap_or(usize::MAX), writer)
+            stream(pages, http, limit.unwrap_or(usize::MAX), writer)
         })?
     } else {
-        let _turn = http.service.budgets().pages.take_soon().await?;
+        let _turn = http.service.budgets().pages.take_soon(&http.access).await?;
         let (page, _) = pages.read(limit.unwrap_or(LIMIT_DEFAULT), PAGE_BYTES_MAX).await?;
         render::respond(usize::MAX, move || page).await?
     };
     Ok(gzip::if_accepted(&headers, list::finish(response, None)))
 }
 
-async fn stream(mut pages: Pages, service: Service, mut remaining: usize, writer: Writer) -> Result<(), Broken> {
-    let mut room = None;
+async fn stream(mut pages: Pages, http: Caller, mut remaining: usize, writer: Writer) -> Result<(), Broken> {
+    let (service, mut room) = (&http.service, None);
     loop {
-        let turn = service.budgets().pages.take().await;
+        let turn = service.budgets().pages.take(&http.access).await;
         let (page, next) = pages.read(remaining.min(LIMIT_DEFAULT), CHUNK_BYTES).await?;
         let count = row_count(&page);
         let is_last = next.is_none() || count == remaining || service.drain().ends_lists();

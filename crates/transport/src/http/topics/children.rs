@@ -47,7 +47,7 @@ async fn answer(http: &Caller, parent: Option<&str>, query: &Query, headers: &He
         None => list::begin(http, listing(parent, query)?, query).await?,
     };
     let shown = query.shown(&http.service, list.listing().values)?;
-    let mut turn = http.service.budgets().pages.take_soon().await?;
+    let mut turn = http.service.budgets().pages.take_soon(&http.access).await?;
     let found = list.next_children(parent, limit, beneath_max, &mut turn).await?;
     let last = found.items.last().filter(|_| found.more && keeps_snapshot);
     let revision = list.revision();
@@ -105,7 +105,7 @@ fn listing(parent: Option<&str>, query: &Query) -> Result<Listing, Failure> {
 /// Continues from a cursor, which must be one of the same topic.
 async fn resume(http: &Caller, cursor: &str, parent: Option<&str>, query: &Query) -> Result<(List, Coverage), Failure> {
     let (own_prefix, own_end) = bounds(parent)?;
-    let cursor = http.service.lists().decode_cursor(cursor).await??;
+    let cursor = http.service.lists().decode_cursor(cursor, &http.access).await??;
     let Listing {
         selection, direction, ..
     } = cursor.listing();

@@ -82,7 +82,7 @@ async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &Hea
         .service
         .writer()
         .deletes()
-        .prepare(delete, cost::EXAMINED_TOPICS_MAX)
+        .prepare(delete, cost::EXAMINED_TOPICS_MAX, &http.access)
         .await?;
     let PreparedDelete { delete, turn: _turn } =
         prepared.ok_or_else(|| cost::too_many_kept(unchanged_since.unwrap_or(0)))?;
@@ -120,7 +120,7 @@ async fn dry_run(
     let mut matching = http.service.lists().start(&http.access, read.snapshot.clone(), listing);
     let (mut deleted, mut kept) = (0, 0);
     let more = 'count: loop {
-        let turn = &mut http.service.budgets().pages.take().await;
+        let turn = &mut http.service.budgets().pages.take(&http.access).await;
         let page = matching.next(LIMIT_DEFAULT, PAGE_BYTES_MAX, Some(turn)).await?;
         for (_, record) in &page.rows {
             if unchanged_since.is_some_and(|since| record.revision() > since) {

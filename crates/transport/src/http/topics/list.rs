@@ -95,7 +95,9 @@ pub(crate) async fn get_root(http: Caller, target: RequestTarget, headers: Heade
     let search = Search {
         name: query.needle("contains")?,
         value: query.needle("value_contains")?,
-        condition: query.condition(&http.service.budgets().conditions).await?,
+        condition: query
+            .condition(&http.service.budgets().conditions, &http.access)
+            .await?,
     };
     let ((list, coverage), read) = match query.get("cursor") {
         Some(cursor) => (resume(&http, cursor, &search, &query).await?, None),
@@ -145,7 +147,7 @@ pub(crate) async fn begin(
 
 /// Continues a list from a cursor. Parameters that the query repeats must match the cursor.
 async fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> Result<(List, Coverage), Failure> {
-    let cursor = http.service.lists().decode_cursor(cursor).await??;
+    let cursor = http.service.lists().decode_cursor(cursor, &http.access).await??;
     if LISTING_PARAMETERS.iter().any(|name| query.get(name).is_some()) {
         let (repeated, continued) = (listing(query)?, cursor.listing());
         let agrees = |name: &str, equal: bool| query.get(name).is_none() || equal;
@@ -170,7 +172,7 @@ async fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> 
 
 /// Returns the next page of a list.
 async fn page(http: &Caller, mut list: List, limit: usize, shown: Shown, coverage: Coverage) -> Answer {
-    let mut turn = http.service.budgets().pages.take_soon().await?;
+    let mut turn = http.service.budgets().pages.take_soon(&http.access).await?;
     let page = list.find_page(limit, &mut turn).await?;
     let next = page.continues_after.as_ref().map(|last| list.cursor_after(last));
     let scanned = list.is_search().then_some(page.scanned as u64);

@@ -12,7 +12,7 @@ use banyan_runtime::tasks;
 use banyan_service::lists::{List, row_bytes};
 use banyan_service::past::Coverage;
 
-use crate::http::Http;
+use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;
 use crate::http::respond::render::Shown;
 use crate::http::respond::stream::{Closed, Writer};
@@ -40,7 +40,7 @@ impl From<Failure> for Broken {
 
 /// Streams `list`, at most `limit` items of it, with what is `shown` of each.
 pub(crate) fn respond(
-    http: &Http,
+    http: &Caller,
     list: List,
     limit: Option<usize>,
     shown: Shown,
@@ -52,11 +52,11 @@ pub(crate) fn respond(
 }
 
 /// Streams the lines of `write` until it ends, the client disconnects, or the node stops.
-pub(crate) fn spawn<F>(http: &Http, write: impl FnOnce(Http, Writer) -> F) -> Result<Response, Failure>
+pub(crate) fn spawn<F>(http: &Caller, write: impl FnOnce(Caller, Writer) -> F) -> Result<Response, Failure>
 where
     F: Future<Output = Result<(), Broken>> + Send + 'static,
 {
-    let Ok(slot) = http.list_streams.clone().try_acquire_owned() else {
+    let Some(slot) = http.list_streams.try_take(&http.access) else {
         http.service.budgets().output.note_refusal();
         return Err(Failure::new(
             ProblemKind::TooManyRequests,
@@ -64,7 +64,7 @@ where
         ));
     };
     let (writer, body) = stream::body(http);
-    let http = http.clone();
+    let http = http.for_stream();
     let writing = write(http.clone(), writer.clone());
     let streaming = http.service.drain().streaming();
     tasks::spawn(async move {
@@ -85,7 +85,7 @@ where
 
 /// Writes every line.
 async fn write_lines(
-    http: &Http,
+    http: &Caller,
     mut list: List,
     limit: Option<usize>,
     shown: Shown,
@@ -95,7 +95,7 @@ async fn write_lines(
     let mut remaining = limit.unwrap_or(usize::MAX);
     let (mut scanned, mut room) = (0, None);
     loop {
-        let mut turn = http.service.budgets().pages.take().await;
+        let mut turn = http.service.budgets().pages.take(&http.access).await;
         // A failure logs an error of the storage.
         let page = list.find_chunk(remaining, &mut turn).await.map_err(Failure::from)?;
         let (count, scanned_after) = (page.rows.len(), scanned + page.scanned as u64);

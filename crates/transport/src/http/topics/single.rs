@@ -87,7 +87,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
     let is_large = |record: TopicRecord| record.as_bytes().len() > SMALL_BYTES_MAX;
     let turn = match moment.is_some() || matches!(form, Form::Record) && read.snapshot.get(topic)?.is_some_and(is_large)
     {
-        true => Some(Box::pin(http.service.budgets().pages.take_soon()).await?),
+        true => Some(Box::pin(http.service.budgets().pages.take_soon(&http.access)).await?),
         false => None,
     };
     // It may have waited for a later state.

@@ -14,7 +14,6 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::{VIEW_NAME, selection};
-use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::consistency::Freshness;
@@ -159,7 +158,7 @@ struct Stream {
 
 impl Stream {
     /// Writes `page` and all that follow. Reports its progress when a copy is complete, and as a heartbeat.
-    async fn run(mut self, mut page: Result<Page, ViewError>, http: Http) -> Result<Infallible, Ended> {
+    async fn run(mut self, mut page: Result<Page, ViewError>, http: Caller) -> Result<Infallible, Ended> {
         if self.format == Format::EventStream {
             self.writer.write(RETRY.to_vec()).await?;
         }

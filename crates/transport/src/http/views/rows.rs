@@ -16,7 +16,6 @@ use banyan_views::Reading;
 use serde::Serialize;
 
 use super::{VIEW_NAME, selection};
-use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::consistency::Read;
@@ -80,7 +79,7 @@ async fn respond(http: &Caller, name: String, subject: Subject, query: &Query, h
         .filter(|limit| !is_stream || *limit < LIMIT_DEFAULT)
         .unwrap_or(LIMIT_DEFAULT);
     let turn = match !counts && reading.wait_for_snapshot().await.map_err(refuse)? {
-        true => Some(http.service.budgets().pages.take_soon().await?),
+        true => Some(http.service.budgets().pages.take_soon(&http.access).await?),
         false => None,
     };
     let start = reading.position();
@@ -157,7 +156,7 @@ type Chunk = (banyan_index::Query, Vec<Item>, Option<Reservation>);
 
 impl Lines {
     /// Writes the `next` items, those that follow them, and the last line.
-    async fn write(mut self, mut next: Chunk, http: Http, writer: Writer) -> Result<(), Broken> {
+    async fn write(mut self, mut next: Chunk, http: Caller, writer: Writer) -> Result<(), Broken> {
         let mut room = None;
         loop {
             let (start, items, turn) = next;
@@ -187,7 +186,10 @@ impl Lines {
                 true => self.remaining -= count,
                 false => self.reading.return_to(start),
             }
-            let (turn, start) = (http.service.budgets().pages.take().await, self.reading.position());
+            let (turn, start) = (
+                http.service.budgets().pages.take(&http.access).await,
+                self.reading.position(),
+            );
             let items = self.reading.next(self.remaining.min(LIMIT_DEFAULT)).await;
             next = (
                 start,

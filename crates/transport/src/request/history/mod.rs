@@ -59,7 +59,7 @@ pub(crate) async fn answer_request(
     let query = Query::of_json(&members, &parameter_names())?;
     let mut limit = query.limit(false)?.unwrap_or(LIMIT_DEFAULT);
     let pages = Pages::begin(requester.clone(), &query).await?;
-    let _turn = requester.service.budgets().pages.take_soon().await?;
+    let _turn = requester.service.budgets().pages.take_soon(&requester.access).await?;
     while limit > 0 {
         let (page, _) = pages.read(limit, bytes_max / 2).await?;
         limit = row_count(&page) / 2;
@@ -81,7 +81,7 @@ pub(crate) fn row_count(page: &PastPage) -> usize {
 impl Pages {
     pub(crate) async fn begin(requester: Requester, query: &Query) -> Result<Self, Failure> {
         let Requester { service, access, .. } = &requester;
-        let (parameters, mut selection, place) = Parameters::parse(query, service).await?;
+        let (parameters, mut selection, place) = Parameters::parse(query, &requester).await?;
         let has_values = parameters.has_values()?;
         let required = match query.topic("topic")? {
             Some(topic) => access.require_topic(Action::Read, &topic),
@@ -92,7 +92,7 @@ impl Pages {
             .as_ref()
             .map_or(query.consistency()?, |_| Consistency::AtLeast(selection.until));
         let snapshot = service.reader().read(consistency).await?;
-        service.budgets().space_out_read().await;
+        service.budgets().space_out_read(&requester.access).await;
         selection.until = selection.until.min(snapshot.revision);
         let readable = access.readable(Some(&selection.filter));
         let values = Values {

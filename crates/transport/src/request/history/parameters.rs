@@ -7,12 +7,12 @@ use banyan_core::keyspace::history::Stamp;
 use banyan_core::position::MessagePosition;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Path;
-use banyan_service::Service;
 use banyan_service::lists::ListError;
 use banyan_service::past::{Place, Selection};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::request::Requester;
 use crate::request::failure::Failure;
 use crate::request::query::Query;
 
@@ -45,14 +45,17 @@ struct Cursor {
 
 impl Parameters {
     /// The parameters of `query` or of its cursor, their selection, and the place of the cursor.
-    pub(super) async fn parse(query: &Query, service: &Service) -> Result<(Self, Selection, Option<Place>), Failure> {
+    pub(super) async fn parse(
+        query: &Query,
+        requester: &Requester,
+    ) -> Result<(Self, Selection, Option<Place>), Failure> {
         let given: Map<_, _> = SELECTING
             .iter()
             .filter_map(|name| Some(((*name).to_owned(), query.get(name)?.into())))
             .collect();
         let Some(text) = query.get("cursor") else {
             let parameters = Self(given);
-            let selection = parameters.selection(service).await?;
+            let selection = parameters.selection(requester).await?;
             return Ok((parameters, selection, None));
         };
         let cursor = decode_base64url(text).and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -75,7 +78,7 @@ impl Parameters {
         let parameters = Self(parameters);
         let selection = Selection {
             until,
-            ..parameters.selection(service).await?
+            ..parameters.selection(requester).await?
         };
         Ok((parameters, selection, Some((TopicName::parse(&topic)?, stamp))))
     }
@@ -85,7 +88,7 @@ impl Parameters {
         Query::of_json(&self.0, &SELECTING)?.flag("values", true)
     }
 
-    async fn selection(&self, service: &Service) -> Result<Selection, Failure> {
+    async fn selection(&self, requester: &Requester) -> Result<Selection, Failure> {
         let query = Query::of_json(&self.0, &SELECTING)?;
         let filter = match (query.filter()?, query.topic("topic")?) {
             (Some(filter), None) => filter,
@@ -127,7 +130,9 @@ impl Parameters {
             until: query.number("until")?.unwrap_or(u64::MAX),
             steps,
             step_offset_us,
-            condition: query.condition(&service.budgets().conditions).await?,
+            condition: query
+                .condition(&requester.service.budgets().conditions, &requester.access)
+                .await?,
             direction: query.direction()?,
         })
     }
