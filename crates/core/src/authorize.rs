@@ -79,7 +79,7 @@ impl Rights {
             | Operation::ChangeSink(_)
             | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
             Operation::Sync(sync) => self.authorize_sync(sync),
-            Operation::Kick(_) => self.require(ClusterRight::Operate),
+            Operation::Kick(_) | Operation::Shed(_) => self.require(ClusterRight::Operate),
             Operation::ChangeGroup(change) => self.require(match **change {
                 ChangeGroup::SetPolicy { .. } => ClusterRight::Admin,
                 ChangeGroup::Skip { .. } => ClusterRight::Operate,

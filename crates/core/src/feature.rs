@@ -197,6 +197,9 @@ pub const LIMITS_SUBSCRIPTIONS: FeatureLevel = FeatureLevel(6);
 /// Users with few tokens get more while others are refused.
 pub const SHARES_TOKENS: FeatureLevel = FeatureLevel(6);
 
+/// The leader may drop the messages that a session or a group does not acknowledge.
+pub const SHEDS_UNACKNOWLEDGED: FeatureLevel = FeatureLevel(6);
+
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);
 

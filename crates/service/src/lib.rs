@@ -20,6 +20,7 @@
 //! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
 //! | [`issuer_keys`] | fetching the keys of identity providers |
 //! | `accounting`, [`counts`] | messages that were delivered, given up or dropped |
+//! | `unacknowledged` | bounds the messages that consumers do not acknowledge |
 //! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
 //! | [`currency`] | the age of this node's state, and the subscribers of a node that is outdated |
 //! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
@@ -71,6 +72,7 @@ mod survey;
 pub mod sys_topics;
 #[cfg(test)]
 mod testing;
+mod unacknowledged;
 pub mod writer;
 
 use std::path::{Path, PathBuf};
@@ -318,6 +320,7 @@ impl Service {
             Arc::clone(&settings.disconnects).keep_reporting(layers.alarms.clone()),
         );
         tasks.spawn("groups", Arc::clone(&parts.groups).keep_watching());
+        tasks.spawn("unacknowledged messages", unacknowledged::keep_bounding(layers.clone()));
         tasks.spawn("load history", Arc::clone(&parts.history).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", Arc::clone(&parts.scheduler).spread());

@@ -13,6 +13,8 @@ pub enum Closing {
     AckTimeout,
     /// An operator has skipped a message that it has.
     Skipped,
+    /// It has lost the messages that it did not acknowledge.
+    Shed,
     /// It has subscriptions, and this node's state is outdated.
     Outdated,
 }
@@ -51,7 +53,7 @@ impl Outbox {
     pub fn close_for(&self, closing: Closing) {
         let reason = match closing {
             Closing::Unproven | Closing::Skipped => ReasonCode::AdministrativeAction,
-            Closing::AckTimeout => ReasonCode::QuotaExceeded,
+            Closing::AckTimeout | Closing::Shed => ReasonCode::QuotaExceeded,
             Closing::Outdated => ReasonCode::UseAnotherServer,
         };
         self.queue.lock().end.close.get_or_insert((reason, Some(closing)));

@@ -225,6 +225,12 @@ impl Replica {
         *self.shared.discard_limits.lock() = limits;
     }
 
+    /// The limits that were [set](Self::set_discard_limits) last.
+    #[must_use]
+    pub fn discard_limits(&self) -> Option<DiscardLimits> {
+        *self.shared.discard_limits.lock()
+    }
+
     /// Tells whether this node's disk is low: then it holds less of its log for followers that catch up.
     pub fn set_disk_low(&self, is_low: bool) {
         self.shared.log_hold.set_disk_low(is_low);

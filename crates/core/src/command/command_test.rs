@@ -263,6 +263,7 @@ fn operations() -> Vec<Operation> {
         }
         .into(),
         SetPresence(None).into(),
+        Shed::Session(Bytes::from_static(b"c")).into(),
         RetryLetters {
             owner: crate::dead_letter::LetterOwner::Sink(name.clone()),
             topics: vec![put().topic],
@@ -825,6 +826,7 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::ChangeGroup(_)
             | Operation::ChangeSink(_)
             | Operation::RetryLetters(_)
+            | Operation::Shed(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),

@@ -260,6 +260,7 @@ impl State {
                 Operation::Connect(connect) => self.connect(&connect, batch, applied),
                 Operation::CaughtUp(caught_up) => self.caught_up(&caught_up),
                 Operation::Kick(kick) => self.kick(&kick, applied),
+                Operation::Shed(shed) => self.shed(&shed, applied),
                 Operation::Security(change) => Ok(self.change_security(&change)),
                 Operation::SetDefaults(set) => Ok(self.set_defaults(set)),
                 Operation::ChangeView(change) => Ok(self.change_view(change)),

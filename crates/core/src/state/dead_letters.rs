@@ -7,7 +7,7 @@ use super::history::Author;
 use super::letter_format::{self, Draft, Opened};
 use super::rows::TopicKey;
 use super::work::ROW_WORK;
-use super::{Applied, ApplyError, Change, Group, Outcome, State};
+use super::{Applied, ApplyError, Change, CloseReason, Group, Outcome, State};
 use crate::command::{Condition, Delete, GiveUp, Put, RetryLetters};
 use crate::dead_letter::{Failure, LetterCause, LetterOwner};
 use crate::feature::{HAS_GROUP_POLICIES, RETRIES_LETTERS};
@@ -66,7 +66,8 @@ impl State {
             self.drop_held(text, position)?;
         }
         if let Some(holder) = holder {
-            self.take_from_member(&holder.client_id, text, position, applied)?;
+            let is_taken = |at, group: Option<&Bytes>| at == position && group == Some(text);
+            self.take_from_session(&holder.client_id, is_taken, CloseReason::Skipped, applied)?;
         }
         Ok(outcome)
     }

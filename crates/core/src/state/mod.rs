@@ -23,6 +23,7 @@
 //! | `transaction` | tests, and several reads and writes at one revision |
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
 //! | `definitions` | members, users, views and the other definitions, as one value |
+//! | `shedding` | drops messages that stay unacknowledged |
 //! | `defaults` | expiry for a subtree |
 //! | `catalog` | the definitions of views |
 //! | `sync` | databases, and the revisions of their documents; jobs and sinks |
@@ -152,6 +153,7 @@ mod security;
 mod session;
 mod shared;
 mod shares;
+mod shedding;
 mod snapshot;
 mod sync;
 mod time_reset;
@@ -212,6 +214,7 @@ pub use self::outcome::{
 pub use self::receiver::Receiver;
 pub use self::retries::Unacknowledged;
 pub use self::security::SecurityRefusal;
+pub use self::shedding::Holding;
 pub use self::snapshot::{ChangeRow, StateSnapshot};
 pub use self::sync::{Databases, Jobs, Sinks, SyncRefusal};
 pub use self::topic_cache::CacheLoad;

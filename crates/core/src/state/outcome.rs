@@ -327,6 +327,8 @@ pub enum CloseReason {
     Kicked,
     /// An operator made a dead letter of a message that the client had.
     Skipped,
+    /// It has lost the messages that it did not acknowledge.
+    Shed,
     /// The node, or this incarnation of it, was declared lost.
     NodeLost,
     /// A command of the client reached the log after its deadline.

@@ -321,6 +321,7 @@ fn close_unless_live(outbox: &Outbox, snapshot: &StateSnapshot) {
 fn close(outbox: &Outbox, reason: CloseReason) {
     outbox.close(match reason {
         CloseReason::Skipped => return outbox.close_for(Closing::Skipped),
+        CloseReason::Shed => return outbox.close_for(Closing::Shed),
         CloseReason::TakenOver => ReasonCode::SessionTakenOver,
         CloseReason::Kicked => ReasonCode::AdministrativeAction,
         CloseReason::NodeLost => ReasonCode::UseAnotherServer,

@@ -36,6 +36,9 @@ impl Task {
             }
             Closing::AckTimeout => "no message of a group was acknowledged within its ack timeout",
             Closing::Skipped => "an operator has skipped a message of a group that the client had",
+            Closing::Shed => {
+                "its unacknowledged messages exceed message_keep_bytes and were dropped; acknowledge each message"
+            }
             Closing::Outdated => {
                 self.insight().cause = Some(Cause::Unavailable);
                 "this node no longer gets the changes of the cluster; connect to another"

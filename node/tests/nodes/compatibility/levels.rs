@@ -6,7 +6,7 @@ use std::num::NonZeroU64;
 use banyan_core::command::{
     ChangeGroup, ChangeHistory, ChangeJob, ChangeSink, ChangeSync, ChangeView, Command, Condition, DeleteFilter, Event,
     JobChange, Kick, Operation, OperationKind, Redirect, RequestKey, RetryLetters, Revert, SecurityChange, SetDefaults,
-    SetPresence, SinkHold, SyncChange, Transaction, ViewChange,
+    SetPresence, Shed, SinkHold, SyncChange, Transaction, ViewChange,
 };
 use banyan_core::feature::{FeatureLevel, LEVELS};
 use banyan_core::metadata::Metadata;
@@ -27,7 +27,7 @@ fn commands() -> Vec<Command> {
         revision: 1,
         change: JobChange::Delete,
     };
-    let operations: [Operation; 13] = [
+    let operations: [Operation; 14] = [
         SecurityChange::SetMode(Mode::Enforce).into(),
         Transaction {
             tests: Vec::new(),
@@ -65,6 +65,7 @@ fn commands() -> Vec<Command> {
         }
         .into(),
         SetPresence(None).into(),
+        Shed::Session("c".into()).into(),
         RetryLetters {
             owner: banyan_core::dead_letter::LetterOwner::Group(name.clone()),
             topics: Vec::new(),

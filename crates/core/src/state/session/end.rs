@@ -79,18 +79,21 @@ impl State {
         Ok(Outcome::SessionChanged)
     }
 
-    /// Takes a message of the group with `text` from a session, as if it were acknowledged, and ends its connection.
-    pub(in crate::state) fn take_from_member(
+    /// Takes messages from a session, as if they were acknowledged, and ends its connection. `is_taken` gets the position of each,
+    /// and the text of its group.
+    pub(in crate::state) fn take_from_session(
         &mut self,
         client_id: &Bytes,
-        text: &Bytes,
-        position: MessagePosition,
+        is_taken: impl Fn(MessagePosition, Option<&Bytes>) -> bool,
+        reason: CloseReason,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         self.change_session(client_id, Outcome::SessionChanged, |session| {
-            session.assigned.remove(&(position, text.clone()));
+            session
+                .assigned
+                .retain(|(position, text), _| !is_taken(*position, Some(text)));
             session.in_flight.retain_mut(|message| {
-                let is_other = message.position != position || message.shared.as_ref() != Some(text);
+                let is_other = !is_taken(message.position, message.shared.as_ref());
                 if !is_other && message.qos == 2 {
                     // The client may hold the packet identifier, so the exchange ends with PUBREL.
                     (message.received, message.shared) = (true, None);
@@ -105,9 +108,14 @@ impl State {
             .get(client_id)
             .filter(|session| session.connection.is_some())
         {
-            applied.closed.extend(closed(&session, CloseReason::Skipped));
+            applied.closed.extend(closed(&session, reason));
             self.end_connection(&session, Session::clone(&session), applied)?;
-            self.announce(client_id, Attendance::Closed(Some(Cause::Kicked)), applied)?;
+            let cause = if reason == CloseReason::Shed {
+                Cause::Limit
+            } else {
+                Cause::Kicked
+            };
+            self.announce(client_id, Attendance::Closed(Some(cause)), applied)?;
         }
         Ok(())
     }

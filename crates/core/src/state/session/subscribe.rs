@@ -64,7 +64,7 @@ impl State {
     }
 
     /// Changes the session of a client. The caller has checked the fence of its connection.
-    pub(super) fn change_session(
+    pub(in crate::state) fn change_session(
         &mut self,
         client_id: &Bytes,
         outcome: Outcome,

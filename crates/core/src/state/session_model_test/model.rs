@@ -157,7 +157,7 @@ impl Model {
                     assert!(self.late.insert(closed.fence), "connection closed twice");
                     continue;
                 }
-                CloseReason::TakenOver | CloseReason::Kicked | CloseReason::Skipped => continue,
+                CloseReason::TakenOver | CloseReason::Kicked | CloseReason::Skipped | CloseReason::Shed => continue,
             }
             let client = self
                 .is_in_force(closed.fence)
