@@ -65,6 +65,7 @@ impl From<Problem> for CliError {
             Some(
                 ProblemKind::TopicNotFound
                 | ProblemKind::DefaultsNotFound
+                | ProblemKind::QuotaNotFound
                 | ProblemKind::HistoryNotFound
                 | ProblemKind::GroupNotFound
                 | ProblemKind::SinkNotFound

@@ -14,6 +14,7 @@ mod commands;
 mod error;
 mod help;
 mod hyphen;
+mod limit;
 mod output;
 mod pace;
 mod progress;

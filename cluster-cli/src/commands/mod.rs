@@ -25,6 +25,7 @@ mod patch;
 mod plural;
 mod presence;
 mod put;
+mod quota;
 mod recover;
 mod security;
 mod session;
@@ -92,6 +93,9 @@ pub(crate) enum Command {
     /// Show and change the default expiry of subtrees
     #[command(subcommand)]
     Defaults(defaults::Commands),
+    /// Show and change the bounds on the size of subtrees
+    #[command(subcommand)]
+    Quota(quota::Commands),
     /// Write values to a file or standard output: as JSON lines, a table or a tree
     Export(export::Export),
     /// Copy values from an export, a table, a JSON tree or an MQTT broker into the cluster
@@ -183,6 +187,7 @@ impl Command {
             Self::History(history) => history.run(client, output),
             Self::View(view) => view.run(client, output),
             Self::Sync(sync) => sync.run(client, output),
+            Self::Quota(quota) => quota.run(client, output),
             Self::Defaults(defaults) => defaults.run(client, output),
             Self::Export(export) => export.run(client, output),
             Self::Import {

@@ -11,6 +11,7 @@
 //! | [`children`] | the next level below a topic |
 //! | [`mod@write`] | answers to writes and deletes |
 //! | [`defaults`] | the default expiry of subtrees |
+//! | [`quota`] | bounds on the values of subtrees |
 //! | [`publish`] | events and their answers |
 //! | [`transaction`] | conditions, operations and results of transactions |
 //! | [`changes`] | the change feed |
@@ -51,6 +52,7 @@ pub mod past;
 pub mod presence;
 pub mod problem;
 pub mod publish;
+pub mod quota;
 pub mod record;
 pub mod rows;
 pub mod schema;

@@ -72,6 +72,8 @@ problem_kinds! {
     RouteNotFound = "route-not-found", 404, "There is no such path";
     /// The topic holds no value.
     TopicNotFound = "topic-not-found", 404, "The topic holds no value";
+    /// The subtree has no quota of its own.
+    QuotaNotFound = "quota-not-found", 404, "The subtree has no quota";
     /// The subtree has no defaults of its own.
     DefaultsNotFound = "defaults-not-found", 404, "The subtree has no defaults";
     /// No history has this name.
@@ -164,6 +166,8 @@ problem_kinds! {
     OutcomeUnknown = "outcome-unknown", 504, "The outcome is not known";
     /// Too few nodes have enough free disk space. The request had no effect.
     InsufficientStorage = "insufficient-storage", 507, "The cluster has no room for this";
+    /// The write would exceed the quota of a subtree. The request had no effect.
+    QuotaExceeded = "quota-exceeded", 507, "The subtree is full";
 }
 
 impl ProblemKind {

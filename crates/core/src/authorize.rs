@@ -74,6 +74,7 @@ impl Rights {
             }
             Operation::Transaction(transaction) => self.authorize_transaction(transaction),
             Operation::SetDefaults(_)
+            | Operation::SetQuota(_)
             | Operation::ChangeHistory(_)
             | Operation::SetPresence(_)
             | Operation::ChangeSink(_)

@@ -118,6 +118,9 @@ pub const RECEIPT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 /// Maximum number of receipts that one entry removes.
 pub const RECEIPT_CHUNK_MAX: u32 = 1_000;
 
+/// Maximum number of subtrees with a quota.
+pub const QUOTAS_MAX: usize = 10_000;
+
 /// Maximum number of subtrees with defaults.
 pub const DEFAULTS_MAX: usize = 10_000;
 

@@ -108,6 +108,8 @@ impl CommandResult {
                 | Outcome::NumberOvertaken
                 | Outcome::TooManyKeys
                 | Outcome::TooManyDefaults
+                | Outcome::TooManyQuotas
+                | Outcome::OverQuota(_)
                 | Outcome::HistoryRefused(_)
                 | Outcome::TooManyViews
                 | Outcome::TooManyPolicies

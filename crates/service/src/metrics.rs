@@ -42,6 +42,7 @@ impl Service {
         self.gather_reads(families);
         self.gather_state(families);
         self.gather_histories(families);
+        self.gather_quotas(families);
         self.gather_sessions(families);
         self.gather_connections(families);
         self.gather_mqtt(families);
@@ -58,6 +59,16 @@ impl Service {
             counter("banyan_log_lines_dropped", log_queue::dropped_count(), "Log lines that were dropped because standard error was closed, full or not read."),
         ]);
         process::gather(families, &self.0.settings.data_dir);
+    }
+
+    fn gather_quotas(&self, families: &mut Families) {
+        let quotas = self.0.layers.replica.definitions().quotas;
+        let parts = quotas.values().flat_map(|row| [(row.bytes, row.quota.bytes), (row.topics, row.quota.topics)]);
+        let fullest = parts.filter_map(|(used, limit)| Some(used as f64 / limit?.get() as f64)).fold(0.0, f64::max);
+        families.add([
+            gauge("banyan_quota_fullest_ratio", fullest, "The used part of the fullest quota; 1 if it is full."),
+            counter("banyan_quota_refusals", quotas.values().map(|row| row.refusals).sum::<u64>(), "Writes that the present quotas have refused."),
+        ]);
     }
 
     fn gather_node(&self, families: &mut Families) {

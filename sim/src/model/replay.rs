@@ -168,6 +168,7 @@ impl Replay {
                 | Item::TendDatabases
                 | Item::TrimHistories
                 | Item::IndexNames
+                | Item::CountQuotas
                 | Item::SweepPresence => {}
                 Item::ResetTime => unreachable!("no simulated operator resets the time"),
                 Item::RaiseLevel(level) => self.feature_level = self.feature_level.max(level),

@@ -1,15 +1,13 @@
 //! `banyanctl role`: named lists of rules, and the limits of their users.
 
-use std::num::NonZeroU64;
-
 use banyan_api::security::{Role, RoleLimits, RoleSettings};
-use banyan_settings::parse_bytes;
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 
 use super::{change, fetch_all, path, remove, report, warn};
 use crate::client::{Call, Client};
 use crate::error::CliError;
+use crate::limit::{self, Limit};
 use crate::output::{Output, bytes_text, counted};
 
 /// Subcommands of `role`.
@@ -48,59 +46,26 @@ pub(crate) enum Commands {
 #[group(required = true)]
 pub(crate) struct LimitChanges {
     /// MQTT sessions in the whole cluster, with or without a connection; or `none`
-    #[arg(long, value_name = "NUMBER", value_parser = number)]
+    #[arg(long, value_name = "NUMBER", value_parser = limit::number)]
     sessions: Option<Limit>,
     /// Writes and events at each node, such as 10/s; or `none`
-    #[arg(long, value_name = "RATE", value_parser = rate)]
+    #[arg(long, value_name = "RATE", value_parser = limit::rate)]
     writes: Option<Limit>,
     /// Their bytes at each node, such as 64K/s; or `none`
-    #[arg(long, value_name = "RATE", value_parser = bytes)]
+    #[arg(long, value_name = "RATE", value_parser = limit::size_rate)]
     bytes: Option<Limit>,
     /// Subscriptions of each session; or `none`
-    #[arg(long, value_name = "NUMBER", value_parser = number)]
+    #[arg(long, value_name = "NUMBER", value_parser = limit::number)]
     subscriptions: Option<Limit>,
     /// Shared subscriptions of each session; or `none`
-    #[arg(long, value_name = "NUMBER", value_parser = number)]
+    #[arg(long, value_name = "NUMBER", value_parser = limit::number)]
     groups: Option<Limit>,
     /// New MQTT connections at each node, such as 1/s; or `none`
-    #[arg(long, value_name = "RATE", value_parser = rate)]
+    #[arg(long, value_name = "RATE", value_parser = limit::rate)]
     connects: Option<Limit>,
     /// Filters in SUBSCRIBE packets at each node, such as 5/s; or `none`
-    #[arg(long, value_name = "RATE", value_parser = rate)]
+    #[arg(long, value_name = "RATE", value_parser = limit::rate)]
     subscribes: Option<Limit>,
-}
-
-/// `None` removes a limit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Limit(Option<NonZeroU64>);
-
-impl Limit {
-    fn parse(text: &str, number: Option<u64>, example: &str) -> Result<Self, String> {
-        match number.and_then(NonZeroU64::new) {
-            None if text != "none" => Err(format!("write {example}, at least 1; or none")),
-            limit => Ok(Self(limit)),
-        }
-    }
-}
-
-fn number(text: &str) -> Result<Limit, String> {
-    Limit::parse(text, text.parse().ok(), "a whole number")
-}
-
-fn rate(text: &str) -> Result<Limit, String> {
-    Limit::parse(
-        text,
-        text.trim_end_matches("/s").parse().ok(),
-        "a whole number a second such as 10/s",
-    )
-}
-
-fn bytes(text: &str) -> Result<Limit, String> {
-    Limit::parse(
-        text,
-        parse_bytes(text.trim_end_matches("/s")),
-        "a size a second such as 64K/s",
-    )
 }
 
 impl LimitChanges {

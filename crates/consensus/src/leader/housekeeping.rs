@@ -132,6 +132,9 @@ impl Housekeeper {
         if state.names_due() {
             entry.push_item(&Item::IndexNames);
         }
+        if state.quotas_due() {
+            entry.push_item(&Item::CountQuotas);
+        }
         if let Some(limits) = limits {
             self.lose_nodes(&state, limits.node_lost, clock.led_since, &mut entry);
         }

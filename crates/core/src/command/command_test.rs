@@ -263,6 +263,11 @@ fn operations() -> Vec<Operation> {
         }
         .into(),
         SetPresence(None).into(),
+        SetQuota {
+            topic: put().topic,
+            quota: Some(Quota::default()),
+        }
+        .into(),
         Shed::Session(Bytes::from_static(b"c")).into(),
         RetryLetters {
             owner: crate::dead_letter::LetterOwner::Sink(name.clone()),
@@ -827,6 +832,7 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::ChangeSink(_)
             | Operation::RetryLetters(_)
             | Operation::Shed(_)
+            | Operation::SetQuota(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),

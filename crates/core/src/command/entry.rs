@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{Batch, MemberChange};
-use crate::feature::{FeatureLevel, HAS_HISTORY, HAS_NAMES, HAS_SYNC, HAS_TRANSACTIONS, RESETS_TIME};
+use crate::feature::{FeatureLevel, HAS_HISTORY, HAS_NAMES, HAS_QUOTAS, HAS_SYNC, HAS_TRANSACTIONS, RESETS_TIME};
 use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
@@ -23,6 +23,7 @@ const TRIM_HISTORIES: u8 = 11;
 const SWEEP_PRESENCE: u8 = 12;
 const INDEX_NAMES: u8 = 13;
 const RESET_TIME: u8 = 14;
+const COUNT_QUOTAS: u8 = 15;
 const RAISE_LEVEL: u8 = 16;
 const MEMBER_CHANGE: u8 = 17;
 
@@ -84,6 +85,8 @@ pub enum Item {
     SweepPresence,
     /// Add some of the topics that are older than the index of names to it.
     IndexNames,
+    /// Count some of the values that are older than the quota of their subtree.
+    CountQuotas,
     /// Set log time to the time of this entry, although that is earlier. The entry has no other item.
     ResetTime,
     /// Drop the receipts of idempotency keys that are old enough.
@@ -110,6 +113,7 @@ impl Item {
             Self::TendDatabases => HAS_SYNC,
             Self::TrimHistories | Self::SweepPresence => HAS_HISTORY,
             Self::IndexNames => HAS_NAMES,
+            Self::CountQuotas => HAS_QUOTAS,
             Self::ResetTime => RESETS_TIME,
             _ => FeatureLevel::FIRST,
         }
@@ -171,6 +175,7 @@ impl EntryBuilder {
             Item::TrimHistories => self.push_body(TRIM_HISTORIES, |_| {}),
             Item::SweepPresence => self.push_body(SWEEP_PRESENCE, |_| {}),
             Item::IndexNames => self.push_body(INDEX_NAMES, |_| {}),
+            Item::CountQuotas => self.push_body(COUNT_QUOTAS, |_| {}),
             Item::ResetTime => self.push_body(RESET_TIME, |_| {}),
             Item::DropReceipts { limit } => {
                 self.push_body(DROP_RECEIPTS, |out| out.extend_from_slice(&limit.to_be_bytes()));
@@ -247,7 +252,7 @@ impl Entry {
     pub fn may_take_long(&self) -> bool {
         self.items().map_while(Result::ok).any(|item| match item {
             Item::Batch(batch) => Batch::parse(batch).is_ok_and(|batch| batch.may_take_long()),
-            Item::TendDatabases | Item::IndexNames => true,
+            Item::TendDatabases | Item::IndexNames | Item::CountQuotas => true,
             _ => false,
         })
     }
@@ -301,6 +306,7 @@ impl Items<'_> {
             TRIM_HISTORIES => Item::TrimHistories,
             SWEEP_PRESENCE => Item::SweepPresence,
             INDEX_NAMES => Item::IndexNames,
+            COUNT_QUOTAS => Item::CountQuotas,
             RESET_TIME => Item::ResetTime,
             DROP_RECEIPTS => Item::DropReceipts { limit: body.u32()? },
             RAISE_LEVEL => {

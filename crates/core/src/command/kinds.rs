@@ -4,11 +4,11 @@ use super::body::Body;
 use super::{
     CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSync, ChangeView, Connect, Delete,
     DeleteFilter, Disconnect, Event, Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults,
-    SetPresence, Shed, Subscribe, Transaction, Unsubscribe,
+    SetPresence, SetQuota, Shed, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{
-    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS,
-    Need, RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
+    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS,
+    HAS_VIEWS, Need, RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -180,4 +180,6 @@ operations! {
     26 => RetryLetters(Box<RetryLetters>), "retry letters", Operator, Need::of(RETRIES_LETTERS, "sending a dead letter again");
     /// Drop the unacknowledged messages of a session or a group.
     27 => Shed(Box<Shed>), "shed", Node, Need::of(SHEDS_UNACKNOWLEDGED, "dropping unacknowledged messages");
+    /// Set the quota of a subtree.
+    28 => SetQuota(SetQuota), "set quota", Operator, Need::of(HAS_QUOTAS, "a quota");
 }

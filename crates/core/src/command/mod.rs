@@ -12,7 +12,8 @@
 //! Entry      version=1 u8 | time_us u64 | item*
 //! item       kind u8 | length u32 | body                 1 Batch, 2 OpenOrigin, 3 Expire, 4 Compact, 5 EndDue, 6 LoseNode,
 //!                                                        7 Trim, 8 Assign, 9 DropReceipts, 10 TendDatabases, 11 TrimHistories,
-//!                                                        12 SweepPresence, 13 IndexNames, 14 ResetTime, 16 RaiseLevel, 17 MemberChange
+//!                                                        12 SweepPresence, 13 IndexNames, 14 ResetTime, 15 CountQuotas, 16 RaiseLevel,
+//!                                                        17 MemberChange
 //! Batch      version u8 | node_id u64 | incarnation u64 | sequence u64 | deadline_us u64 | count u32 | command*
 //!            | rules u64 in version 2; 0 in version 1
 //! command    length u32 | (key | party?)? | sender? | kind u8 | body
@@ -100,6 +101,7 @@ mod member;
 mod operation;
 mod presence;
 mod progress;
+mod quota;
 mod security;
 mod sender;
 mod shed;
@@ -127,6 +129,7 @@ pub use letters::{GiveUp, RetryLetters};
 pub use member::{MemberChange, MemberGoal, TokenHash};
 pub use presence::{ASSIGNED_CLIENT_ID_PREFIX, Presence, SetPresence};
 pub use progress::{CaughtUp, Progress, Release, Sent};
+pub use quota::{Quota, SetQuota};
 pub use security::{ChangeSecurity, Rehash, SecurityChange};
 pub use sender::{Command, RequestKey, Sender};
 pub use shed::Shed;

@@ -18,6 +18,8 @@ pub enum KeyKind {
     Catalog = 0x0B,
     /// The setting of presence.
     Presence = 0x0C,
+    /// The quota of a subtree.
+    Quota = 0x0D,
     /// Index: the names of records and tombstones, by their levels.
     Name = 0x0F,
     /// A topic's record.
@@ -52,7 +54,7 @@ pub enum KeyKind {
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
@@ -60,6 +62,7 @@ impl KeyKind {
         Self::Defaults,
         Self::Catalog,
         Self::Presence,
+        Self::Quota,
         Self::Name,
         Self::Topic,
         Self::Tombstone,

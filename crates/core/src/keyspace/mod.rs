@@ -11,6 +11,7 @@
 //! | 0x0A Defaults | stored topic | [`crate::command::Defaults`] | they are set | [`defaults`] |
 //! | 0x0B Catalog | name of a view | [`DefinedView`](catalog::DefinedView) | the view is defined | [`catalog`] |
 //! | 0x0C Presence | none | [`PresenceRow`](presence::PresenceRow) | presence is on, or its topics are being deleted | [`presence`] |
+//! | 0x0D Quota | stored topic | [`quota::QuotaRow`] | it is set | [`quota`] |
 //! | 0x0F Name | list, stored topic | empty | the topic has a record or a tombstone, from feature level 5 on | [`name`] |
 //! | 0x10 Topic | stored topic | [`TopicRecord`] | the topic holds a value | [`topic`], [`record`] |
 //! | 0x11 Tombstone | stored topic | [`Tombstone`] | the topic was deleted recently | [`tombstone`] |
@@ -51,6 +52,7 @@ pub(crate) mod name_search;
 pub mod origin;
 pub mod plan;
 pub mod presence;
+pub mod quota;
 pub mod receipt;
 pub mod record;
 pub(crate) mod remaining;

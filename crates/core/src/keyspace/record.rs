@@ -19,7 +19,7 @@
 use bytes::{BufMut, Bytes};
 
 use super::buffer::shared_buffer;
-use crate::limits::METADATA_BYTES_MAX;
+use crate::limits::{METADATA_BYTES_MAX, PACKET_BYTES_LIMIT};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
 use crate::wire::{DecodeError, FieldReader};
@@ -88,9 +88,21 @@ pub struct RecordHead {
     pub expires_at_us: Option<u64>,
     /// QoS of the PUBLISH, 0 to 2.
     pub qos: u8,
+    /// Size of its metadata and payload. Three bytes fit into the padding.
+    content_bytes: [u8; 3],
 }
 
+// A patch can double a value.
+const _: () = assert!(2 * PACKET_BYTES_LIMIT as usize + METADATA_BYTES_MAX < 1 << 24);
+
 impl RecordHead {
+    /// Size of the metadata and the payload, bytes.
+    #[must_use]
+    pub const fn content_bytes(&self) -> u64 {
+        let [high, middle, low] = self.content_bytes;
+        u32::from_be_bytes([0, high, middle, low]) as u64
+    }
+
     /// The position of the record among all messages.
     #[must_use]
     pub const fn position(&self) -> MessagePosition {
@@ -141,7 +153,9 @@ impl TopicRecord {
     /// The fixed-size fields.
     #[must_use]
     pub fn head(&self) -> RecordHead {
+        let [_, content_bytes @ ..] = ((self.metadata_bytes().len() + self.payload_bytes().len()) as u32).to_be_bytes();
         RecordHead {
+            content_bytes,
             revision: self.revision(),
             ordinal: self.ordinal(),
             created_revision: self.created_revision(),

@@ -115,6 +115,7 @@ impl State {
                 Item::TrimHistories => self.trim_histories()?,
                 Item::SweepPresence => self.sweep_presence(&mut applied)?,
                 Item::IndexNames => self.index_names()?,
+                Item::CountQuotas => self.count_quotas()?,
                 Item::ResetTime => {
                     self.reset_time(entry.time_us());
                     before.log_time_us = entry.time_us();
@@ -136,6 +137,7 @@ impl State {
         self.settle_groups()?;
         self.settle_sessions();
         self.settle_histories()?;
+        self.settle_quotas()?;
         self.read_ahead.clear();
         applied.fates = std::mem::take(&mut self.scratch.fates);
         invariants::assert_entry(&before, &self.position, &applied);
@@ -263,6 +265,7 @@ impl State {
                 Operation::Shed(shed) => self.shed(&shed, applied),
                 Operation::Security(change) => Ok(self.change_security(&change)),
                 Operation::SetDefaults(set) => Ok(self.set_defaults(set)),
+                Operation::SetQuota(set) => self.set_quota(set),
                 Operation::ChangeView(change) => Ok(self.change_view(change)),
                 Operation::ChangeHistory(change) => Ok(self.change_history(change)),
                 Operation::SetPresence(set) => self.set_presence(set, applied),
@@ -270,7 +273,7 @@ impl State {
                 Operation::ChangeSink(change) => self.change_sink(*change, applied),
                 Operation::RetryLetters(retry) => self.retry_letters(&retry, applied),
                 Operation::Sync(sync) => self.change_sync(*sync, applied),
-                write => self.write(write, applied),
+                write => self.write_within_quotas(write, applied),
             };
         };
         let Some(client_id) = self.sessions.client_of(fence) else {
@@ -289,7 +292,7 @@ impl State {
             (Operation::Progress(progress), _) => self.progress(&client_id, &progress, applied),
             (write, packet_id) => self.by_author(Author::Connection(fence), |state| match packet_id {
                 Some(packet_id) => state.receive(&client_id, packet_id, write, applied),
-                None => state.write(write, applied),
+                None => state.write_within_quotas(write, applied),
             }),
         }
     }

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use super::defaults::DefaultsByTopic;
-use super::{Databases, Histories, Jobs, Members, OpenError, Sinks, State, StateSnapshot};
-use super::{catalog, defaults, security, session, sync};
+use super::{Databases, Histories, Jobs, Members, OpenError, Quotas, Sinks, State, StateSnapshot};
+use super::{catalog, defaults, quotas, security, session, sync};
 use crate::command::Presence;
 use crate::keyspace::catalog::Catalog;
 use crate::keyspace::presence::PresenceRow;
@@ -26,6 +26,8 @@ pub struct Definitions {
     pub directory: Arc<Directory>,
     /// The defaults of subtrees, by the root of each.
     pub defaults: DefaultsByTopic,
+    /// The quotas of subtrees, with their use.
+    pub quotas: Quotas,
     /// The definitions of views. Each change replaces the [`Arc`].
     pub catalog: Arc<Catalog>,
     /// The databases, with their settings and the positions of their documents.
@@ -47,6 +49,7 @@ impl Definitions {
             members: Arc::new(Members::read(rows)?),
             directory: Arc::new(security::read_directory(rows)?),
             defaults: defaults::read(rows)?,
+            quotas: quotas::read(rows)?,
             catalog: catalog::read(rows)?,
             databases: Databases::read(rows)?,
             jobs: sync::read_jobs(rows, Table::Job)?,

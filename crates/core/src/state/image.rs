@@ -29,6 +29,7 @@ use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::presence::PresenceRow;
+use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::security::SecurityRow;
 use crate::keyspace::tombstone::tombstone_age_key;
 use crate::keyspace::{FormatError, KeyKind, OriginRow, Tombstone, TopicRecord, history};
@@ -63,6 +64,7 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Group
         | KeyKind::Message
         | KeyKind::Defaults
+        | KeyKind::Quota
         | KeyKind::Catalog
         | KeyKind::Receipt
         | KeyKind::Presence
@@ -323,6 +325,7 @@ fn validate(key: &Bytes, value: &Bytes) -> Result<(), ImageError> {
         Some(KeyKind::Security) => drop(SecurityRow::parse(key, value)?),
         Some(KeyKind::Presence) => drop(PresenceRow::parse(value)?),
         Some(KeyKind::History) => history::validate(key, value)?,
+        Some(KeyKind::Quota) => drop(QuotaRow::parse(key, value)?),
         Some(KeyKind::Defaults) => drop(parse_defaults(key, value)?),
         Some(KeyKind::Catalog) => drop(DefinedView::parse(key, value)?),
         Some(KeyKind::Group) if key.starts_with(&BACKLOG_PREFIX) => drop(BacklogRow::parse(key, value)?),

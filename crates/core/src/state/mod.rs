@@ -23,6 +23,7 @@
 //! | `transaction` | tests, and several reads and writes at one revision |
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
 //! | `definitions` | members, users, views and the other definitions, as one value |
+//! | `quotas` | bounds on the values of a subtree |
 //! | `shedding` | drops messages that stay unacknowledged |
 //! | `defaults` | expiry for a subtree |
 //! | `catalog` | the definitions of views |
@@ -143,6 +144,7 @@ mod origin;
 mod outcome;
 mod policies;
 mod positions;
+mod quotas;
 mod receipt;
 mod receiver;
 mod recent;
@@ -209,8 +211,9 @@ pub use self::matches::Search;
 pub use self::members::{Admission, EnterRefusal, Members};
 pub use self::outcome::{
     Assigned, Assignment, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition,
-    OriginOpened, Outcome,
+    OriginOpened, Outcome, OverQuota,
 };
+pub use self::quotas::Quotas;
 pub use self::receiver::Receiver;
 pub use self::retries::Unacknowledged;
 pub use self::security::SecurityRefusal;

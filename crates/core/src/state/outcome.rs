@@ -103,6 +103,10 @@ pub enum Outcome {
     },
     /// No further subtree can have defaults.
     TooManyDefaults,
+    /// The most subtrees that may have a quota have one.
+    TooManyQuotas,
+    /// The write would exceed a quota. Nothing has changed.
+    OverQuota(Box<OverQuota>),
     /// No further view, or none with a function, can be defined.
     TooManyViews,
     /// No further group can have a policy.
@@ -302,6 +306,18 @@ impl DeleteCause {
             Self::Expired { at_us } => Some(at_us),
         }
     }
+}
+
+/// The quota that a write would exceed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the subtree {root} may hold {limit} {unit}; delete values there, or have its quota raised")]
+pub struct OverQuota {
+    /// The root of its subtree.
+    pub root: String,
+    /// The limit that is reached.
+    pub limit: u64,
+    /// `bytes` or `topics`.
+    pub unit: &'static str,
 }
 
 /// A connection that the state has ended without a request of its node, or from which only the end is still accepted,

@@ -9,6 +9,7 @@
 //! - a record that expires has one row in the index of expiry;
 //! - a superseded record is stored as a message if a session waits for it (see [`super::messages`]);
 //! - a write enters the history of its topic, as a deletion does in [`State::bury`] (see [`super::history`]);
+//! - a record counts in the quotas above it (see [`super::quotas`]);
 //! - what was read ahead of a topic is forgotten when the topic changes (see [`super::lookups`]).
 
 use bytes::Bytes;
@@ -199,6 +200,7 @@ impl State {
         self.read_ahead.remove(key.stored());
         self.record_change(topic, &key, current, || Version::current(record.clone()))?;
         let new = StoredRecord::of(&key, record);
+        self.use_quotas(topic, &key, current, Some(&new.head));
         let (old_hash, expired_at_us) = match current {
             Current::Record(old) => {
                 self.keep_superseded(topic, &key, &old.head)?;
@@ -241,6 +243,7 @@ impl State {
         tombstone: &Tombstone,
     ) -> Result<(), ApplyError> {
         self.read_ahead.remove(key.stored());
+        self.use_quotas(topic, key, current, None);
         let stored = key.bytes.slice(1..);
         match current {
             Current::Record(old) => {

@@ -115,12 +115,13 @@ impl State {
 /// Kinds of rows in the digest of topics, in addition to origins.
 const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
-/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, views, receipts, databases,
+/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, quotas, views, receipts, databases,
 /// presence and histories.
-const OF_SESSIONS: [KeyKind; 13] = [
+const OF_SESSIONS: [KeyKind; 14] = [
     KeyKind::Member,
     KeyKind::Security,
     KeyKind::Defaults,
+    KeyKind::Quota,
     KeyKind::Catalog,
     KeyKind::Session,
     KeyKind::Subscription,

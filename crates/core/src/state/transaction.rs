@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::matches::Search;
+use super::quotas::Planned;
 use super::rows::{Current, TopicKey};
 use super::write::MissingExpiry;
 use super::{Applied, ApplyError, Outcome, State};
@@ -59,6 +60,16 @@ enum ReadyStep {
     Patched(Put),
     Get(TopicName),
     List(ListStep),
+}
+
+impl ReadyStep {
+    fn planned(&self) -> Vec<Planned<'_>> {
+        match self {
+            Self::Write(write) => Planned::of(write),
+            Self::Patched(put) => vec![Planned::value(&put.topic, &put.metadata, &put.payload)],
+            Self::Get(_) | Self::List(_) => Vec::new(),
+        }
+    }
 }
 
 impl Patch {
@@ -159,6 +170,9 @@ impl State {
                     }
                 }
             });
+        }
+        if let Some(refusal) = self.quota_refusal(|| steps.iter().flat_map(ReadyStep::planned).collect())? {
+            return Ok(refusal);
         }
         self.scratch.work.is_weighed = self.position.feature_level >= DELETES_WHOLE;
         let results = self.run_steps(steps, sight, applied)?;

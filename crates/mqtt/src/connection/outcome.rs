@@ -91,6 +91,7 @@ impl From<ProposeResult> for Verdict {
                 ReasonCode::QuotaExceeded,
                 "too many write-ids and idempotency keys in the last ten minutes".to_owned(),
             ),
+            Outcome::OverQuota(over) => Self::Refused(ReasonCode::QuotaExceeded, format!("quota-exceeded: {over}")),
             Outcome::Fenced => Self::Fenced,
             Outcome::ConditionFailed { current } => refused(format!("condition-failed: current revision {current}")),
             Outcome::TimestampAhead { ahead_us } => {
@@ -114,6 +115,7 @@ impl From<ProposeResult> for Verdict {
             | Outcome::Deferred
             | Outcome::DefaultsChanged { .. }
             | Outcome::TooManyDefaults
+            | Outcome::TooManyQuotas
             | Outcome::HistoryRefused(_)
             | Outcome::Reverted(_)
             | Outcome::TooManyViews

@@ -6,7 +6,7 @@ use std::num::NonZeroU64;
 use banyan_core::command::{
     ChangeGroup, ChangeHistory, ChangeJob, ChangeSink, ChangeSync, ChangeView, Command, Condition, DeleteFilter, Event,
     JobChange, Kick, Operation, OperationKind, Redirect, RequestKey, RetryLetters, Revert, SecurityChange, SetDefaults,
-    SetPresence, Shed, SinkHold, SyncChange, Transaction, ViewChange,
+    SetPresence, SetQuota, Shed, SinkHold, SyncChange, Transaction, ViewChange,
 };
 use banyan_core::feature::{FeatureLevel, LEVELS};
 use banyan_core::metadata::Metadata;
@@ -27,12 +27,17 @@ fn commands() -> Vec<Command> {
         revision: 1,
         change: JobChange::Delete,
     };
-    let operations: [Operation; 14] = [
+    let operations: [Operation; 15] = [
         SecurityChange::SetMode(Mode::Enforce).into(),
         Transaction {
             tests: Vec::new(),
             then: Vec::new(),
             otherwise: Vec::new(),
+        }
+        .into(),
+        SetQuota {
+            topic: topic.clone(),
+            quota: None,
         }
         .into(),
         SetDefaults {

@@ -101,6 +101,10 @@ const REQUESTS: &[Request] = &[
     to("POST", "/v1/transactions")
         .with(r#"{"else":[{"delete":{"topic":"{topic}"}}]}"#)
         .note("that writes"),
+    to("GET", "/v1/quotas"),
+    to("GET", "/v1/quotas/{*topic}").at("/v1/quotas/plant"),
+    to("PUT", "/v1/quotas/{*topic}").at("/v1/quotas/plant").with("{}"),
+    to("DELETE", "/v1/quotas/{*topic}").at("/v1/quotas/plant"),
     to("GET", "/v1/defaults"),
     to("GET", "/v1/defaults/{*topic}").at("/v1/defaults/plant"),
     to("PUT", "/v1/defaults/{*topic}")

@@ -21,9 +21,12 @@ impl State {
         if session.is_some_and(|session| session.inbound.contains(&packet_id)) {
             return Ok(Outcome::Duplicate);
         }
-        let outcome = self.write(operation, applied)?;
+        let outcome = self.write_within_quotas(operation, applied)?;
         match outcome {
-            Outcome::ConditionFailed { .. } | Outcome::TimestampAhead { .. } | Outcome::Deferred => Ok(outcome),
+            Outcome::ConditionFailed { .. }
+            | Outcome::TimestampAhead { .. }
+            | Outcome::OverQuota(_)
+            | Outcome::Deferred => Ok(outcome),
             _ => self.change_session(client_id, outcome, |session| {
                 session.inbound.insert(packet_id);
                 Ok(())

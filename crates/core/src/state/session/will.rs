@@ -118,7 +118,7 @@ impl State {
             }),
         };
         let author = Author::User(credential.map(|credential| credential.user.clone()));
-        self.by_author(author, |state| state.write(operation, applied))
+        self.by_author(author, |state| state.write_within_quotas(operation, applied))
             .map(drop)
     }
 }

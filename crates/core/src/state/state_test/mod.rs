@@ -35,6 +35,7 @@ mod members;
 mod messages;
 mod names;
 mod origins;
+mod quotas;
 mod receipts;
 mod security;
 mod sessions_connect;

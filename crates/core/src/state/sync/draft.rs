@@ -15,6 +15,7 @@ use crate::sync::{Content, Rev};
 use crate::topic::TopicName;
 
 /// A document and its database, with unsaved changes of both.
+#[derive(Clone)]
 pub(super) struct Draft {
     pub(super) database: Database,
     pub(super) topic: TopicName,

@@ -11,6 +11,7 @@ use crate::limits::{HISTORY_REVS, REV_COST_BYTES};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
+use crate::state::quotas::Planned;
 use crate::state::rows::{Current, TopicKey};
 use crate::state::{Applied, ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::sync::{Content, Rev, RevTree};
@@ -42,12 +43,20 @@ impl State {
         let is_resolution = matches!(write, DocumentWrite::Resolve { .. });
         let last = write.revs().last().filter(|last| planted(Bug::P41) && last.is_live);
         let planted_winner = last.map(|last| last.rev.clone());
+        let unwritten = (!self.definitions.quotas.is_empty()).then(|| draft.clone());
         draft.add(write, self.log_time_us());
         let planted_winner = planted_winner.filter(|rev| draft.document.tree.leaf(rev).is_some());
         let winner = planted_winner.or_else(|| draft.live_winner());
         if winner != former {
             let has_arrived = !is_resolution && winner.as_ref().is_some_and(|rev| draft.contents.contains_key(rev));
             let value = winner.map(|rev| self.value_of(&draft, &rev)).transpose()?;
+            // The winner may be a stored revision that had lost so far.
+            let planned = value
+                .iter()
+                .map(|value| Planned::value(&draft.topic, &value.metadata, &value.payload));
+            if let Some((refusal, unwritten)) = self.quota_refusal(|| planned.collect())?.zip(unwritten) {
+                return self.save(unwritten).map(|()| refusal);
+            }
             self.publish(&draft, value, has_arrived, publisher, applied)?;
             draft.stand_for(&self.current(&TopicKey::of(&draft.topic))?);
         }

@@ -48,6 +48,29 @@ fn tombstone_ages(state: &mut State) -> Vec<(MessagePosition, Bytes)> {
         .collect()
 }
 
+/// Each quota has counted exactly the values before the first that it has not.
+fn verify_quotas(snapshot: &StateSnapshot) {
+    for (root, row) in &snapshot.definitions().quotas {
+        let (lower, upper) = crate::keyspace::topic::subtree_range(&crate::topic::TopicName::parse(root).unwrap());
+        let upper = row.uncounted.as_ref().unwrap_or(&upper);
+        let sizes = Vec::from_iter(
+            snapshot
+                .store()
+                .range(&lower, Some(upper), Direction::Ascending)
+                .map(|stored| {
+                    let (key, value) = stored.unwrap();
+                    let record = TopicRecord::parse(value).unwrap();
+                    (key.len() - 1 + record.metadata_bytes().len() + record.payload_bytes().len()) as u64
+                }),
+        );
+        assert_eq!(
+            (row.topics, row.bytes),
+            (sizes.len() as u64, sizes.iter().sum()),
+            "{root}"
+        );
+    }
+}
+
 /// Checks the invariants between two entries: indexes, counts and digest match the topic rows.
 pub(in crate::state) fn verify(state: &mut State) {
     let revision = state.revision();
@@ -58,6 +81,7 @@ pub(in crate::state) fn verify(state: &mut State) {
         (topic_count, tombstone_count)
     );
     verify_notes(state, &snapshot);
+    verify_quotas(&snapshot);
     verify_names(&snapshot);
     verify_messages(state, &snapshot);
     verify_sessions(state, &snapshot);
@@ -258,6 +282,7 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             KeyKind::Catalog => drop(crate::keyspace::catalog::DefinedView::parse(key, value).unwrap()),
             KeyKind::Presence => drop(crate::keyspace::presence::PresenceRow::parse(value).unwrap()),
             KeyKind::History => crate::keyspace::history::validate(key, value).unwrap(),
+            KeyKind::Quota => drop(crate::keyspace::quota::QuotaRow::parse(key, value).unwrap()),
             KeyKind::Defaults => drop(crate::keyspace::defaults::parse_defaults(key, value).unwrap()),
             // Checked by the tests of receipts and documents.
             KeyKind::Receipt | KeyKind::Sync | KeyKind::Secret => {}

@@ -24,7 +24,7 @@ pub(super) fn routes() -> Vec<Route> {
         .explained("Needs `read`, `put` and `delete` for the whole filter. To undo the revision N, send `to` N-1 and `unchanged_since` N.")
         .body::<RevertRequest>(r#"{"filter":"plants/#","to":12,"dry_run":true}"#)
         .returns::<RevertAnswer>()
-        .fails(&[InvalidFilter, InvalidTopic, NoHistory, HistoryTooOld, InsufficientStorage, OutcomeUnknown]);
+        .fails(&[InvalidFilter, InvalidTopic, NoHistory, HistoryTooOld, InsufficientStorage, QuotaExceeded, OutcomeUnknown]);
     let list = call("list_histories", "List histories")
         .with(CONSISTENCY)
         .returns::<HistoryList>();

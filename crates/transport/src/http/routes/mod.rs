@@ -203,12 +203,13 @@ impl Checks {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 12] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 13] {
     [
         ("reads", reads::topics()),
         ("feeds", reads::feeds()),
         ("writes", writes::topics()),
         ("defaults", writes::defaults()),
+        ("quotas", writes::quotas()),
         ("history", history::routes()),
         ("views", views::routes()),
         ("sync", sync::routes()),

@@ -1,8 +1,10 @@
 //! The routes that change topics.
 
 use banyan_api::defaults::{Defaults, DefaultsChanged, DefaultsList, SubtreeDefaults};
+use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::publish::{Publish, PublishAnswer, PublishResult};
+use banyan_api::quota::{Quota, Quotas, SubtreeQuota};
 use banyan_api::transaction::{Transaction, TransactionAnswer};
 use banyan_api::write::{BlindAnswer, DeleteAnswer, DeleteFilterAnswer, PutAnswer};
 use banyan_core::limits::DELETE_FILTER_TOPICS_MAX;
@@ -12,7 +14,7 @@ use super::{ADMIN, DELETE, GET, PATCH, POST, PUT, Route, route};
 use crate::http::access::Needs::ByHandler;
 use crate::http::openapi::Values::{Between, Flag, Number, Text};
 use crate::http::openapi::{Description, Parameter, anything, bytes, call, either, header, query, schema};
-use crate::http::topics::{defaults, delete_filter, patch, publish, single, transactions};
+use crate::http::topics::{defaults, delete_filter, patch, publish, quotas, single, transactions};
 
 const JSON: &str = "application/json";
 
@@ -81,6 +83,33 @@ pub(super) fn topics() -> Vec<Route> {
     ]
 }
 
+pub(super) fn quotas() -> Vec<Route> {
+    const QUOTA: &str = "/v1/quotas/{*topic}";
+    let list = call("list_quotas", "List quotas and their use")
+        .with(CONSISTENCY)
+        .returns::<Quotas>();
+    let get = call("get_quota", "Read the quota of a subtree")
+        .with(&[TOPIC])
+        .with(CONSISTENCY)
+        .returns::<SubtreeQuota>()
+        .fails(&[InvalidTopic, QuotaNotFound]);
+    let change = |id, summary| {
+        let change = call(id, summary).with(&[TOPIC]).returns::<SettingChanged>();
+        change.fails(&[InvalidTopic, UpgradeIncomplete, OutcomeUnknown])
+    };
+    let put = change("put_quota", "Replace the quota of a subtree")
+        .explained("Values that exceed it stay. Each quota above a topic applies to it.")
+        .body::<Quota>(r#"{"bytes":1073741824,"topics":100000}"#)
+        .fails(&[UnsafeChange]);
+    let delete = change("delete_quota", "Delete a quota").fails(&[QuotaNotFound]);
+    vec![
+        route(GET, "/v1/quotas", ADMIN, quotas::list).is(list),
+        route(GET, QUOTA, ADMIN, quotas::get).is(get),
+        route(PUT, QUOTA, ADMIN, quotas::put).leaving_query_to_handler().is(put),
+        route(DELETE, QUOTA, ADMIN, quotas::delete).is(delete),
+    ]
+}
+
 pub(super) fn defaults() -> Vec<Route> {
     let list = call("list_defaults", "List defaults")
         .with(CONSISTENCY)
@@ -129,7 +158,13 @@ fn put_topic(description: Description) -> Description {
         )
         .responds(201, "The topic was created.", &[(JSON, schema::<PutAnswer>)])
         .sets(&[ETAG, REVISION])
-        .fails(&[EmptyPayload, ConditionFailed, TimestampAhead, InsufficientStorage])
+        .fails(&[
+            EmptyPayload,
+            ConditionFailed,
+            TimestampAhead,
+            InsufficientStorage,
+            QuotaExceeded,
+        ])
 }
 
 fn patch_topic(description: Description) -> Description {
@@ -139,7 +174,7 @@ fn patch_topic(description: Description) -> Description {
         .body_as("application/merge-patch+json", anything, r#"{"water":3,"note":null}"#)
         .returns::<PutAnswer>()
         .sets(&[ETAG, REVISION])
-        .fails(&[TopicNotFound, NotJson, ConditionFailed, InsufficientStorage])
+        .fails(&[TopicNotFound, NotJson, ConditionFailed, InsufficientStorage, QuotaExceeded])
 }
 
 fn delete_topic() -> Description {
@@ -197,7 +232,7 @@ fn publish_messages() -> Description {
             "For an array, the results in order.",
             &[(JSON, either::<PublishAnswer, Vec<PublishResult>>)],
         )
-        .fails(&[ConditionFailed, TimestampAhead, InsufficientStorage])
+        .fails(&[ConditionFailed, TimestampAhead, InsufficientStorage, QuotaExceeded])
 }
 
 fn transact() -> Description {
@@ -208,5 +243,12 @@ fn transact() -> Description {
         .explained("Up to 256 operations, all or nothing at one revision. Needs the rights for both branches.")
         .body::<Transaction>(EXAMPLE)
         .returns::<TransactionAnswer>()
-        .fails(&[InvalidFilter, EmptyPayload, TopicNotFound, NotJson, InsufficientStorage])
+        .fails(&[
+            InvalidFilter,
+            EmptyPayload,
+            TopicNotFound,
+            NotJson,
+            InsufficientStorage,
+            QuotaExceeded,
+        ])
 }

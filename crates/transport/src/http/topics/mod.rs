@@ -11,6 +11,7 @@
 //! | `delete_filter` | delete by filter |
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `defaults` | expiry for a subtree |
+//! | `quotas` | bounds on a subtree |
 //! | `transactions` | several reads and writes at one revision |
 //! | `publish` | events and retained messages |
 
@@ -23,5 +24,6 @@ pub(super) mod ndjson;
 pub(super) mod node_topics;
 pub(super) mod patch;
 pub(super) mod publish;
+pub(super) mod quotas;
 pub(super) mod single;
 pub(super) mod transactions;

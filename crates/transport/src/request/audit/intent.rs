@@ -98,6 +98,15 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
             Some(defaults) => format!("defaults of {} set: expiry_s {}", set.topic, or_none(defaults.expiry_s)),
             None => format!("defaults of {} deleted", set.topic),
         }),
+        Operation::SetQuota(set) => setting(match set.quota {
+            Some(quota) => format!(
+                "quota of {} set: bytes {}, topics {}",
+                set.topic,
+                or_none(quota.bytes),
+                or_none(quota.topics)
+            ),
+            None => format!("quota of {} deleted", set.topic),
+        }),
         Operation::ChangeView(view) => setting(match view.change {
             ViewChange::Delete => format!("view {} deleted", view.name),
             _ => format!("view {} set", view.name),

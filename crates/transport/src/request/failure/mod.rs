@@ -3,7 +3,7 @@
 mod conversions;
 
 use banyan_api::problem::{Problem, ProblemKind};
-use banyan_core::limits::{DEFAULTS_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
+use banyan_core::limits::{DEFAULTS_MAX, QUOTAS_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
 use banyan_core::state::{HistoryRefusal, Outcome, PatchError, SyncRefusal};
 use banyan_security::{Access, LoginError, Refused};
 use banyan_service::ProposeError;
@@ -119,6 +119,11 @@ impl Failure {
             Outcome::TooManyKeys => Self::new(
                 ProblemKind::TooManyRequests,
                 "Too many idempotency keys were used in the last ten minutes. Nothing was written; try again later.",
+            ),
+            Outcome::OverQuota(ref over) => Self::new(ProblemKind::QuotaExceeded, sentence(over)),
+            Outcome::TooManyQuotas => Self::new(
+                ProblemKind::UnsafeChange,
+                format!("At most {QUOTAS_MAX} subtrees can have a quota. Delete one."),
             ),
             Outcome::TooManyDefaults => Self::new(
                 ProblemKind::UnsafeChange,

@@ -1,0 +1,68 @@
+//! The quotas of subtrees (kind 0x0D).
+//!
+//! | key | value |
+//! |---|---|
+//! | stored topic | version 1 u8; the [`Quota`] as in its command; bytes u64; topics u64; refusals u64; the first key that is not counted yet, to the end |
+
+use bytes::Bytes;
+
+use super::record::read_versioned;
+use super::topic::{key_of_kind, topic_of_stored};
+use super::{FormatError, KeyKind};
+use crate::command::Quota;
+use crate::topic::TopicName;
+use crate::wire::put_numbers;
+
+const VERSION: u8 = 1;
+
+/// A quota and its use.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct QuotaRow {
+    /// Its limits.
+    pub quota: Quota,
+    /// Bytes of the topics, payloads and properties that are counted.
+    pub bytes: u64,
+    /// The number of values that are counted.
+    pub topics: u64,
+    /// The number of writes that it has refused.
+    pub refusals: u64,
+    /// While the values from before the quota are being counted: the key of the next.
+    pub uncounted: Option<Bytes>,
+}
+
+/// Key of the quota of the subtree `topic`.
+#[must_use]
+pub fn quota_key(topic: &TopicName) -> Bytes {
+    key_of_kind(KeyKind::Quota, topic)
+}
+
+impl QuotaRow {
+    /// The stored form.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let mut out = vec![VERSION];
+        self.quota.encode(&mut out);
+        put_numbers(&mut out, &[self.bytes, self.topics, self.refusals]);
+        out.extend_from_slice(self.uncounted.as_deref().unwrap_or_default());
+        out.into()
+    }
+
+    /// Decodes a row.
+    ///
+    /// # Errors
+    /// The row is malformed.
+    pub fn parse(key: &[u8], value: &Bytes) -> Result<(TopicName, Self), FormatError> {
+        let topic = key.get(1..).and_then(topic_of_stored);
+        let topic = topic.ok_or(FormatError::new("quota", "has a malformed key"))?;
+        let row = read_versioned(value, VERSION, "quota", |reader| {
+            Ok(Self {
+                quota: Quota::decode(reader)?,
+                bytes: reader.u64()?,
+                topics: reader.u64()?,
+                refusals: reader.u64()?,
+                uncounted: Some(Bytes::copy_from_slice(&reader.rest())).filter(|key| !key.is_empty()),
+            })
+        })?;
+        Ok((topic, row))
+    }
+}

@@ -1,0 +1,295 @@
+//! Quotas of subtrees: their use, and the writes that would exceed them. Each quota above a topic applies to it.
+//!
+//! Only the writes of clients are refused, and only those that add to what is exceeded. Presence and dead letters count, and always pass.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU64;
+
+use bytes::Bytes;
+use imbl::OrdMap;
+
+use super::rows::{Current, TopicKey};
+use super::work::SMALL_WORK;
+use super::{Applied, ApplyError, OpenError, Outcome, OverQuota, State};
+use crate::command::{Condition, Operation, SetQuota};
+use crate::keyspace::quota::{QuotaRow, quota_key};
+use crate::keyspace::topic::subtree_range;
+use crate::keyspace::{KeyKind, RecordHead, TopicRecord};
+use crate::limits::QUOTAS_MAX;
+use crate::metadata::Metadata;
+use crate::store::{Direction, StoreSnapshot};
+use crate::topic::TopicName;
+
+/// By the root of the subtree. Cheap to clone.
+pub type Quotas = OrdMap<String, QuotaRow>;
+
+/// What a command may do to a topic.
+pub(super) struct Planned<'a> {
+    topic: &'a TopicName,
+    /// The size of the metadata and the payload; `None` for a deletion.
+    content_bytes: Option<u64>,
+    /// Whether the topic cannot keep its value instead.
+    is_certain: bool,
+}
+
+impl<'a> Planned<'a> {
+    /// A write that may have no effect.
+    pub(super) fn value(topic: &'a TopicName, metadata: &Metadata, payload: &[u8]) -> Self {
+        Self {
+            topic,
+            content_bytes: Some((metadata.as_bytes().len() + payload.len()) as u64),
+            is_certain: false,
+        }
+    }
+
+    /// The changes of `operation`, unless it is a transaction or a delete by filter.
+    pub(super) fn of(operation: &'a Operation) -> Vec<Self> {
+        match operation {
+            Operation::Put(put) => vec![Self {
+                is_certain: put.condition == Condition::None && put.timestamp_us.is_none(),
+                ..Self::value(&put.topic, &put.metadata, &put.payload)
+            }],
+            Operation::Delete(delete) => vec![Self {
+                topic: &delete.topic,
+                content_bytes: None,
+                is_certain: delete.condition == Condition::None && delete.timestamp_us.is_none(),
+            }],
+            Operation::Revert(revert) => {
+                let values = revert
+                    .topics
+                    .iter()
+                    .filter_map(|(topic, value)| Some((topic, value.as_ref()?)));
+                values
+                    .map(|(topic, value)| Self::value(topic, &value.metadata, &value.payload))
+                    .collect()
+            }
+            Operation::Blind(operation) => Self::of(operation),
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// Reads the rows when a state is opened.
+pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Quotas, OpenError> {
+    let (lower, upper) = KeyKind::Quota.range();
+    let rows = snapshot.range(&lower, Some(&upper), Direction::Ascending);
+    rows.map(|row| {
+        let (key, value) = row?;
+        let (topic, row) = QuotaRow::parse(&key, &value)?;
+        Ok((topic.as_str().to_owned(), row))
+    })
+    .collect()
+}
+
+/// The roots of the subtrees that contain `topic`.
+fn roots_of(topic: &TopicName) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(topic.as_str()), |topic| Some(topic.rsplit_once('/')?.0))
+}
+
+/// The bytes and the topics that are added when the content of `topic` changes from `old` to `new`.
+fn growth(topic: &TopicName, old: Option<u64>, new: Option<u64>) -> [i64; 2] {
+    let bytes = |content: Option<u64>| content.map_or(0, |bytes| (topic.len() as u64 + bytes).cast_signed());
+    [
+        bytes(new) - bytes(old),
+        i64::from(new.is_some()) - i64::from(old.is_some()),
+    ]
+}
+
+impl Current {
+    const fn content_bytes(&self) -> Option<u64> {
+        match self {
+            Self::Record(record) => Some(record.head.content_bytes()),
+            Self::Missing | Self::Tombstone(_) => None,
+        }
+    }
+}
+
+impl State {
+    pub(super) fn set_quota(&mut self, SetQuota { topic, quota }: SetQuota) -> Result<Outcome, ApplyError> {
+        let (root, quotas) = (topic.as_str(), &mut self.definitions.quotas);
+        let created = !quotas.contains_key(root);
+        match (quota, created) {
+            (None, true) => return Ok(Outcome::NotFound),
+            (None, false) => drop(quotas.remove(root)),
+            (Some(_), true) if quotas.len() >= QUOTAS_MAX => return Ok(Outcome::TooManyQuotas),
+            (Some(quota), _) => {
+                let new = || QuotaRow {
+                    uncounted: Some(subtree_range(&topic).0),
+                    ..QuotaRow::default()
+                };
+                quotas.entry(root.to_owned()).or_insert_with(new).quota = quota;
+            }
+        }
+        self.touch_quota(root);
+        self.count_for_quota(&topic)?;
+        let revision = self.next_revision();
+        Ok(quota.map_or(Outcome::Deleted { revision }, |_| Outcome::Applied {
+            revision,
+            created,
+        }))
+    }
+
+    fn uncounted_quotas(&self) -> impl Iterator<Item = TopicName> {
+        let uncounted = self
+            .definitions
+            .quotas
+            .iter()
+            .filter(|(_, row)| row.uncounted.is_some());
+        uncounted.filter_map(|(root, _)| TopicName::parse(root).ok())
+    }
+
+    /// Whether a [`CountQuotas`](crate::command::Item::CountQuotas) has work.
+    #[must_use]
+    pub fn quotas_due(&self) -> bool {
+        self.uncounted_quotas().next().is_some()
+    }
+
+    /// Counts the next values that are older than their quota.
+    pub(super) fn count_quotas(&mut self) -> Result<(), ApplyError> {
+        for root in Vec::from_iter(self.uncounted_quotas()) {
+            if !self.is_item_full() {
+                self.count_for_quota(&root)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn count_for_quota(&mut self, root: &TopicName) -> Result<(), ApplyError> {
+        let Some(mut row) = self.definitions.quotas.get(root.as_str()).cloned() else {
+            return Ok(());
+        };
+        let Some(lower) = row.uncounted.take() else {
+            return Ok(());
+        };
+        let (snapshot, (_, upper)) = (self.layer.sorted_snapshot(), subtree_range(root));
+        for stored in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
+            let (key, value) = stored?;
+            if self.is_item_full() {
+                row.uncounted = Some(Bytes::copy_from_slice(&key));
+                break;
+            }
+            self.scratch.work.add(SMALL_WORK + key.len() + value.len());
+            // A key is its topic after the byte of its kind.
+            row.bytes += key.len() as u64 - 1 + TopicRecord::parse(value)?.head().content_bytes();
+            row.topics += 1;
+        }
+        self.definitions.quotas.insert(root.as_str().to_owned(), row);
+        self.touch_quota(root.as_str());
+        Ok(())
+    }
+
+    /// Records that the value with `head`, or a deletion, replaces the `current` state of `topic`.
+    pub(super) fn use_quotas(
+        &mut self,
+        topic: &TopicName,
+        key: &TopicKey,
+        current: &Current,
+        head: Option<&RecordHead>,
+    ) {
+        if self.definitions.quotas.is_empty() {
+            return;
+        }
+        let growth @ [bytes, topics] = growth(topic, current.content_bytes(), head.map(RecordHead::content_bytes));
+        for root in roots_of(topic).filter(|_| growth != [0; 2]) {
+            let is_counted = |row: &QuotaRow| row.uncounted.as_ref().is_none_or(|next| key.bytes < next);
+            if self.definitions.quotas.get(root).is_some_and(is_counted)
+                && let Some(row) = self.definitions.quotas.get_mut(root)
+            {
+                row.bytes = row.bytes.saturating_add_signed(bytes);
+                row.topics = row.topics.saturating_add_signed(topics);
+                self.touch_quota(root);
+            }
+        }
+    }
+
+    /// Applies the write of a client, unless it would exceed a quota.
+    pub(super) fn write_within_quotas(
+        &mut self,
+        operation: Operation,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        match self.quota_refusal(|| Planned::of(&operation))? {
+            Some(refusal) => Ok(refusal),
+            None => self.write(operation, applied),
+        }
+    }
+
+    /// The outcome of a command with the `planned` changes, if they may exceed a quota.
+    pub(super) fn quota_refusal<'a>(
+        &mut self,
+        planned: impl FnOnce() -> Vec<Planned<'a>>,
+    ) -> Result<Option<Outcome>, ApplyError> {
+        let quotas = &self.definitions.quotas;
+        if quotas.is_empty() {
+            return Ok(None);
+        }
+        // The content of each topic now, and the largest that it can have afterwards.
+        let mut sizes = BTreeMap::new();
+        for Planned {
+            topic,
+            content_bytes,
+            is_certain,
+        } in planned()
+        {
+            if roots_of(topic).any(|root| quotas.contains_key(root)) {
+                let old = self.current(&TopicKey::of(topic))?.content_bytes();
+                let (_, new) = sizes.entry(topic).or_insert((old, old));
+                *new = if is_certain {
+                    content_bytes
+                } else {
+                    content_bytes.max(*new)
+                };
+            }
+        }
+        let mut by_root: BTreeMap<&str, [i64; 2]> = BTreeMap::new();
+        for (topic, (old, new)) in sizes {
+            let [bytes, topics] = growth(topic, old, new);
+            for root in roots_of(topic).filter(|root| quotas.contains_key(*root)) {
+                let sum = by_root.entry(root).or_default();
+                *sum = [sum[0] + bytes, sum[1] + topics];
+            }
+        }
+        let over = by_root.into_iter().find_map(|(root, [bytes, topics])| {
+            let row = quotas.get(root)?;
+            let exceeded = |limit: Option<NonZeroU64>, used: u64, added: i64| {
+                limit
+                    .map(NonZeroU64::get)
+                    .filter(|limit| added > 0 && used.saturating_add_signed(added) > *limit)
+            };
+            let of_topics = exceeded(row.quota.topics, row.topics, topics).map(|limit| (limit, "topics"));
+            let (limit, unit) = of_topics.or_else(|| Some((exceeded(row.quota.bytes, row.bytes, bytes)?, "bytes")))?;
+            Some(OverQuota {
+                root: root.to_owned(),
+                limit,
+                unit,
+            })
+        });
+        let Some(over) = over else { return Ok(None) };
+        if let Some(row) = self.definitions.quotas.get_mut(&over.root) {
+            row.refusals += 1;
+        }
+        self.touch_quota(&over.root);
+        Ok(Some(Outcome::OverQuota(Box::new(over))))
+    }
+
+    fn touch_quota(&mut self, root: &str) {
+        if !self.scratch.touched_quotas.contains(root) {
+            self.scratch.touched_quotas.insert(root.to_owned());
+        }
+    }
+
+    /// Writes the rows of the quotas that this entry has changed.
+    pub(super) fn settle_quotas(&mut self) -> Result<(), ApplyError> {
+        while let Some(root) = self.scratch.touched_quotas.pop_first() {
+            let key = quota_key(&TopicName::parse(&root).expect("a root is a topic"));
+            let (old, new) = (
+                self.layer.get(&key)?,
+                self.definitions.quotas.get(&root).map(QuotaRow::encode),
+            );
+            if old != new {
+                self.replace_row(key, old, new);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,84 @@
+//! `/v1/quotas`: bounds on the values of subtrees.
+
+use axum::Json;
+use axum::response::IntoResponse;
+use banyan_api::past::SettingChanged;
+use banyan_api::problem::ProblemKind;
+use banyan_api::quota::{self as api, Quotas, SubtreeQuota};
+use banyan_core::command::{Quota, SetQuota};
+use banyan_core::keyspace::quota::QuotaRow;
+use banyan_core::state::Outcome;
+
+use crate::http::access::Caller;
+use crate::http::extract::consistency;
+use crate::http::extract::json::JsonBody;
+use crate::http::extract::target::RequestTarget;
+use crate::http::respond::problem::{Answer, Failure};
+use crate::request::message::refuse_reserved;
+
+pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
+    consistency::respond(&http, &target, |snapshot| {
+        Ok(Json(Quotas {
+            revision: snapshot.revision,
+            items: snapshot.definitions().quotas.iter().map(render).collect(),
+        }))
+    })
+    .await
+}
+
+pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
+    let topic = target.topic()?;
+    consistency::respond(&http, &target, |snapshot| {
+        let quota = snapshot.definitions().quotas.get_key_value(topic.as_str());
+        quota.map(render).map(Json).ok_or_else(not_found)
+    })
+    .await
+}
+
+pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<api::Quota>) -> Answer {
+    let api::Quota { bytes, topics } = body.read_with_advice(r#"{"bytes":BYTES,"topics":COUNT}"#).await?;
+    target.query()?;
+    set(&http, &target, Some(Quota { bytes, topics })).await
+}
+
+pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
+    set(&http, &target, None).await
+}
+
+async fn set(http: &Caller, target: &RequestTarget, quota: Option<Quota>) -> Answer {
+    let topic = target.topic()?;
+    refuse_reserved(&topic)?;
+    // It would bound only the topics with an empty level there.
+    if quota.is_some() && topic.as_str().ends_with('/') {
+        return Err(Failure::new(
+            ProblemKind::InvalidTopic,
+            "Write the root of the subtree without a slash at its end.",
+        ));
+    }
+    match http.write(SetQuota { topic, quota }).await? {
+        Outcome::Applied { revision, .. } | Outcome::Deleted { revision } => {
+            Ok(Json(SettingChanged { revision }).into_response())
+        }
+        Outcome::NotFound => Err(not_found()),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+fn render((topic, row): (&String, &QuotaRow)) -> SubtreeQuota {
+    let Quota { bytes, topics } = row.quota;
+    SubtreeQuota {
+        topic: topic.clone(),
+        quota: api::Quota { bytes, topics },
+        used_bytes: row.bytes,
+        used_topics: row.topics,
+        counting: row.uncounted.is_some(),
+        refused: row.refusals,
+    }
+}
+
+fn not_found() -> Failure {
+    Failure::new(
+        ProblemKind::QuotaNotFound,
+        "That of an enclosing subtree may apply: list all with GET /v1/quotas.",
+    )
+}
