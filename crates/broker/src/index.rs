@@ -5,7 +5,7 @@ use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use banyan_core::position::MessagePosition;
-use banyan_core::security::is_covered;
+use banyan_core::security::are_covered;
 use banyan_core::small_map::SmallMap;
 use banyan_core::topic::{FilterTrie, SubscriptionFilter, TopicFilter};
 use banyan_mqtt::connection;
@@ -299,7 +299,7 @@ impl Index {
         let former = self.parts_of(id, filter);
         self.subscribe(id, filter, among, options, 0);
         let now = self.parts_of(id, filter);
-        !now.iter().all(|part| is_covered(part, &former))
+        !are_covered(&now, &former)
     }
 
     /// What the client reads of `filter`.

@@ -42,7 +42,7 @@ pub use account::{
 pub use credential::{ANONYMOUS, Claims, Credential, NAME_BYTES_MAX, USER_NAME_BYTES_MAX, is_name, is_user_name};
 pub use directory::{ADMIN, Directory, EVERYONE};
 pub use limits::Limits;
-pub use overlap::{is_covered, meet};
+pub use overlap::{are_covered, is_covered, meet};
 pub use pattern::{FilterPattern, Subject};
 pub use rights::{Rights, RuleSet, deciding_rule};
 pub use rule::{Action, Actions, ClusterRight, ClusterRights, Effect, Rule, RuleError};

@@ -42,6 +42,21 @@ pub fn is_covered(filter: &TopicFilter, filters: &[TopicFilter]) -> bool {
     filters.iter().any(|wide| meet(wide, filter).as_ref() == Some(filter))
 }
 
+/// Whether [`is_covered`] is true for each of `narrow`, at a cost that grows with the sum of both numbers.
+#[must_use]
+pub fn are_covered(narrow: &[TopicFilter], filters: &[TopicFilter]) -> bool {
+    if narrow == filters {
+        return true;
+    }
+    let mut trie = FilterTrie::new();
+    for filter in filters {
+        trie.insert(filter, (), ());
+    }
+    narrow
+        .iter()
+        .all(|filter| trie.any_covering(filter, &mut |(), ()| true))
+}
+
 /// Removes the filters whose topics another one matches too.
 pub(super) fn without_covered(filters: impl IntoIterator<Item = TopicFilter>) -> Vec<TopicFilter> {
     let mut trie = FilterTrie::new();
@@ -98,6 +113,7 @@ mod tests {
             ("c", false),
         ] {
             assert_eq!(is_covered(&filter(text), &wide), expected, "{text}");
+            assert_eq!(are_covered(&[filter(text)], &wide), expected, "{text}");
         }
     }
 

@@ -11,7 +11,7 @@ use banyan_core::authorize::{Denied, Sight};
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::keyspace::Scan;
 use banyan_core::planted::{Bug, planted};
-use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, is_covered};
+use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, are_covered};
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use banyan_runtime::party::{Party, PartyMember};
 use parking_lot::{Mutex, RwLock};
@@ -147,7 +147,7 @@ impl Readable {
         match (&self.among, &former.among) {
             (_, None) => false,
             (None, Some(_)) => true,
-            (Some(now), Some(former)) => !now.iter().all(|filter| is_covered(filter, former)),
+            (Some(now), Some(former)) => !are_covered(now, former),
         }
     }
 

@@ -20,7 +20,7 @@ use banyan_core::keyspace::history::Version;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeRow, ChangeScan, HistoryError, JournalEntry, MatchingChanges, StateSnapshot};
 use banyan_core::store::StoreError;
-use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_core::topic::{FilterTrie, TopicFilter, TopicName};
 use banyan_document::Condition;
 use banyan_index::meets;
 use banyan_runtime::blocking;
@@ -39,6 +39,18 @@ const CHUNK_BYTES: usize = 256 * 1024;
 const INLINE_BYTES_MAX: usize = 64 * 1024;
 /// Interval at which a reader of every change looks for late values, of which no watch is notified.
 const LATE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// With more filters than this, a tree tests a topic.
+const FEW_FILTERS_MAX: usize = 128;
+
+fn tree_of(readable: &Readable) -> Option<FilterTrie<(), ()>> {
+    let filters = readable.filters().filter(|filters| filters.len() > FEW_FILTERS_MAX)?;
+    let mut tree = FilterTrie::new();
+    for filter in filters {
+        tree.insert(filter, (), ());
+    }
+    Some(tree)
+}
 
 /// The size at which a read ends.
 #[derive(Clone, Copy)]
@@ -59,6 +71,10 @@ pub struct ChangeReader {
     access: Arc<Access>,
     /// The part of `filters` that the client could read at the last read.
     readable: Readable,
+    /// The same as a tree, if it has many filters.
+    many: Option<FilterTrie<(), ()>>,
+    /// The revision of the rules from which `readable` follows, once it has read.
+    rules: Option<u64>,
     /// The parts of a record that an item contains.
     shown: Shown,
     /// The condition that values must meet; deletions need not.
@@ -85,7 +101,9 @@ impl ChangeReader {
         Self {
             filters,
             access,
+            many: tree_of(&readable),
             readable,
+            rules: None,
             shown,
             condition: None,
             every: None,
@@ -125,7 +143,8 @@ impl ChangeReader {
     /// and gets everything again.
     pub fn has_ended(&self) -> bool {
         matches!(self.access.permissions(), Permissions::Ended(_))
-            || self.access.readable_of_any(&self.filters).is_wider_than(&self.readable)
+            || self.rules != Some(self.access.revision())
+                && self.access.readable_of_any(&self.filters).is_wider_than(&self.readable)
     }
 
     /// Resolves when its credentials have expired.
@@ -142,15 +161,9 @@ impl ChangeReader {
         out: &mut Vec<ChangeItem>,
     ) -> Result<(usize, bool), HistoryError> {
         let (mut bytes, mut examined) = (0, 0);
-        // A feed may stay open for days: the rules of the moment apply.
-        let readable = self.access.readable_of_any(&self.filters);
-        if readable.is_wider_than(&self.readable) {
+        if !self.follow_rules() {
             // The reader begins again: it has skipped something that it may read now.
             return Ok((0, false));
-        }
-        if readable != self.readable {
-            self.cursor.rules = readable.mark();
-            self.readable = readable;
         }
         if self.every.is_some() {
             return blocking::read(true, || self.read_every(snapshot, bounds, out));
@@ -208,6 +221,39 @@ impl ChangeReader {
         Ok((bytes, false))
     }
 
+    /// A feed may stay open for days: the rules of the moment apply. Returns `false` if they permit more than before.
+    fn follow_rules(&mut self) -> bool {
+        let rules = Some(self.access.revision());
+        // A credential expires without a change of the rules.
+        if rules == self.rules && !matches!(self.access.permissions(), Permissions::Ended(_)) {
+            return true;
+        }
+        let readable = self.access.readable_of_any(&self.filters);
+        if readable.is_wider_than(&self.readable) {
+            return false;
+        }
+        if readable != self.readable {
+            self.cursor.rules = readable.mark();
+            (self.many, self.readable) = (tree_of(&readable), readable);
+        }
+        self.rules = rules;
+        true
+    }
+
+    fn may_read(&self, topic: &TopicName) -> bool {
+        match &self.many {
+            Some(tree) => tree.any_match(topic, &mut |(), ()| true),
+            None => self.readable.contains(topic),
+        }
+    }
+
+    /// The filters to test while it reads the store. With a watch or with many filters, it is cheaper to test the changes afterwards.
+    fn searched_filters(&self) -> Option<&[TopicFilter]> {
+        self.readable
+            .filters()
+            .filter(|_| !self.scan.is_watched() && self.many.is_none())
+    }
+
     /// As [`read`](Self::read), from the journals of histories.
     fn read_every(
         &mut self,
@@ -228,9 +274,8 @@ impl ChangeReader {
         self.cursor.after = self.cursor.in_history(&past)?;
         self.cursor.base = 0;
         while out.len() < bounds.rows && bytes < bounds.bytes && examined < bounds.examined {
-            let entries = past.changes_after(self.cursor.after, CHUNK_ROWS, CHUNK_BYTES, |topic| {
-                self.readable.contains(topic)
-            })?;
+            let entries =
+                past.changes_after(self.cursor.after, CHUNK_ROWS, CHUNK_BYTES, |topic| self.may_read(topic))?;
             if entries.is_empty() {
                 self.cursor.after = MessagePosition::end_of(snapshot.revision);
                 return Ok((bytes, false));
@@ -257,15 +302,16 @@ impl ChangeReader {
     /// Whether reading and selecting its next changes can block.
     fn may_block(&self, snapshot: &StateSnapshot) -> bool {
         // Such a filter may be read through the index of names, which is in the store however recent the changes are.
-        let mut filters = self.readable.filters().into_iter().flatten();
-        let reads_names = !self.scan.is_watched() && filters.any(|filter| filter.as_str().contains('+'));
+        let mut filters = self.searched_filters().into_iter().flatten();
+        let reads_names = filters.any(|filter| filter.as_str().contains('+'));
         self.condition.is_some() || reads_names && snapshot.may_block() || snapshot.changes_may_block(self.cursor.after)
     }
 
     /// The next changes of its topics. While its watch has their positions, few others are among them.
     fn read_chunk(&mut self, snapshot: &StateSnapshot) -> Result<MatchingChanges, StoreError> {
         let after = self.cursor.after;
-        match self.readable.filters().filter(|_| !self.scan.is_watched()) {
+        let is_searched = self.searched_filters().is_some();
+        match self.readable.filters().filter(|_| is_searched) {
             Some(filters) => self.scan.read(snapshot, filters, after, CHUNK_ROWS, CHUNK_BYTES),
             None => self.scan.read_unfiltered(snapshot, after, CHUNK_ROWS, CHUNK_BYTES),
         }
@@ -273,7 +319,7 @@ impl ChangeReader {
 
     fn selects(&self, topic: &TopicName, record: Option<&TopicRecord>) -> bool {
         let tested = self.condition.as_ref().zip(record);
-        self.readable.contains(topic) && tested.is_none_or(|(condition, record)| meets(condition, topic, record))
+        self.may_read(topic) && tested.is_none_or(|(condition, record)| meets(condition, topic, record))
     }
 
     fn item(&self, row: &ChangeRow) -> ChangeItem {
