@@ -55,7 +55,8 @@ impl Replay {
         let is_stored = self.feature_level >= STORES_USERS && definitions.any(|definition| definition.covers(topic));
         let of_request = || Some(String::from_utf8_lossy(publisher).into_owned()).filter(|user| user != ANONYMOUS);
         let user = self.histories.session_user.clone().unwrap_or_else(of_request);
-        user.filter(|_| is_stored)
+        // A publisher with a zero byte names its user itself.
+        user.filter(|_| is_stored && !publisher.contains(&0))
     }
 
     /// Records that `topic` gets `state`. An expiry is a deletion at `expires_at`.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use banyan_core::publisher;
 use banyan_core::command::{
     Batch, BatchId, ChangeSecurity, Command, Entry, Item, MemberChange, MemberGoal, Operation, Sender,
 };
@@ -684,7 +685,7 @@ fn describe(operation: &Operation) -> Option<(String, Request)> {
     Some(match operation {
         Operation::Put(put) => {
             let write = write(&put.topic, &put.payload, &put.metadata, put.timestamp_us, put.condition);
-            (text(&put.publisher), Request::Put(write))
+            (publisher::name(&put.publisher).to_owned(), Request::Put(write))
         }
         Operation::Delete(delete) => {
             let write = write(
@@ -694,16 +695,16 @@ fn describe(operation: &Operation) -> Option<(String, Request)> {
                 delete.timestamp_us,
                 delete.condition,
             );
-            (text(&delete.publisher), Request::Delete(write))
+            (publisher::name(&delete.publisher).to_owned(), Request::Delete(write))
         }
         Operation::DeleteFilter(delete) => {
             let filter = delete.filter.as_str().to_owned();
-            (text(&delete.publisher), Request::DeleteFilter { filter })
+            (publisher::name(&delete.publisher).to_owned(), Request::DeleteFilter { filter })
         }
         Operation::Event(event) => {
             let topic = event.topic.as_str().to_owned();
             let serial = Serial::of_payload(&event.payload);
-            (text(&event.publisher), Request::Event { topic, serial })
+            (publisher::name(&event.publisher).to_owned(), Request::Event { topic, serial })
         }
         Operation::Blind(operation) => return describe(operation),
         _ => return None,

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use banyan_core::feature::SIGNS_MESSAGES;
+use banyan_core::publisher;
 use banyan_core::cause::Cause;
 use banyan_core::command::{BatchId, Condition, Connect, Delete, Disconnect, Event, Operation, Put, Sender, Will};
 use banyan_core::feature::DELIVERS_EMPTY_RETAINED;
@@ -456,7 +458,10 @@ impl Replay {
             });
         }
         self.step(index, client, SessionWhat::Will { serial });
-        let publisher = client.clone();
+        let publisher = match self.feature_level >= SIGNS_MESSAGES {
+            true => publisher::sign(client, who.map(|who| who.user.as_str())),
+            false => client.clone(),
+        };
         let operation = if !will.retain {
             Operation::Event(Event {
                 topic: will.topic,
