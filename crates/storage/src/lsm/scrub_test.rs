@@ -43,10 +43,17 @@ fn flip(path: &Path, offset: u64) {
 
 #[test]
 fn a_flipped_bit_is_found_in_each_kind_of_file() {
+    assert!((0..5).any(|_| finds_each_flipped_bit()));
+}
+
+/// Returns `false` if work in the background has replaced the list of tables meanwhile.
+fn finds_each_flipped_bit() -> bool {
     let directory = tempfile::tempdir().unwrap();
     let (store, reports) = store_in(directory.path());
     let [table, pointer] = <[PathBuf; 2]>::try_from(store.files()).unwrap();
-    let list = pointer.with_file_name(format!("v{}", store.lsm().tree.current_version().id()));
+    let version = || store.lsm().tree.current_version().id();
+    let first_version = version();
+    let list = pointer.with_file_name(format!("v{first_version}"));
     let (journal, table_bytes) = (directory.path().join("0.jnl"), table.metadata().unwrap().len());
     let places = [
         (&table, vec![0, 1_200_000, table_bytes - 1]),
@@ -59,12 +66,17 @@ fn a_flipped_bit_is_found_in_each_kind_of_file() {
             assert!(store.scrub().sum::<Result<u64, _>>().unwrap() > table_bytes + 6_000);
             assert!(reports.try_recv().is_err());
             flip(path, offset);
-            assert_eq!(store.scrub().filter(Result::is_err).count(), 1, "{path:?} at {offset}");
+            let error_count = store.scrub().filter(Result::is_err).count();
+            if version() != first_version {
+                return false;
+            }
+            assert_eq!(error_count, 1, "{path:?} at {offset}");
             let report = reports.try_recv().unwrap();
             assert!(report.contains(directory.path().to_str().unwrap()), "{report}");
             flip(path, offset);
         }
     }
+    true
 }
 
 #[test]
