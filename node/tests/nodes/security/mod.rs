@@ -8,6 +8,7 @@
 //! | [`canary`], [`guest`], [`view_guest`], [`tap`], [`shadow`] | clients get all that the rules permit, and nothing else |
 //! | [`clients`] | MQTT clients within their rules |
 //! | [`cookies`] | logins by CouchDB's `_session` |
+//! | [`customers`] | tenants, quotas and shares of users who do not trust each other |
 //! | [`documents`] | the CouchDB protocol within the rules |
 //! | [`escapes`] | clients' text in the log and on a terminal |
 //! | [`failover`] | rules that change while leaders are killed |
@@ -43,6 +44,7 @@ mod backups;
 mod canary;
 mod clients;
 mod cookies;
+mod customers;
 mod documents;
 mod ends;
 mod escapes;

@@ -104,3 +104,16 @@ fn sleeping_devices_displace_only_the_messages_of_their_user() {
         of_a.expect("a/1", &format!("{number:10000}"));
     }
 }
+
+#[test]
+fn a_feed_under_many_rules_has_exactly_the_readable_changes() {
+    let node = secured();
+    let rules = Vec::from_iter((0..200).map(|number| format!("allow read r/+/{number}")));
+    add_user(&node, "a", &Vec::from_iter(rules.iter().map(String::as_str)));
+    for topic in ["r/x/7", "r/x/200", "r/7", "r/y/199"] {
+        put(&node, ADMIN, &format!("/v1/topics/{topic}"), &json!("x")).ok();
+    }
+    let page = get(&node, By::User("a"), "/v1/changes").ok().json();
+    let topics = Vec::from_iter(page["items"].as_array().unwrap().iter().map(|item| &item["topic"]));
+    assert_eq!(topics, ["r/x/7", "r/y/199"]);
+}

@@ -54,6 +54,28 @@ fn with_jwt(client_id: &str, token: &str) -> ConnectOptions {
 }
 
 #[test]
+fn an_issuer_gives_a_tenant_or_reads_it_from_a_claim() {
+    let (node, issuer) = (secured(), Issuer::new());
+    set_role(&node, "plant", &["allow read,write %{tenant}/#"]);
+    let token = issuer.token("0042", 600);
+    let set = |member: &str, value: &str| {
+        let mut settings = issuer.settings(&["plant"]);
+        settings[member] = value.into();
+        put(&node, ADMIN, &format!("{ISSUERS}/idp"), &settings).ok();
+    };
+    let mut without_tenant = node.connect(&login("0042", ADMIN));
+    for (member, value, tenant) in [("tenant", "acme", "acme"), ("tenant_from", "line", "7")] {
+        set(member, value);
+        node.connect(&with_jwt("0042", &token))
+            .write(&format!("{tenant}/state"), "on");
+        assert_eq!(get(&node, By::Token(&token), "/v1/security/me").ok().json()["tenant"], tenant);
+    }
+    without_tenant.write("state", "still connected");
+    set("tenant_from", "absent");
+    get(&node, By::Token(&token), "/v1/topics/7/state").problem(401);
+}
+
+#[test]
 fn an_issuer_gives_roles_to_its_users() {
     let node = secured();
     let issuer = Issuer::new();
