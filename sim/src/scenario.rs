@@ -148,6 +148,14 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: fleet,
     },
     Scenario {
+        name: "tenants",
+        about: "as fleet, for two tenants whose devices and groups have the same names",
+        turn: |plan| {
+            fleet(plan);
+            plan.clients = ClientSet::Tenants;
+        },
+    },
+    Scenario {
         name: "workers",
         about: "members of a group with a key, a timeout and dead letters hang, leave, and crash on some messages",
         turn: workers,

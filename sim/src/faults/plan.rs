@@ -190,6 +190,8 @@ pub enum ClientSet {
     Fleet,
     /// Members of a group with a policy, and their publishers.
     Workers,
+    /// The clients of `Fleet`, with each receiver in two tenants.
+    Tenants,
     /// Two sinks with unreliable webhooks, and their publishers.
     Sinks,
     /// One writer and one subscriber at each node, while a fault stays for good.

@@ -11,10 +11,9 @@ use rand::Rng;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::ledger::{Ledger, Reader};
+use super::ledger::{Ledger, Reader, Side};
 use super::publisher::{Form, readers_of};
 use super::{DEVICES, Fleet, Kind, Phase, TIMEOUT};
-use crate::client::Login;
 use crate::client::http::{HttpClient, elements};
 use crate::cluster::node::http_address;
 use crate::model::{Outcome, Replay, Request, What, Write};
@@ -41,23 +40,32 @@ struct Logged {
 /// Reads the numbers of all readers, once the traffic has ended.
 pub(super) async fn audit(fleet: &Fleet) {
     let mut random = fleet.random("auditor");
-    let (group, session) = ((Reader::Group, "groups/workers".to_owned()), |name| {
-        format!("sessions/{name}")
-    });
-    let paths = match fleet.kind {
-        Kind::Sinks => vec![(Reader::Archive, "sinks/messages".to_owned())],
-        Kind::Workers => vec![group],
-        Kind::Devices => {
-            let devices = (0..DEVICES).map(|number| (Reader::Device(number), session(format!("device-{number}"))));
-            devices
-                .chain([group, (Reader::Archive, session("archive".to_owned()))])
-                .collect()
+    let paths_of = |side: Side| {
+        let tenant = fleet
+            .tenants
+            .get(side)
+            .map_or(String::new(), |tenant| format!("?tenant={tenant}"));
+        let group = (Reader::Group(side), format!("groups/workers{tenant}"));
+        match fleet.kind {
+            Kind::Sinks => vec![(Reader::Archive(side), "sinks/messages".to_owned())],
+            Kind::Workers => vec![group],
+            Kind::Devices => {
+                let device = |number| {
+                    (
+                        Reader::Device(side, number),
+                        format!("sessions/device-{number}{tenant}"),
+                    )
+                };
+                let archive = (Reader::Archive(side), format!("sessions/archive{tenant}"));
+                (0..DEVICES).map(device).chain([group, archive]).collect()
+            }
         }
     };
+    let paths = Vec::from_iter(fleet.sides().flat_map(paths_of));
     loop {
         sleep(Duration::from_millis(500)).await;
         let address = http_address(random.random_range(1..=fleet.node_count));
-        let mut http = HttpClient::new(Arc::new(fleet.net.clone()), &address, &Login::default());
+        let mut http = HttpClient::new(Arc::new(fleet.net.clone()), &address, &fleet.admin);
         for (reader, path) in paths.iter().filter(|_| fleet.phase.get() == Phase::Ending) {
             let Some((200, answer)) = http
                 .request("GET", &format!("/v1/{path}"), &[], &Value::Null, TIMEOUT)
@@ -98,7 +106,7 @@ impl Fleet {
     fn logged(&self, replay: &Replay) -> BTreeMap<Reader, Logged> {
         let mut all = BTreeMap::<_, Logged>::new();
         let mut add = |topic: &str, note: &dyn Fn(&mut Logged)| {
-            for reader in readers_of(self.kind, topic) {
+            for reader in readers_of(self, topic) {
                 let logged = all.entry(reader).or_default();
                 logged.count += 1;
                 note(logged);
@@ -152,7 +160,7 @@ impl Fleet {
             // Retention has removed a refused message before its dead letter was written.
             + if self.kind == Kind::Sinks { dropped("refused") } else { 0 };
         // A session is notified of a gap also if it had read all the dropped messages before.
-        let has_gap = ledger.has_gaps(reader) && (self.kind, reader) != (Kind::Devices, Reader::Archive);
+        let has_gap = ledger.has_gaps(reader) && !matches!((self.kind, reader), (Kind::Devices, Reader::Archive(_)));
         let faults = [
             (*open_count > 0, "has messages that wait"),
             (total < logged.count, "has messages without a count"),

@@ -8,15 +8,18 @@ use crate::invariants::coverage::{
     Coverage, FLEET_DROPPED, FLEET_GROUP_GAPS, FLEET_RECEIPTS, FLEET_SESSION_GAPS, WORKERS_DEAD_LETTERS, WORKERS_DONE,
 };
 
+/// The number of a tenant; 0 in scenarios without tenants.
+pub(super) type Side = usize;
+
 /// One or several sessions that together must receive each of their messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reader {
     /// It has so few messages that none may be dropped.
-    Device(u32),
+    Device(Side, u32),
     /// One session, or the webhook of a sink, that reads all readings.
-    Archive,
+    Archive(Side),
     /// The members of a shared subscription of all readings.
-    Group,
+    Group(Side),
 }
 
 #[derive(Debug, Default)]
@@ -64,7 +67,7 @@ impl Ledger {
         account.last_revision = last.max(revision);
         let fault = match account.received.insert(serial) {
             false if is_exact => "twice".to_owned(),
-            true if revision < last && reader != Reader::Group => format!("after revision {last}"),
+            true if revision < last && !matches!(reader, Reader::Group(_)) => format!("after revision {last}"),
             _ => return,
         };
         let message = format!("{reader:?} has received the message {serial} {fault}");
@@ -73,7 +76,7 @@ impl Ledger {
 
     /// A member of the group with a policy is about to acknowledge a message. `key`: that of the message, if the group has an order.
     pub(super) fn on_done(&mut self, serial: Serial, key: Option<(u32, u32)>) {
-        let account = self.accounts.entry(Reader::Group).or_default();
+        let account = self.accounts.entry(Reader::Group(0)).or_default();
         account.owed.remove(&serial);
         self.done_count += 1;
         if let (true, Some(key)) = (account.received.insert(serial), key) {
@@ -86,7 +89,7 @@ impl Ledger {
     pub(super) fn on_dead_letter(&mut self, serial: Serial) {
         self.dead_letters.insert(serial);
         self.overtaken.remove(&serial);
-        self.on_received(Reader::Group, serial, false);
+        self.on_received(Reader::Group(0), serial, false);
     }
 
     /// Describes a message that a later one of its key has overtaken.
@@ -96,7 +99,7 @@ impl Ledger {
     }
 
     pub(super) fn on_gap(&mut self, reader: Reader, revisions: RangeInclusive<u64>) {
-        if let Reader::Device(_) = reader {
+        if let Reader::Device(..) = reader {
             let message = format!("{reader:?} has a gap in {revisions:?}, although others have filled the storage");
             self.failure.get_or_insert(("I-31", message));
         }
@@ -133,7 +136,7 @@ impl Ledger {
         for (reader, account) in &self.accounts {
             coverage.add(FLEET_RECEIPTS, account.received.len() as u64);
             coverage.add(FLEET_DROPPED, account.owed.len() as u64);
-            let gaps = if *reader == Reader::Group {
+            let gaps = if matches!(reader, Reader::Group(_)) {
                 FLEET_GROUP_GAPS
             } else {
                 FLEET_SESSION_GAPS
@@ -153,12 +156,12 @@ mod tests {
     #[test]
     fn a_message_is_missing_until_it_arrives_or_lies_in_a_gap_of_its_reader() {
         let mut ledger = Ledger::default();
-        ledger.on_received(Reader::Archive, FIRST, true);
-        ledger.on_acknowledged(FIRST, 5, &[Reader::Archive, Reader::Group]);
-        ledger.on_gap(Reader::Archive, 1..=9);
-        ledger.on_gap(Reader::Group, 1..=4);
+        ledger.on_received(Reader::Archive(0), FIRST, true);
+        ledger.on_acknowledged(FIRST, 5, &[Reader::Archive(0), Reader::Group(0)]);
+        ledger.on_gap(Reader::Archive(0), 1..=9);
+        ledger.on_gap(Reader::Group(0), 1..=4);
         assert!(ledger.missing().is_some_and(|message| message.starts_with("Group")));
-        ledger.on_gap(Reader::Group, 4..=5);
+        ledger.on_gap(Reader::Group(0), 4..=5);
         assert_eq!((ledger.missing(), ledger.failure), (None, None));
     }
 
@@ -188,10 +191,10 @@ mod tests {
             ledger.on_received(reader, again, is_exact);
             ledger.failure.is_some()
         };
-        assert!(fault(Reader::Group, SECOND, true) && !fault(Reader::Group, SECOND, false));
-        assert!(fault(Reader::Archive, FIRST, false) && !fault(Reader::Group, FIRST, true));
+        assert!(fault(Reader::Group(0), SECOND, true) && !fault(Reader::Group(0), SECOND, false));
+        assert!(fault(Reader::Archive(0), FIRST, false) && !fault(Reader::Group(0), FIRST, true));
         let mut ledger = Ledger::default();
-        ledger.on_gap(Reader::Device(1), 1..=2);
+        ledger.on_gap(Reader::Device(0, 1), 1..=2);
         assert!(ledger.failure.is_some());
     }
 }

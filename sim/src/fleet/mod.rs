@@ -2,7 +2,7 @@
 //!
 //! The scenario `workers` has only readings, and a group with a policy (I-30, I-33). In `sinks`, webhooks receive them (I-30, I-32, I-34).
 //!
-//! The model of the log drops no messages, so the clients do the checks. In all three scenarios, the counts must add up (I-35).
+//! The model of the log drops no messages, so the clients do the checks. In all these scenarios, the counts must add up (I-35).
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -10,6 +10,7 @@
 //! | `ledger` | acknowledged and received messages, gaps, and the checks |
 //! | `publisher` | sends readings or commands, one at a time |
 //! | `receiver` | a persistent session that comes and goes |
+//! | `tenants` | the scenario with two of each receiver |
 //! | `webhook`, `copy` | the targets of two sinks; the values that one of them has |
 //! | `worker` | a member of a group with a policy |
 
@@ -18,11 +19,13 @@ mod law;
 mod ledger;
 mod publisher;
 mod receiver;
+mod tenants;
 mod webhook;
 mod worker;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +38,7 @@ use tokio::time::sleep;
 
 use self::copy::StateCopy;
 pub(crate) use self::ledger::Ledger;
-use self::ledger::Reader;
+use self::ledger::{Reader, Side};
 use self::receiver::Receiver;
 use crate::client::Login;
 use crate::client::http::HttpClient;
@@ -78,6 +81,9 @@ pub(crate) struct Fleet {
     node_count: u64,
     seed: u64,
     kind: Kind,
+    tenants: &'static [&'static str],
+    /// It has credentials once there are tenants.
+    admin: Login,
     pub(crate) phase: Cell<Phase>,
     /// Clients that have not subscribed, or set the policy or a sink, yet.
     pub(crate) unsubscribed: Cell<u32>,
@@ -91,15 +97,23 @@ pub(crate) struct Fleet {
 }
 
 impl Fleet {
-    pub(crate) fn new(wire: Arc<Wire>, node_count: u64, seed: u64, kind: Kind) -> Self {
+    pub(crate) fn new(
+        wire: Arc<Wire>,
+        node_count: u64,
+        seed: u64,
+        kind: Kind,
+        tenants: &'static [&'static str],
+    ) -> Self {
         Self {
             net: SimNet::new(wire),
             node_count,
             seed,
             kind,
+            tenants,
+            admin: Login::default(),
             phase: Cell::new(Phase::Setup),
             unsubscribed: Cell::new(match kind {
-                Kind::Devices => WORKERS + DEVICES + 1,
+                Kind::Devices => (WORKERS + DEVICES + 1) * tenants.len().max(1) as u32,
                 Kind::Workers => WORKERS + 2,
                 Kind::Sinks => 2,
             }),
@@ -132,35 +146,50 @@ impl Fleet {
             join3(worker::operate(self), join_all(workers), join_all(publishers)).await;
             return;
         }
+        let tokens = tenants::set_up(self).await;
+        let receivers = self
+            .sides()
+            .flat_map(|side| self.receivers(side, tokens[side].as_ref()));
+        join(
+            join_all(receivers.map(|receiver| receiver.run(self))),
+            join_all(publishers),
+        )
+        .await;
+    }
+
+    fn sides(&self) -> Range<Side> {
+        0..self.tenants.len().max(1)
+    }
+
+    /// The persistent sessions of one tenant.
+    fn receivers(&self, side: Side, token: Option<&String>) -> Vec<Receiver> {
         let qos = |number: u64| [QoS::AtLeastOnce, QoS::ExactlyOnce][(number % 2) as usize];
         let devices = (0..DEVICES).map(|number| {
             // The first is a gateway, whose filters follow its cursor in steps.
             let unused = (0..if number == 0 { 20 } else { 0 }).map(|other| format!("unused/{other}"));
             Receiver {
                 client_id: format!("device-{number}"),
-                reader: Reader::Device(number),
+                token: token.cloned(),
+                reader: Reader::Device(side, number),
                 filters: unused.chain([format!("cmd/{number}"), "all".to_owned()]).collect(),
                 qos: qos(number.into()),
             }
         });
         let workers = (0..WORKERS).map(|number| Receiver {
             client_id: format!("worker-{number}"),
-            reader: Reader::Group,
+            token: token.cloned(),
+            reader: Reader::Group(side),
             filters: vec!["$share/workers/data/+".to_owned()],
             qos: qos(self.seed),
         });
         let archive = Receiver {
             client_id: "archive".to_owned(),
-            reader: Reader::Archive,
+            token: token.cloned(),
+            reader: Reader::Archive(side),
             filters: vec!["data/#".to_owned()],
             qos: qos(self.seed / 2),
         };
-        let receivers = devices.chain(workers).chain([archive]);
-        join(
-            join_all(receivers.map(|receiver| receiver.run(self))),
-            join_all(publishers),
-        )
-        .await;
+        devices.chain(workers).chain([archive]).collect()
     }
 
     /// Whether the policy has a key.
@@ -174,14 +203,14 @@ impl Fleet {
         self.unsubscribed.update(|count| count - 1);
     }
 
-    /// Repeats a request until it succeeds.
-    async fn repeat(&self, method: &str, target: &str, body: &Value, random: &mut StdRng) {
+    /// Repeats a request until it succeeds, and returns the answer.
+    async fn repeat(&self, method: &str, target: &str, body: &Value, random: &mut StdRng) -> Value {
         loop {
             sleep(up_to_ms(200, random)).await;
             let address = http_address(random.random_range(1..=self.node_count));
-            let mut http = HttpClient::new(Arc::new(self.net.clone()), &address, &Login::default());
-            if let Some((200 | 201, _)) = http.request(method, target, &[], body, TIMEOUT).await {
-                return;
+            let mut http = HttpClient::new(Arc::new(self.net.clone()), &address, &self.admin);
+            if let Some((200 | 201, answer)) = http.request(method, target, &[], body, TIMEOUT).await {
+                return answer;
             }
         }
     }

@@ -45,14 +45,15 @@ fn is_command(serial: Serial, kind: Kind) -> bool {
 }
 
 /// The readers whose filters match `topic`.
-pub(super) fn readers_of(kind: Kind, topic: &str) -> Vec<Reader> {
-    match (kind, topic.split_once('/')) {
-        (Kind::Sinks, _) => vec![Reader::Archive],
-        (Kind::Workers, _) => vec![Reader::Group],
-        (Kind::Devices, Some(("data", _))) => vec![Reader::Archive, Reader::Group],
-        (Kind::Devices, Some((_, device))) => vec![Reader::Device(device.parse().expect("a number"))],
-        (Kind::Devices, None) => (0..DEVICES).map(Reader::Device).collect(),
-    }
+pub(super) fn readers_of(fleet: &Fleet, topic: &str) -> Vec<Reader> {
+    let of_side = |side| match (fleet.kind, topic.split_once('/')) {
+        (Kind::Sinks, _) => vec![Reader::Archive(0)],
+        (Kind::Workers, _) => vec![Reader::Group(0)],
+        (Kind::Devices, Some(("data", _))) => vec![Reader::Archive(side), Reader::Group(side)],
+        (Kind::Devices, Some((_, device))) => vec![Reader::Device(side, device.parse().expect("a number"))],
+        (Kind::Devices, None) => (0..DEVICES).map(|number| Reader::Device(side, number)).collect(),
+    };
+    fleet.sides().flat_map(of_side).collect()
 }
 
 fn topic_of(serial: Serial, kind: Kind, random: &mut StdRng) -> String {
@@ -137,7 +138,7 @@ async fn publish(fleet: &Fleet, mqtt: &mut MqttClient, serial: Serial, random: &
         fleet
             .ledger
             .borrow_mut()
-            .on_acknowledged(serial, revision, &readers_of(fleet.kind, &topic));
+            .on_acknowledged(serial, revision, &readers_of(fleet, &topic));
         if retain && form == Form::Plain && fleet.kind == Kind::Sinks {
             fleet.copy.borrow_mut().on_acknowledged(topic, revision);
         }

@@ -17,6 +17,8 @@ use crate::history::Serial;
 
 pub(super) struct Receiver {
     pub(super) client_id: String,
+    /// The token of its tenant.
+    pub(super) token: Option<String>,
     pub(super) reader: Reader,
     pub(super) filters: Vec<String>,
     pub(super) qos: QoS,
@@ -32,7 +34,14 @@ struct Session {
 
 impl Receiver {
     pub(super) async fn run(self, fleet: &Fleet) {
-        let (mut random, mut session) = (fleet.random(&self.client_id), Session::default());
+        let (mut random, mut session) = (
+            fleet.random(&format!(
+                "{}{}",
+                self.client_id,
+                self.token.as_deref().unwrap_or_default()
+            )),
+            Session::default(),
+        );
         loop {
             // Every end of a connection is followed by the next one.
             let _ = self.connect_once(fleet, &mut session, &mut random).await;
@@ -49,7 +58,15 @@ impl Receiver {
             receive_maximum: [Some(1), Some(16), None, None][random.random_range(0..4)],
         };
         let address = fleet.any_address(random);
-        let (mut mqtt, _) = MqttClient::resume(&fleet.net, &address, &self.client_id, None, options, TIMEOUT).await?;
+        let (mut mqtt, _) = MqttClient::resume(
+            &fleet.net,
+            &address,
+            &self.client_id,
+            self.token.clone(),
+            options,
+            TIMEOUT,
+        )
+        .await?;
         // Shorter than the Keep Alive.
         let until = Instant::now() + up_to_ms([300, 4_000][random.random_range(0..2)], random);
         if !session.is_subscribed {

@@ -141,7 +141,7 @@ impl Webhook<'_> {
         if key <= self.last_key.get() {
             // The sink has lost the confirmations of these messages. The gap must not excuse a loss.
             if text("kind") == "gap" && !self.is_of_state {
-                self.fleet.ledger.borrow_mut().on_gap(Reader::Archive, 0..=0);
+                self.fleet.ledger.borrow_mut().on_gap(Reader::Archive(0), 0..=0);
             }
             return self.fleet.repetitions.update(|count| count + 1);
         }
@@ -153,9 +153,9 @@ impl Webhook<'_> {
                 .copy
                 .borrow_mut()
                 .on_item(kind, text("topic"), number("revision")),
-            "gap" => ledger.on_gap(Reader::Archive, number("from")..=number("through")),
+            "gap" => ledger.on_gap(Reader::Archive(0), number("from")..=number("through")),
             "deletion" => {}
-            _ => ledger.on_received(Reader::Archive, serial_of(item).expect("a serial"), true),
+            _ => ledger.on_received(Reader::Archive(0), serial_of(item).expect("a serial"), true),
         }
     }
 }

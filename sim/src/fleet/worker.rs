@@ -149,7 +149,7 @@ impl Worker<'_> {
 
     async fn handle(&mut self, publish: &Publish) -> Result<(), MqttError> {
         if let Some(gap) = gap_of(publish) {
-            self.fleet.ledger.borrow_mut().on_gap(Reader::Group, gap);
+            self.fleet.ledger.borrow_mut().on_gap(Reader::Group(0), gap);
             return Ok(());
         }
         // An expiry has none.

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use banyan_core::publisher;
 use banyan_core::command::{
     Batch, BatchId, ChangeSecurity, Command, Entry, Item, MemberChange, MemberGoal, Operation, Sender,
 };
@@ -12,6 +11,7 @@ use banyan_core::keyspace::origin::{OriginRow, origin_key};
 use banyan_core::keyspace::tombstone::tombstone_key;
 use banyan_core::keyspace::{RecordFields, Tombstone, topic_key};
 use banyan_core::metadata::Metadata;
+use banyan_core::publisher;
 use banyan_core::state::{TombstoneBounds, is_interruption_forced};
 use banyan_core::topic::TopicName;
 use banyan_core::wire::DecodeError;
@@ -699,12 +699,18 @@ fn describe(operation: &Operation) -> Option<(String, Request)> {
         }
         Operation::DeleteFilter(delete) => {
             let filter = delete.filter.as_str().to_owned();
-            (publisher::name(&delete.publisher).to_owned(), Request::DeleteFilter { filter })
+            (
+                publisher::name(&delete.publisher).to_owned(),
+                Request::DeleteFilter { filter },
+            )
         }
         Operation::Event(event) => {
             let topic = event.topic.as_str().to_owned();
             let serial = Serial::of_payload(&event.payload);
-            (publisher::name(&event.publisher).to_owned(), Request::Event { topic, serial })
+            (
+                publisher::name(&event.publisher).to_owned(),
+                Request::Event { topic, serial },
+            )
         }
         Operation::Blind(operation) => return describe(operation),
         _ => return None,

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use banyan_core::feature::SIGNS_MESSAGES;
-use banyan_core::publisher;
 use banyan_core::cause::Cause;
 use banyan_core::command::{BatchId, Condition, Connect, Delete, Disconnect, Event, Operation, Put, Sender, Will};
 use banyan_core::feature::DELIVERS_EMPTY_RETAINED;
+use banyan_core::feature::SIGNS_MESSAGES;
 use banyan_core::limits;
+use banyan_core::publisher;
 use bytes::Bytes;
 
 use super::{Forbidden, Outcome, Principal, RefusedWill, Replay};

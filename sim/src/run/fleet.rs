@@ -29,6 +29,11 @@ pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
         plan.node_count,
         plan.seed,
         kind,
+        if plan.clients == ClientSet::Tenants {
+            &["a", "b"]
+        } else {
+            &[]
+        },
     ));
     let clients = Rc::clone(&fleet);
     run.cluster.start_clients(async move { clients.run().await });

@@ -289,7 +289,7 @@ impl<'a> Run<'a> {
             ClientSet::Founding => return founding::whole(self),
             ClientSet::Lasting => return lasting::whole(self),
             ClientSet::Listed => return listed::whole(self),
-            ClientSet::Fleet | ClientSet::Workers | ClientSet::Sinks => return fleet::whole(self),
+            ClientSet::Fleet | ClientSet::Tenants | ClientSet::Workers | ClientSet::Sinks => return fleet::whole(self),
             ClientSet::Mixed | ClientSet::Bank | ClientSet::Views | ClientSet::History => {}
         }
         // A founding needs all members, and faults may keep one down for good. The scenario `founding` has faults at this time.
