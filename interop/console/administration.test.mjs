@@ -374,6 +374,31 @@ test('a job is added, paused, run and deleted', async () => {
 
 let token
 
+test('a tenant has its own session, group and policy, and a quota', async () => {
+  const page = await open('security/users')
+  await create(page, 'security/users', 'user', { Name: 'zed', Password: PASSWORD, Tenant: 'acme' })
+  const login = { username: 'zed', password: PASSWORD }
+  const [own, other] = await Promise.all([login, {}].map((options) => connect({ ...options, clientId: 'twin' })))
+  await own.subscribeAsync('$share/fitters/acme/jobs', { qos: 1 })
+  await create(page, 'groups', 'policy', { Group: 'fitters', Tenant: 'acme', 'Only within the filter': 'acme/#' })
+  await see(page, 'dead-letters/tenants/acme/fitters/#')
+  await page.getByRole('link', { name: 'twin' }).click()
+  await see(page, 'twin of acme')
+  await press(page, 'End session…')
+  await press(dialog(page), 'End session')
+  await becomes(() => own.connected, false)
+  await other.publishAsync('acme/1', '1', { qos: 1, retain: true })
+
+  await create(page, 'security/quotas', 'quota', { 'Root of the subtree': 'acme', Topics: '1' })
+  await assert.rejects(other.publishAsync('acme/2', '1', { qos: 1, retain: true }), /Quota exceeded/)
+  await see(page.getByRole('row', { name: 'acme 100 %' }), '1 of 1')
+  await press(page, 'Delete…')
+  await press(dialog(page), 'Delete')
+  await see(page, 'No quotas')
+  other.end(true)
+  await api('DELETE', 'security/users/zed')
+})
+
 test('a role, a user and a token are created, and a refusal is found before the rules are enforced', async () => {
   const page = await open('security/roles')
   await press(page, 'New role')

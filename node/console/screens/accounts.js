@@ -7,7 +7,7 @@ import { h } from '../ui/dom.js'
 import { beside, checkbox, field, lines, pairs } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { code } from '../ui/message.js'
-import { intro, livePages, PAGE_ROWS, table } from '../ui/page.js'
+import { intro, livePages, PAGE_ROWS, table, tenantOf } from '../ui/page.js'
 import { badge, button, copyText, empty, notify, WRITES } from '../ui/widgets.js'
 
 /** @import { Values } from '../ui/form.js' */
@@ -72,7 +72,7 @@ export function users(signal) {
     table(
       items,
       [
-        ['User', ({ name }) => h('strong', '', name)],
+        ['User', ({ name, tenant }) => [h('strong', '', name), tenantOf(tenant)]],
         ['State', ({ disabled }) => (disabled ? badge('plain', 'disabled') : badge('good', 'enabled'))],
         ['Roles', ({ roles }) => roles.join(', ') || null],
         [
@@ -109,6 +109,10 @@ function editUser(user) {
     field('Name', 'name', user?.name, { required: true, readonly: Boolean(user) }),
     field('Password', 'password', '', { type: 'password', autocomplete: 'new-password', hint }),
     field('Roles', 'roles', user?.roles.join(', '), { hint: 'Separated by commas. The role admin permits everything.' }),
+    field('Tenant', 'tenant', user?.tenant, {
+      placeholder: 'none',
+      hint: 'Its users have their own client identifiers and groups.',
+    }),
     checkbox('May sign in with a client certificate of this name', 'certificate', user?.certificate),
     checkbox('Disabled', 'disabled', user?.disabled),
     h('details', '', h('summary', '', 'Limits and attributes'), h('div', 'stack', more)),
@@ -120,6 +124,8 @@ function editUser(user) {
       ...limitsOf(values, user),
       password: values.password || undefined,
       roles: lines(values.roles.replaceAll(',', '\n')),
+      // Nodes of the previous version refuse this member.
+      tenant: values.tenant || (user?.tenant ? null : undefined),
       certificate: Boolean(values.certificate),
       disabled: Boolean(values.disabled),
       attributes: values.attributes === attributes ? user?.attributes : Object.fromEntries(pairs(values, 'attributes')),

@@ -3,7 +3,7 @@
 import { get } from '../net/api.js'
 import { h } from '../ui/dom.js'
 import * as format from '../ui/format.js'
-import { linkTo, live, section, table } from '../ui/page.js'
+import { live, section, sessionLink, table, tenantOf } from '../ui/page.js'
 import { badge, empty } from '../ui/widgets.js'
 
 const ROWS = 50
@@ -14,14 +14,14 @@ const INTENDED = ['closed', 'drained', 'kicked']
 export const silence = (nodes = []) =>
   nodes.length > 0 && h('p', 'muted', `No answer from node ${nodes.join(', ')}: the details of its clients are missing.`)
 
-/** @type {(query: { client_id?: string, contains?: string, user?: string, address?: string }, signal: AbortSignal) => HTMLElement} */
+/** @type {(query: { client_id?: string, contains?: string, user?: string, tenant?: string, address?: string }, signal: AbortSignal) => HTMLElement} */
 export function disconnects(query, signal) {
   const list = live(signal, async () => {
     const { items, more, silent } = await get('/v1/disconnects', { ...query, limit: ROWS }, signal)
     const rows = table(
       items,
       [
-        ['Client', ({ client_id }) => client_id && linkTo('sessions', client_id), 'mono'],
+        ['Client', ({ client_id, tenant }) => client_id && [sessionLink(client_id, tenant), tenantOf(tenant)], 'mono'],
         ['Cause', ({ cause }) => badge(INTENDED.includes(cause) ? 'plain' : 'warn', cause)],
         ['Detail', ({ detail }) => detail || null],
         ['User', ({ user }) => user, 'mono'],

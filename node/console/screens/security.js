@@ -9,6 +9,7 @@ import * as format from '../ui/format.js'
 import { heading, intro, live, PAGE_ROWS, table, tabs } from '../ui/page.js'
 import { badge, button, empty, facts, WRITES } from '../ui/widgets.js'
 import { reportChange, roles, tokens, users } from './accounts.js'
+import { quotas } from './quotas.js'
 
 const MODES = {
   open: 'No rules apply: every client may read and write everything. Users, roles and tokens can be prepared.',
@@ -24,6 +25,7 @@ export function open(root, { path }, signal) {
     Users: () => users(signal),
     Roles: () => roles(signal),
     Tokens: () => tokens(signal),
+    Quotas: () => quotas(signal),
     Refusals: () => [
       intro('Requests that the rules have refused in the last hour, or would refuse in the mode observe.'),
       live(signal, async () => refusalsOf(await get('/v1/security/refusals', {}, signal))),

@@ -5,7 +5,7 @@ import { confirm } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import { field, form, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
-import { heading, linkTo, live, PAGE_ROWS, section, table, tiles } from '../ui/page.js'
+import { heading, live, PAGE_ROWS, section, sessionLink, table, tenantOf, tiles } from '../ui/page.js'
 import { badge, button, empty, facts, notify, WRITES } from '../ui/widgets.js'
 import { countFacts, droppedSum } from './counts.js'
 import { disconnects, silence } from './disconnects.js'
@@ -17,9 +17,10 @@ export const connection = (node) => (node === null ? badge('plain', 'offline') :
 
 /** @type {OpenScreen} */
 export function open(root, { path, query }, signal) {
-  if (path) return openSession(root, path, signal)
+  const tenant = query.get('tenant') || undefined
+  if (path) return openSession(root, path, tenant, signal)
   const [contains, user, address, show] = ['contains', 'user', 'address', 'show'].map((name) => query.get(name) || undefined)
-  const selection = { contains, user, address, connected: show === 'offline' ? false : undefined }
+  const selection = { contains, user, tenant, address, connected: show === 'offline' ? false : undefined }
   const isSelected = Object.values(selection).some((value) => value !== undefined)
   // Only the nodes have addresses, and they cannot sort by what waits.
   const order = show === 'rate' ? 'rate' : address ? 'client_id' : 'lag'
@@ -28,7 +29,7 @@ export function open(root, { path, query }, signal) {
     const rows = table(
       items,
       [
-        ['Client', (session) => linkTo('sessions', session.client_id), 'mono'],
+        ['Client', (session) => [sessionLink(session.client_id, session.tenant), tenantOf(session.tenant)], 'mono'],
         ['Connection', (session) => connection(session.node)],
         ['User', (session) => session.user, 'mono'],
         ['Messages/s', (session) => format.number(session.connection?.rate), 'number'],
@@ -51,6 +52,7 @@ export function open(root, { path, query }, signal) {
   const fields = [
     field('Client identifier contains', 'contains', contains),
     field('User', 'user', user),
+    field('Tenant', 'tenant', tenant),
     field('Address or network', 'address', address),
     field('Show', 'show', show, { options: { '': 'furthest behind first', rate: 'busiest first', offline: 'only offline' } }),
   ]
@@ -59,14 +61,14 @@ export function open(root, { path, query }, signal) {
     heading('Sessions', 'MQTT clients and the messages that wait for them.', isSelected && end),
     form('inline', fields, submit('Find', { class: null }), (values) => location.assign(format.href('sessions', '', values))),
     list,
-    disconnects({ contains, user, address }, signal),
+    disconnects({ contains, user, tenant, address }, signal),
   )
 }
 
 /**
  * Counts the selected sessions in a dry run, and asks before it ends them.
  *
- * @param {{ contains?: string, user?: string, address?: string, connected?: boolean }} selection
+ * @param {{ contains?: string, user?: string, tenant?: string, address?: string, connected?: boolean }} selection
  */
 async function endSelected(selection) {
   /** @param {boolean} dry_run */
@@ -93,10 +95,10 @@ async function endSelected(selection) {
   )
 }
 
-/** @type {(root: HTMLElement, client_id: string, signal: AbortSignal) => void} */
-function openSession(root, client_id, signal) {
+/** @type {(root: HTMLElement, client_id: string, tenant: string | undefined, signal: AbortSignal) => void} */
+function openSession(root, client_id, tenant, signal) {
   async function end() {
-    await send('delete', '/v1/sessions/{client_id}', { client_id })
+    await send('delete', '/v1/sessions/{client_id}', { client_id, tenant })
     location.assign('#/sessions')
   }
   const action = button(
@@ -105,16 +107,16 @@ function openSession(root, client_id, signal) {
     { ...WRITES, 'data-needs': 'operate' },
   )
   const details = live(signal, async () => {
-    const session = await get('/v1/sessions/{client_id}', { client_id }, signal).catch((error) => {
+    const session = await get('/v1/sessions/{client_id}', { client_id, tenant }, signal).catch((error) => {
       if (!hasStatus(error, 404)) throw error
     })
     action.hidden = !session
     return session ? describe(session) : h('div', 'card', empty('No session', 'It has ended, or the client has never connected.'))
   })
   root.append(
-    heading(client_id, h('a', { href: '#/sessions' }, '← All sessions'), action),
+    heading(tenant ? `${client_id} of ${tenant}` : client_id, h('a', { href: '#/sessions' }, '← All sessions'), action),
     details,
-    disconnects({ client_id }, signal),
+    disconnects({ client_id, tenant }, signal),
   )
 }
 

@@ -19,6 +19,13 @@ export const section = (title, ...content) => h('section', 'stack', h('h2', '', 
 /** @type {(screen: string, name: string) => HTMLElement} */
 export const linkTo = (screen, name) => h('a', { href: href(screen, name) }, name)
 
+/** @type {(tenant?: string | null) => Content} */
+export const tenantOf = (tenant) => tenant && h('div', 'hint', `of ${tenant}`)
+
+/** @type {(client_id: string, tenant?: string | null) => HTMLElement} */
+export const sessionLink = (client_id, tenant) =>
+  h('a', { href: href('sessions', client_id, { tenant: tenant ?? '' }) }, client_id)
+
 /** @type {(figures: [name: string, value: Content, remark?: Content][]) => HTMLElement} */
 export const tiles = (figures) =>
   h(
