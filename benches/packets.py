@@ -2,9 +2,11 @@
 
 
 def packet(first: int, body: bytes) -> bytes:
-    """For a body of less than 16 KiB."""
-    high, low = divmod(len(body), 128)
-    return bytes([first, low | 128, high] if high else [first, low]) + body
+    head, length = [first], len(body)
+    while length > 127:
+        length, low = divmod(length, 128)
+        head.append(low | 128)
+    return bytes([*head, length]) + body
 
 
 def text(content: str) -> bytes:
