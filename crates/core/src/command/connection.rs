@@ -5,7 +5,8 @@ use bytes::Bytes;
 use super::Will;
 use super::body::Body;
 use crate::cause::Cause;
-use crate::feature::{FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS, HAS_SECURITY, Need};
+use crate::feature::{FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS, HAS_SECURITY, HAS_TENANTS, Need};
+use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::security::Credential;
 use crate::tenant::Qualified;
 use crate::wire::{DecodeError, FieldReader, put_field};
@@ -219,6 +220,10 @@ impl Body for Kick {
     }
 
     fn need(&self) -> Option<Need> {
+        // Earlier versions could name any shorter identifier.
+        if self.client_id.len() > CLIENT_ID_BYTES_MAX {
+            return Some(Need::of(HAS_TENANTS, "a tenant"));
+        }
         self.fence
             .map(|_| Need::of(HAS_CONDITIONAL_KICKS, "ending sessions by `connected` or `address`"))
     }

@@ -137,8 +137,9 @@ impl<'a> FieldReader<'a> {
     pub(crate) fn client_id(&mut self) -> Result<Bytes, DecodeError> {
         let bytes = self.field()?;
         let text = std::str::from_utf8(&bytes).map_err(|_| DecodeError::ClientId)?;
-        let is_too_long = text.len() > CLIENT_ID_BYTES_MAX + QUALIFIER_BYTES_MAX;
-        if is_too_long || !(1..=CLIENT_ID_BYTES_MAX).contains(&Qualified::of(text).name.len()) || text.contains('\0') {
+        let is_too_long = text.len() > CLIENT_ID_BYTES_MAX + QUALIFIER_BYTES_MAX
+            || Qualified::of(text).name.len() > CLIENT_ID_BYTES_MAX;
+        if text.is_empty() || is_too_long || text.contains('\0') {
             return Err(DecodeError::ClientId);
         }
         Ok(bytes)
