@@ -11,6 +11,9 @@ use tokio::time::Instant;
 use crate::party::Party;
 use crate::tasks;
 
+/// The most parties that are recorded for one snapshot.
+const HOLDERS_MAX: usize = 8;
+
 /// Snapshots by key. Cheap to clone; clones share them.
 ///
 /// A snapshot prevents replaced data from being freed, in memory and on disk. So there are at most `count_max` of them: the
@@ -31,18 +34,31 @@ struct Table<K, V> {
 struct Lease<V> {
     snapshot: V,
     used_at: Instant,
-    /// Of several parties that have kept it, the one that had fewest.
-    owner: Party,
+    /// The latest parties that have kept it. It goes when the last of them gives way.
+    holders: Vec<Party>,
 }
 
 impl<K: Ord + Copy, V> Table<K, V> {
-    /// The number of leases of each party. The higher it is, the sooner the party gives way.
-    fn weights(&self) -> BTreeMap<Party, usize> {
-        let mut weights = BTreeMap::new();
-        for lease in self.kept.values() {
-            *weights.entry(lease.owner).or_default() += usize::from(lease.owner != Party::Administrator);
+    /// Takes one snapshot from the party that has most, other than that of `spared`. Returns whether there was one.
+    fn give_way(&mut self, spared: K) -> bool {
+        let holds = || {
+            self.kept
+                .iter()
+                .flat_map(|(key, lease)| lease.holders.iter().map(move |party| (*key, *party, lease.used_at)))
+        };
+        let mut weights = BTreeMap::<_, usize>::new();
+        for (_, party, _) in holds() {
+            *weights.entry(party).or_default() += usize::from(party != Party::Administrator);
         }
-        weights
+        let others = holds().filter(|(key, ..)| *key != spared);
+        let Some((key, party, _)) = others.max_by_key(|(_, party, used_at)| (weights[party], Reverse(*used_at))) else {
+            return false;
+        };
+        self.kept.retain(|other, lease| {
+            lease.holders.retain(|holder| (*other, *holder) != (key, party));
+            !lease.holders.is_empty()
+        });
+        true
     }
 }
 
@@ -63,31 +79,20 @@ impl<K: Ord + Copy + Send + 'static, V: Clone + Send + 'static> Leases<K, V> {
     /// Keeps a snapshot, so that cursors of `party` can name `key`.
     pub fn keep(&self, key: K, snapshot: V, party: Party) {
         let mut table = self.table.lock();
-        let former = table
-            .kept
-            .get(&key)
-            .map(|lease| lease.owner)
-            .filter(|owner| *owner != party);
-        let owner = former.filter(|owner| {
-            let weights = table.weights();
-            weights[owner] <= weights.get(&party).copied().unwrap_or(0) && party != Party::Administrator
-        });
-        let (owner, used_at) = (owner.unwrap_or(party), Instant::now());
+        let mut holders = table.kept.remove(&key).map(|lease| lease.holders).unwrap_or_default();
+        holders.retain(|holder| *holder != party);
+        holders.insert(0, party);
+        holders.truncate(HOLDERS_MAX);
+        let used_at = Instant::now();
         table.kept.insert(
             key,
             Lease {
                 snapshot,
                 used_at,
-                owner,
+                holders,
             },
         );
-        if table.kept.len() > self.count_max {
-            let weights = table.weights();
-            let others = table.kept.iter().filter(|(other, _)| **other != key);
-            if let Some((&first, _)) = others.max_by_key(|(_, lease)| (weights[&lease.owner], Reverse(lease.used_at))) {
-                table.kept.remove(&first);
-            }
-        }
+        while table.kept.len() > self.count_max && table.give_way(key) {}
         if !std::mem::replace(&mut table.sweeping, true) {
             tasks::spawn(self.clone().sweep());
         }
@@ -156,6 +161,15 @@ mod tests {
             Vec::from_iter((0..70).filter(|key| snapshots.get(*key).is_some())),
             [0, 1, 2, 3, 68, 69]
         );
+    }
+
+    #[tokio::test]
+    async fn a_snapshot_of_two_parties_outlasts_the_one_that_gives_way() {
+        let snapshots = Leases::new(Duration::from_secs(3600), 6);
+        let (slow, fast) = (Party::Client(1), Party::Client(2));
+        (0..4).for_each(|key| snapshots.keep(key, (), slow));
+        (3..70).for_each(|key| snapshots.keep(key, (), fast));
+        assert!(snapshots.get(3).is_some());
     }
 
     #[tokio::test]

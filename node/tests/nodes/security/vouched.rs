@@ -68,7 +68,10 @@ fn an_issuer_gives_a_tenant_or_reads_it_from_a_claim() {
         set(member, value);
         node.connect(&with_jwt("0042", &token))
             .write(&format!("{tenant}/state"), "on");
-        assert_eq!(get(&node, By::Token(&token), "/v1/security/me").ok().json()["tenant"], tenant);
+        assert_eq!(
+            get(&node, By::Token(&token), "/v1/security/me").ok().json()["tenant"],
+            tenant
+        );
     }
     without_tenant.write("state", "still connected");
     set("tenant_from", "absent");
