@@ -27,12 +27,16 @@ pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<DefaultsByTopic, Open
     .collect()
 }
 
+/// The roots of the subtrees that contain `topic`, the deepest first.
+pub(super) fn roots_of(topic: &TopicName) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(topic.as_str()), |topic| Some(topic.rsplit_once('/')?.0))
+}
+
 fn expiry_s(defaults: &DefaultsByTopic, topic: &TopicName) -> Option<u32> {
     if defaults.is_empty() {
         return None;
     }
-    let mut subtrees = std::iter::successors(Some(topic.as_str()), |topic| Some(topic.rsplit_once('/')?.0));
-    let deepest = subtrees.find_map(|root| defaults.get(root))?;
+    let deepest = roots_of(topic).find_map(|root| defaults.get(root))?;
     deepest.expiry_s.map(NonZeroU32::get)
 }
 

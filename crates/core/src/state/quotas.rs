@@ -8,6 +8,7 @@ use std::num::NonZeroU64;
 use bytes::Bytes;
 use imbl::OrdMap;
 
+use super::defaults::roots_of;
 use super::rows::{Current, TopicKey};
 use super::work::SMALL_WORK;
 use super::{Applied, ApplyError, OpenError, Outcome, OverQuota, State};
@@ -79,11 +80,6 @@ pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Quotas, OpenError> {
         Ok((topic.as_str().to_owned(), row))
     })
     .collect()
-}
-
-/// The roots of the subtrees that contain `topic`.
-fn roots_of(topic: &TopicName) -> impl Iterator<Item = &str> {
-    std::iter::successors(Some(topic.as_str()), |topic| Some(topic.rsplit_once('/')?.0))
 }
 
 /// The bytes and the topics that are added when the content of `topic` changes from `old` to `new`.
