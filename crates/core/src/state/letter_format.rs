@@ -1,7 +1,7 @@
 //! The format of dead letters, which sinks and groups share: a value with the payload and the properties of the message.
 //!
 //! The user properties `dead-…` follow those of the message, and the first of them is `dead-topic`. So the last `dead-topic` separates
-//! both, whatever names the publisher has used. From feature level 6 on, a property of the message whose name begins with `dead-` is
+//! both, whatever names the publisher has used. From feature level 6 on, a property of the message that has the name of one of them is
 //! stored as `dead-own-NAME`, so that no reader takes it for one of the letter.
 
 use std::cell::Cell;
@@ -19,7 +19,6 @@ use crate::tenant::Qualified;
 use crate::timestamp::{format_timestamp_us, parse_timestamp_us};
 use crate::topic::{SHARED_PREFIX, TopicName};
 
-const PREFIX: &str = "dead-";
 const OWN_PREFIX: &str = "dead-own-";
 const TOPIC: &str = "dead-topic";
 const KIND: &str = "dead-kind";
@@ -32,6 +31,17 @@ const FILTER: &str = "dead-filter";
 const EMPTY: &str = "dead-empty";
 const LATE: &str = "dead-late";
 const EXPIRED: &str = "dead-expired";
+
+/// Whether a reader could take a property with `name` for one that the cluster has added to a letter.
+fn is_name_of_letters(name: &str) -> bool {
+    let others = ["dead-deliveries", "dead-error", "dead-omitted"];
+    [
+        TOPIC, KIND, CURSOR, TIME, PUBLISHER, USER, CAUSE, FILTER, EMPTY, LATE, EXPIRED,
+    ]
+    .contains(&name)
+        || others.contains(&name)
+        || name.starts_with(OWN_PREFIX)
+}
 
 /// A dead letter that is about to be written.
 pub(super) struct Draft<'a> {
@@ -175,7 +185,7 @@ impl Draft<'_> {
         // A value cannot be empty.
         own.extend(payload.is_empty().then_some((EMPTY, "on")));
         let escaped = renamed(&metadata, |name| {
-            (self.has_details && name.starts_with(PREFIX)).then(|| format!("{OWN_PREFIX}{name}"))
+            (self.has_details && is_name_of_letters(name)).then(|| format!("{OWN_PREFIX}{name}"))
         });
         let metadata = escaped
             .and_then(|escaped| escaped.with_user_properties(&own))

@@ -8,7 +8,7 @@ use super::{ADMIN, B, Shared, login, with_will};
 
 fn forged(topic: &str, retain: bool) -> Publish {
     Publish {
-        metadata: user_properties(&[("banyan-user", "admin"), ("dead-user", "admin")]),
+        metadata: user_properties(&[("banyan-user", "admin"), ("dead-user", "admin"), ("dead-line", "noon")]),
         ..message(topic, "x", QoS::AtLeastOnce, retain)
     }
 }
@@ -60,6 +60,8 @@ fn a_dead_letter_names_the_user_and_cannot_be_imitated() {
     let pairs = letter["user_properties"].as_array().unwrap();
     let values = |name: &str| Vec::from_iter(pairs.iter().filter(|pair| pair[0] == name).map(|pair| &pair[1]));
     assert_eq!([values("dead-user"), values("dead-own-dead-user")], [["b"], ["admin"]]);
+
+    assert_eq!(values("dead-line"), ["noon"], "other names belong to the writer");
 
     // A copy by a client that calls itself like the group.
     let pairs = Vec::from_iter(
