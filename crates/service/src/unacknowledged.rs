@@ -1,6 +1,7 @@
 //! Bounds the messages that stay unacknowledged. Beyond the bound, the party that holds most gives way.
 //!
-//! Only messages that the same consumer has held at two surveys count, so a consumer that works never loses one.
+//! Only messages that the same consumer has held at two surveys count, so a consumer that acknowledges between them
+//! loses none.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
