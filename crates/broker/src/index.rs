@@ -12,6 +12,7 @@ use banyan_mqtt::connection;
 use banyan_mqtt::connection::{NewSubscription, SubscriptionOptions};
 use banyan_mqtt::packet::{QoS, RetainHandling};
 
+use crate::early::EarlyEvents;
 use crate::shares::{Match, Shares, Slot};
 use crate::{ConnectionId, Message, Outbox};
 
@@ -143,6 +144,8 @@ pub(crate) struct Index {
     pub(crate) dispatched_revision: u64,
     /// Replays whose snapshot is ahead of the dispatcher: (revision of the snapshot, outbox, replay).
     waiting_replays: Vec<(u64, Arc<Outbox>, u64)>,
+    /// Events of QoS 0 that are ahead of the dispatcher.
+    pub(crate) early: EarlyEvents,
     /// The deliveries of the changes that are being matched.
     pub(crate) shares: Shares,
     /// The matches of the current message. Empty otherwise: kept for its memory.
@@ -158,6 +161,7 @@ impl Index {
             behind: FilterTrie::new(),
             dispatched_revision: 0,
             waiting_replays: Vec::new(),
+            early: EarlyEvents::default(),
             shares: Shares::default(),
             matches: Vec::new(),
         }

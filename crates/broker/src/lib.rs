@@ -16,6 +16,7 @@
 //! | `outbox` | the bounded queue of messages for one connection |
 //! | `index` | subscriptions by topic filter |
 //! | `shares` | deliveries on their way to the outboxes |
+//! | `early` | events of QoS 0 that wait for an earlier write |
 //! | `lagging` | filling the outboxes of lagging connections |
 //! | `watches` | positions of recent changes by filter, for change feeds |
 //! | `taps` | samples of messages, for observers without a session |
@@ -26,6 +27,7 @@
 mod activity;
 #[cfg(test)]
 mod broker_test;
+mod early;
 mod index;
 mod lagging;
 mod message;
@@ -349,13 +351,34 @@ impl Broker {
 
     /// Delivers an event of QoS 0, which is not in the log, received at log time `received_at_us`.
     pub fn dispatch_event(&self, event: Event, received_at_us: u64) {
+        self.dispatch_event_after(0, event, received_at_us);
+    }
+
+    /// As [`dispatch_event`](Self::dispatch_event), once the changes up to the revision `after` are dispatched.
+    pub fn dispatch_event_after(&self, after: u64, event: Event, received_at_us: u64) {
         self.taps.dispatch_event(&event, received_at_us);
         let message = Message::of_event(event, received_at_us);
         let mut index = self.index.lock();
+        let through = index.dispatched_revision;
+        if after > through {
+            index.early.hold(after, message.detach());
+            self.match_early(&mut index, through);
+        } else {
+            self.match_event(&mut index, message);
+        }
+        self.hand_out(&mut index, through);
+    }
+
+    fn match_event(&self, index: &mut Index, message: Message) {
         self.dropped.fetch_add(index.miss(&message), Ordering::Relaxed);
         index.match_live(message);
-        let through = index.dispatched_revision;
-        self.hand_out(&mut index, through);
+    }
+
+    /// Matches the events that have waited for the changes up to `revision`.
+    fn match_early(&self, index: &mut Index, revision: u64) {
+        while let Some(message) = index.early.pop_through(revision) {
+            self.match_event(index, message);
+        }
     }
 
     /// Delivers an event of QoS 0, which is not in the log, to the connection `id`, selected by a shared subscription.
@@ -429,6 +452,8 @@ impl Broker {
             }
         }
         index.dispatched(revision);
+        self.match_early(&mut index, revision);
+        self.hand_out(&mut index, revision);
         drop(index);
         match closed {
             0 => tracing::debug!(revision, "changes skipped: connections read them from the state"),
@@ -446,13 +471,14 @@ impl Broker {
         for batch in batches {
             if index.has_subscriptions() {
                 for change in &batch.changes {
-                    let message = Message::of_change(change, batch.log_time_us);
-                    if !message.is_state() {
-                        self.dropped.fetch_add(index.miss(&message), Ordering::Relaxed);
+                    self.match_early(&mut index, change.revision.saturating_sub(1));
+                    match Message::of_change(change, batch.log_time_us) {
+                        message if message.is_state() => index.match_live(message),
+                        message => self.match_event(&mut index, message),
                     }
-                    index.match_live(message);
                 }
             }
+            self.match_early(&mut index, batch.revision);
             if index.places_replays(batch.revision) {
                 // Deliver these before anything later than the new snapshot: otherwise the client would end with the older
                 // value.

@@ -4,31 +4,37 @@ use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Event, Operati
 use banyan_core::wire::DecodeError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-/// Encodes an event for [`EVENT`](banyan_peer::kinds::EVENT), authorized by `rules`: the revision of the last change that took rights away, or 0 if none apply.
+/// The revisions that accompany an event.
+#[derive(Debug, Clone, Copy)]
+pub struct Envelope {
+    /// The last change that took rights away before the event was authorized; 0 if no rules apply.
+    pub rules: u64,
+    /// The event is delivered after this one. It takes the place of the sequence, which is 0 before version 0.5.
+    pub after: u64,
+}
+
+/// Encodes an event for [`EVENT`](banyan_peer::kinds::EVENT).
 #[must_use]
-pub fn encode_event(event: &Event, rules: u64) -> Bytes {
+pub fn encode_event(event: &Event, Envelope { rules, after }: Envelope) -> Bytes {
     let mut builder = BatchBuilder::new();
     builder.push(&Command::from(Operation::Event(event.clone())));
     let id = BatchId {
         node_id: 0,
         incarnation: 0,
-        sequence: 0,
+        sequence: after,
     };
     builder.finish_authorized(id, 0, rules)
 }
-
-/// An event, and the revision of the rules that it was authorized by.
-pub type AuthorizedEvent = (Event, u64);
 
 /// Decodes the body of [`EVENT`](banyan_peer::kinds::EVENT).
 ///
 /// # Errors
 /// The body is invalid.
-pub fn decode_event(body: Bytes) -> Result<AuthorizedEvent, DecodeError> {
+pub fn decode_event(body: Bytes) -> Result<(Event, Envelope), DecodeError> {
     let batch = Batch::parse(body)?;
-    let mut commands = batch.commands();
+    let (mut commands, rules, after) = (batch.commands(), batch.rules(), batch.id().sequence);
     match commands.next().transpose()?.map(|command| command.operation) {
-        Some(Operation::Event(event)) => Ok((event, batch.rules())),
+        Some(Operation::Event(event)) => Ok((event, Envelope { rules, after })),
         _ => Err(DecodeError::Kind(0)),
     }
 }
@@ -47,8 +53,9 @@ pub fn encode_shared_event(fence: u64, subscription_id: Option<u32>, event: &Byt
 ///
 /// # Errors
 /// The body is invalid.
-pub fn decode_shared_event(mut body: Bytes) -> Result<(u64, Option<u32>, AuthorizedEvent), DecodeError> {
+pub fn decode_shared_event(mut body: Bytes) -> Result<(u64, Option<u32>, Event, Envelope), DecodeError> {
     let fence = body.try_get_u64().map_err(|_| DecodeError::Truncated)?;
     let subscription_id = body.try_get_u32().map_err(|_| DecodeError::Truncated)?;
-    Ok((fence, Some(subscription_id).filter(|id| *id > 0), decode_event(body)?))
+    let (event, envelope) = decode_event(body)?;
+    Ok((fence, Some(subscription_id).filter(|id| *id > 0), event, envelope))
 }

@@ -1,17 +1,18 @@
 //! Events of QoS 0 on their way to the subscribers of all nodes. They bypass the log, unless a sink or a group with a
-//! policy needs them.
+//! policy needs them. An event names the revision of its publisher's last write, and each node delivers it after that revision.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_alarms::Alarms;
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
 use banyan_core::command::{Event, Operation};
 use banyan_core::security::{Directory, Mode};
 use banyan_core::state::Receiver;
 use banyan_core::topic::TopicName;
-use banyan_origin::message;
+use banyan_origin::message::{self, Envelope};
 use banyan_peer::{Lane, Peers, kinds};
 use banyan_security::{Access, Refused};
 use bytes::Bytes;
@@ -35,6 +36,7 @@ pub struct Events {
     replica: Arc<Replica>,
     peers: Peers,
     broker: Arc<Broker>,
+    alarms: Alarms,
     /// The last receiver of each shared subscription.
     turns: Mutex<BTreeMap<Bytes, Bytes>>,
 }
@@ -47,6 +49,7 @@ impl Events {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
             broker: Arc::clone(&layers.broker),
+            alarms: layers.alarms.clone(),
             turns: Mutex::default(),
         }
     }
@@ -59,27 +62,39 @@ impl Events {
             && self.replica.snapshot().logs_event(topic)
     }
 
-    /// Sends an event of QoS 0 of a client with `access` to the subscribers on all nodes, best effort.
+    /// Whether the log accepts events at present. If not, an event overtakes the writes before it, instead of failing with them.
+    #[must_use]
+    pub fn can_log(&self) -> bool {
+        self.replica.leadership().leader.is_some() && self.alarms.refusal().is_none()
+    }
+
+    /// A revision that includes all writes which this node has answered.
+    #[must_use]
+    pub fn applied_revision(&self) -> u64 {
+        self.replica.applied().revision
+    }
+
+    /// Sends an event of QoS 0 of a client with `access` to the subscribers on all nodes, best effort. It follows the revision `after`.
     ///
     /// # Errors
     /// The client may not publish it, or not yet.
-    pub fn publish(&self, access: &Access, event: Event) -> Result<(), Refused> {
+    pub fn publish(&self, access: &Access, event: Event, after: u64) -> Result<(), Refused> {
         let rules = enforced_rules(&self.replica.directory());
         let operation = Operation::Event(event);
         access.charge(&operation)?;
         access.authorize(&operation)?;
         if let Operation::Event(event) = operation {
-            self.send(event, rules);
+            self.send(event, Envelope { rules, after });
         }
         Ok(())
     }
 
-    fn send(&self, mut event: Event, rules: u64) {
+    fn send(&self, mut event: Event, envelope: Envelope) {
         // All members at this feature level can decode it.
         event.metadata.lower_to(self.replica.feature_level());
         let members = self.replica.members();
         if members.len() > 1 {
-            let encoded = message::encode_event(&event, rules);
+            let encoded = message::encode_event(&event, envelope);
             for member in members.iter().filter(|member| member.node_id != self.replica.node_id()) {
                 // Best effort: nodes that are not connected miss it.
                 let _ = self
@@ -88,13 +103,14 @@ impl Events {
             }
         }
         if self.replica.has_groups() {
-            self.share(&event, rules);
+            self.share(&event, envelope);
         }
-        self.broker.dispatch_event(event, self.replica.log_time_us());
+        self.broker
+            .dispatch_event_after(envelope.after, event, self.replica.log_time_us());
     }
 
     /// Sends an event of QoS 0 to one member of each matching shared subscription, best effort.
-    fn share(&self, event: &Event, rules: u64) {
+    fn share(&self, event: &Event, envelope: Envelope) {
         let snapshot = self.replica.snapshot();
         let receivers = snapshot.shared_receivers(&event.topic, &mut self.turns.lock());
         for receiver in receivers {
@@ -109,7 +125,8 @@ impl Events {
                 let broker = &self.broker;
                 broker.deliver_event(fence, subscription_id, event.clone(), log_time_us);
             } else {
-                let body = message::encode_shared_event(fence, subscription_id, &message::encode_event(event, rules));
+                let body =
+                    message::encode_shared_event(fence, subscription_id, &message::encode_event(event, envelope));
                 let _ = self.peers.send(node_id, Lane::Origin, kinds::SHARED_EVENT, body);
             }
         }
@@ -144,14 +161,15 @@ impl Events {
         let body = body.clone();
         match kind {
             kinds::EVENT => match message::decode_event(body) {
-                Ok((event, rules)) if self.has(rules) => {
-                    self.broker.dispatch_event(event, self.replica.log_time_us());
+                Ok((event, Envelope { rules, after })) if self.has(rules) => {
+                    self.broker
+                        .dispatch_event_after(after, event, self.replica.log_time_us());
                 }
                 Ok(_) => {}
                 Err(error) => tracing::warn!(from, %error, "invalid event from a peer"),
             },
             kinds::SHARED_EVENT => match message::decode_shared_event(body) {
-                Ok((fence, subscription_id, (event, rules))) if self.has(rules) => {
+                Ok((fence, subscription_id, (event, Envelope { rules, .. }))) if self.has(rules) => {
                     let log_time_us = self.replica.log_time_us();
                     self.broker.deliver_event(fence, subscription_id, event, log_time_us);
                 }

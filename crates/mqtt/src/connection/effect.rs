@@ -48,7 +48,9 @@ pub enum Effect {
         /// The message, whose payload is the transaction.
         request: Box<Event>,
     },
-    /// Send a QoS 0 event to the subscribers of every node, best effort. The driver returns no result.
+    /// Send a QoS 0 event to the subscribers of every node, best effort. The driver returns no result, unless it
+    /// passes the event to [`Connection::log_event`](super::Connection::log_event) or
+    /// [`queue_event`](super::Connection::queue_event).
     PublishEvent(Event),
     /// Subscribe. The driver determines the revision R, registers all filters and takes its view of R, then calls
     /// [`Connection::on_subscribed`](super::Connection::on_subscribed), which sends SUBACK. Retained messages are sent

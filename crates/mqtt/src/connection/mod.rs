@@ -37,6 +37,7 @@
 //! | `publish`, `properties` | PUBLISH of the client: checks, user properties, the command to propose |
 //! | `outcome`, `acks`, `inbound` | outcomes as reason codes, PUBACK, PUBREC and PUBCOMP in order, QoS 2 identifiers |
 //! | [`subscribe`], `pending` | SUBSCRIBE, UNSUBSCRIBE and the current subscriptions |
+//! | `order` | keeps packets from overtaking earlier ones |
 //! | [`deliver`], `inflight`, `aliases` | messages to the client |
 //! | `acknowledge` | acknowledgements and PUBREL from the client |
 //! | [`refused`] | requests refused because of settings, for the log |
@@ -58,6 +59,7 @@ mod answer;
 mod connect;
 mod inbound;
 mod inflight;
+mod order;
 mod outcome;
 mod pace;
 mod pending;
@@ -88,6 +90,7 @@ pub use self::effect::{
 };
 use self::inbound::Inbound;
 use self::inflight::Inflight;
+use self::order::NextPacket;
 use self::pace::PublishPace;
 use self::pending::Subscriptions;
 pub use self::publish::HISTORY_TOPIC;
@@ -129,9 +132,12 @@ pub struct Connection {
     subscriptions: Subscriptions,
     /// A SUBSCRIBE or UNSUBSCRIBE that waits for a pending one.
     held: Option<Packet>,
-    /// The last packet was a transaction, and outcomes are pending. It may be proposed several times, and later packets must
-    /// not overtake it.
-    is_transacting: bool,
+    /// Nothing is read until all pending writes are decided: after a transaction, which may be proposed several times, and after
+    /// [`queue_event`](Self::queue_event).
+    awaits_outcomes: bool,
+    /// The last command that needs the log for its own sake.
+    last_write: Token,
+    next_packet: NextPacket,
     inflight: Inflight,
     outbound_aliases: OutboundAliases,
     unknown_acks: u64,
@@ -164,7 +170,9 @@ impl Connection {
             inbound_aliases: InboundAliases::default(),
             subscriptions: Subscriptions::default(),
             held: None,
-            is_transacting: false,
+            awaits_outcomes: false,
+            last_write: 0,
+            next_packet: NextPacket::Other,
             inflight: Inflight::new(1, 1),
             outbound_aliases: OutboundAliases::new(0),
             unknown_acks: 0,
@@ -281,8 +289,8 @@ impl Connection {
     }
 
     /// Whether the connection accepts more bytes. While false, the driver must not read from the socket. Reasons: the
-    /// cluster has not yet registered the client or confirmed its earlier packets, a SUBSCRIBE that the next packet
-    /// depends on is pending, or the client exceeds its publish rate.
+    /// cluster has not yet registered the client or confirmed its earlier packets, the next packet would
+    /// overtake one that is pending, or the client exceeds its publish rate.
     #[must_use]
     pub fn wants_read(&self) -> bool {
         match self.phase {
@@ -295,7 +303,8 @@ impl Connection {
                 let awaits_quota = self.client.version == ProtocolVersion::V3 && self.acks.answers() >= receive_maximum;
                 let busy = self.acks.len() >= 2 * receive_maximum
                     || self.acks.waiting_bytes() >= self.settings.pending_bytes_max.max(1);
-                self.held.is_none() && !self.is_transacting && !awaits_quota && !busy && !self.pace.is_paused()
+                let is_behind = self.held.is_some() || self.awaits_outcomes || self.would_overtake();
+                !is_behind && !awaits_quota && !busy && !self.pace.is_paused()
             }
         }
     }
@@ -303,8 +312,13 @@ impl Connection {
     /// Decodes and handles whole packets from the front of `buf`, until none is left or the connection is busy.
     pub fn on_bytes(&mut self, buf: &mut BytesMut, now_ms: u64, out: &mut Vec<Effect>) {
         let effect_count = out.len();
-        while self.wants_read() {
-            if self.pace.is_shared() && out.len() > effect_count {
+        loop {
+            self.next_packet = NextPacket::of(buf);
+            if !self.wants_read() {
+                return self.timers.stall();
+            }
+            let effects = out.get(effect_count..).unwrap_or_default();
+            if self.pace.is_shared() && !effects.is_empty() || self.next_packet.awaits(effects) {
                 return;
             }
             let version = match self.phase {
@@ -328,7 +342,6 @@ impl Connection {
                 }
             }
         }
-        self.timers.stall();
     }
 
     /// Handles one packet. Like [`Self::on_bytes`], call it only while [`Self::wants_read`]; otherwise the packet is

@@ -88,6 +88,11 @@ impl Subscriptions {
         self.held_wildcards + self.pending_new_wildcards
     }
 
+    /// Whether a SUBSCRIBE or UNSUBSCRIBE is pending.
+    pub(super) fn are_changing(&self) -> bool {
+        !self.subscribing.is_empty() || !self.unsubscribing.is_empty()
+    }
+
     /// Whether a packet with these filters must wait for a pending one.
     pub(super) fn must_wait<'a>(&self, mut filters: impl Iterator<Item = &'a SubscriptionFilter>) -> bool {
         self.subscribing.len() + self.unsubscribing.len() >= PENDING_MAX

@@ -100,6 +100,7 @@ impl Connection {
     /// Requests replication of an operation from the driver; the acknowledgement is sent in order.
     pub(super) fn propose(&mut self, answer: Answer, operation: Operation, out: &mut Vec<Effect>) {
         let token = self.acks.wait(answer, operation.written_bytes());
+        self.last_write = token;
         let packet_id = match answer {
             Answer::PubRec(packet_id) if self.session.replicated => Some(packet_id),
             _ => None,
@@ -108,7 +109,7 @@ impl Connection {
         let sender = Sender { fence, packet_id };
         out.push(match operation {
             Operation::Event(request) if is_request(&request.topic) => {
-                self.is_transacting = true;
+                self.awaits_outcomes = true;
                 let request = Box::new(request);
                 Effect::Transact { token, sender, request }
             }
@@ -121,15 +122,6 @@ impl Connection {
                 Effect::Propose { token, command }
             }
         });
-    }
-
-    /// The parts of an [`Effect::Propose`] for the event of an [`Effect::PublishEvent`], if the driver sends that through the log.
-    pub fn log_event(&mut self, event: Event) -> (Token, Command) {
-        let operation = Operation::Event(event);
-        (
-            self.acks.wait(Answer::None, operation.written_bytes()),
-            Command::of(self.session.fence, operation),
-        )
     }
 
     /// The response to [`Effect::Propose`]: sends PUBACK, PUBREC or PUBCOMP in order, or closes the connection if the
@@ -187,7 +179,7 @@ impl Connection {
         };
         self.acks.decide(token, ack);
         self.send_acks(out);
-        self.is_transacting = self.is_transacting && self.has_pending_writes();
+        self.awaits_outcomes = self.awaits_outcomes && self.has_pending_writes();
     }
 
     /// The stage of a refused QoS 2 message. For 5.0 the PUBREC with a failure code ends the exchange. 3.1.1 has no

@@ -89,12 +89,18 @@ impl Task {
     /// Publishes an event of QoS 0, whose publisher gets no answer.
     fn publish_event(&mut self, mut event: Event) {
         self.service.control_names().take_write_id(&mut event.metadata);
-        if self.service.events().needs_log(&event.topic) {
+        let events = self.service.events();
+        if events.needs_log(&event.topic) {
             let (token, command) = self.connection.log_event(event);
             return self.propose(token, command);
         }
+        if self.connection.has_pending_writes() && events.can_log() {
+            let (token, command) = self.connection.queue_event(event);
+            return self.propose(token, command);
+        }
+        let after = *self.events_after.get_or_insert_with(|| events.applied_revision());
         // One that the rules do not permit is dropped, and recorded.
-        if self.service.events().publish(&self.access, event).is_err()
+        if events.publish(&self.access, event, after).is_err()
             && let Some(driver) = self.driver.get()
         {
             driver.outbox().activity().refusals += 1;
@@ -104,6 +110,7 @@ impl Task {
 
     /// Handles the outcome of a message that the client has published.
     pub(super) fn on_outcome(&mut self, token: Token, reply: Reply) {
+        self.events_after = None;
         let result = match reply {
             Err(ProposeError::Refused(Refused::Ended(ended))) => return self.end_access(ended),
             Err(ProposeError::Refused(refused)) => ProposeResult::Denied(refused.to_string()),

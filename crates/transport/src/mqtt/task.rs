@@ -85,6 +85,7 @@ pub(super) fn run(
         start: Instant::now(),
         held: None,
         transaction: None,
+        events_after: Some(0),
         driver: DriverSlot::default(),
         read: BytesMut::new(),
         large_packet: LargePacket::None,
@@ -126,6 +127,8 @@ pub(super) struct Task {
     pub(super) held: Option<Held>,
     /// The transaction in progress.
     pub(super) transaction: Option<RunningTransaction>,
+    /// The revision that its events of QoS 0 follow, which includes its writes; `None` after a further write.
+    pub(super) events_after: Option<u64>,
     /// The sender of messages to the client.
     pub(super) driver: DriverSlot,
     /// The received bytes that `connection` has not handled yet.

@@ -48,7 +48,7 @@ impl Task {
     }
 
     pub(super) fn end_transaction(&mut self, token: Token, ended: Result<ProposeResult, ProposeError>) {
-        self.transaction = None;
+        (self.transaction, self.events_after) = (None, None);
         self.keep_rate();
         match ended {
             Ok(result) => self.connection.on_outcome(token, result, &mut self.effects),
@@ -180,7 +180,7 @@ async fn serve(
             .await
             .is_err()
     {
-        let _ = service.events().publish(access, Event { qos: 0, ..response });
+        let _ = service.events().publish(access, Event { qos: 0, ..response }, 0);
     }
     Ok(result)
 }

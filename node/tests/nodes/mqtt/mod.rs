@@ -3,6 +3,7 @@
 //! | module | about |
 //! |---|---|
 //! | [`publish`] | from any node to any node, at every QoS and version |
+//! | [`order`] | packets of one connection that take different ways |
 //! | [`retained`] | retained messages: written, read, deleted |
 //! | [`subscriptions`] | options, identifiers, overlaps, the end of a subscription |
 //! | [`promise`] | the state at one revision R, then every change: under load, with overlaps, with slow readers |
@@ -26,6 +27,7 @@ mod expiry;
 mod independent;
 mod lifecycle;
 mod memory;
+mod order;
 mod promise;
 mod publish;
 mod quorum;

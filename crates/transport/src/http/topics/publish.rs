@@ -49,7 +49,7 @@ pub(crate) async fn post(http: Caller, headers: HeaderMap, body: Body) -> Answer
         translated = translated.into_iter().map(|message| message.and_then(check)).collect();
     }
     if !is_array && let Some(message) = translated.pop() {
-        return Ok(Json(publish(&http, message, http.key).await?).into_response());
+        return Ok(Json(publish(&http, message, http.key, false).await?).into_response());
     }
     if http.key.is_some() {
         claim_key(&http, &translated).await?;
@@ -57,10 +57,16 @@ pub(crate) async fn post(http: Caller, headers: HeaderMap, body: Body) -> Answer
     // The futures are polled in order, and each proposes its command when first polled: so this node orders the
     // messages as in the array.
     let key_of = |index| http.key.map(|whole| key::of_part(whole, index));
+    let is_logged = |message: &Translated| message.write_id.is_some() || !bypasses_log(&http, &message.operation);
+    let first_logged = translated
+        .iter()
+        .position(|message| message.as_ref().is_ok_and(is_logged));
+    let first_logged = first_logged.filter(|_| http.service.events().can_log());
+    let is_behind = |index| first_logged.is_some_and(|first| first < index as usize);
     let answers = join_all(
         (0..)
             .zip(translated)
-            .map(|(index, message)| publish(&http, message, key_of(index))),
+            .map(|(index, message)| publish(&http, message, key_of(index), is_behind(index))),
     )
     .await;
     let problem = |failure: Failure| PublishResult::Problem(failure.into_problem());
@@ -147,10 +153,16 @@ async fn claim_key(http: &Caller, messages: &[Result<Translated, Failure>]) -> R
     }
 }
 
+fn bypasses_log(http: &Caller, operation: &Operation) -> bool {
+    matches!(operation, Operation::Event(event) if event.qos == 0 && !http.service.events().needs_log(&event.topic))
+}
+
+/// If the message `is_behind` one that goes through the log, it takes the same way.
 async fn publish(
     http: &Caller,
     message: Result<Translated, Failure>,
     of_request: Option<RequestKey>,
+    is_behind: bool,
 ) -> Result<PublishAnswer, Failure> {
     let Translated {
         operation,
@@ -163,12 +175,11 @@ async fn publish(
         ignored.push("write_id".to_owned());
     }
     let key = of_request.or(own);
+    // A key needs the log.
+    let is_direct = key.is_none() && !is_behind && bypasses_log(http, &operation);
     let (revision, superseded_by) = match operation {
-        // A key needs the log.
-        Operation::Event(event)
-            if event.qos == 0 && key.is_none() && !http.service.events().needs_log(&event.topic) =>
-        {
-            let published = http.service.events().publish(&http.access, event);
+        Operation::Event(event) if is_direct => {
+            let published = http.service.events().publish(&http.access, event, 0);
             published.map_err(|refused| Failure::refused(&http.access, &refused))?;
             (None, None)
         }

@@ -5,9 +5,14 @@ use super::*;
 impl World {
     /// Passes arrived bytes to the connection, as a driver does, until the connection stops reading.
     pub(super) fn read(&mut self) {
-        let mut out = Vec::new();
-        self.connection.on_bytes(&mut self.arrived, self.now_ms, &mut out);
-        self.carry_out(out);
+        loop {
+            let (mut out, before) = (Vec::new(), self.arrived.len());
+            self.connection.on_bytes(&mut self.arrived, self.now_ms, &mut out);
+            self.carry_out(out);
+            if self.arrived.len() == before {
+                return;
+            }
+        }
     }
 
     pub(super) fn outcome(&mut self, token: Token, mut result: ProposeResult) {
