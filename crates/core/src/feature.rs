@@ -203,6 +203,9 @@ pub const SHEDS_UNACKNOWLEDGED: FeatureLevel = FeatureLevel(6);
 /// A subtree may have a [quota](crate::command::Quota).
 pub const HAS_QUOTAS: FeatureLevel = FeatureLevel(6);
 
+/// The filter of a view may begin with an [ordinary root](crate::topic::OrdinaryRoots).
+pub const INDEXES_ROOTS: FeatureLevel = FeatureLevel(6);
+
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);
 

@@ -33,7 +33,7 @@ impl Conditions {
 
     /// Whether the subscription to `filter` delivers `message`.
     pub(crate) fn admit(&mut self, filter: &TopicFilter, message: &Message) -> bool {
-        let is_deletion = message.payload().is_empty() && (message.retain() || message.topic().is_reserved());
+        let is_deletion = message.payload().is_empty() && (message.retain() || message.topic().is_system());
         let Some(condition) = self.conditions.get(filter).filter(|_| !is_deletion) else {
             return true;
         };
@@ -63,7 +63,7 @@ impl Conditions {
         let options = || matching.iter().map(|(_, options)| options);
         delivery.qos = delivery.qos.min(options().map(|options| options.qos).max()?);
         // The retained messages of status topics pass through the outbox too.
-        delivery.retain &= message.topic().is_reserved() || options().any(|options| options.retain_as_published);
+        delivery.retain &= message.topic().is_system() || options().any(|options| options.retain_as_published);
         delivery
             .subscription_ids
             .retain(|id| options().any(|options| options.subscription_id == Some(*id)));

@@ -1,7 +1,7 @@
 //! A definition, checked and parsed.
 
 use banyan_api::view::ViewDefinition;
-use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_core::topic::{TopicFilter, TopicName, is_system};
 use banyan_document::{Condition, Document, Path, SyntaxError, Value};
 use banyan_function::Fault;
 use serde_json::Value as Json;
@@ -102,10 +102,10 @@ impl Definition {
             let message = format!("it has {} bytes; shorten it to {DEFINITION_BYTES_MAX}", text.len());
             return Err(InvalidDefinition::new("definition", message));
         }
-        if given.filter.starts_with('$') {
+        if is_system(&given.filter) {
             return Err(InvalidDefinition::new(
                 "filter",
-                "topics that begin with $ cannot be indexed",
+                "the cluster's own topics, which begin with $, cannot be indexed",
             ));
         }
         let condition = given.condition.as_deref().map(Condition::parse).transpose();

@@ -84,6 +84,7 @@ use banyan_budget::Budgets;
 pub use banyan_consensus::members::plan::MemberPlan;
 use banyan_core::control::ControlNames;
 use banyan_core::state::Retention;
+use banyan_core::topic::OrdinaryRoots;
 pub use banyan_origin::{Answers, Completion, News, ProposeError, Reply, RequestId};
 use banyan_runtime::net::Net;
 use banyan_runtime::random::Random;
@@ -151,6 +152,8 @@ pub struct ServiceSettings {
     pub authenticator: AuthenticatorSettings,
     /// The user properties that have a meaning.
     pub control_names: ControlNames,
+    /// The roots with `$` that clients may write.
+    pub ordinary_roots: OrdinaryRoots,
     /// The limits for messages that wait.
     pub retention: Retention,
 }
@@ -423,6 +426,12 @@ impl Service {
     #[must_use]
     pub fn control_names(&self) -> ControlNames {
         self.0.settings.control_names
+    }
+
+    /// The roots with `$` that clients of this node may write.
+    #[must_use]
+    pub fn ordinary_roots(&self) -> &OrdinaryRoots {
+        &self.0.settings.ordinary_roots
     }
 
     /// Alarms of this node and the others.

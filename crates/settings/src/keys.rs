@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use banyan_core::control::ControlNames;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::limits;
+use banyan_core::topic::OrdinaryRoots;
 use banyan_runtime::net::entrance::ProxyCertificates;
 use banyan_runtime::net::network::Network;
 use banyan_runtime::net::tls::TlsFiles;
@@ -249,6 +250,9 @@ settings! {
         PLAIN_USER_PROPERTIES = plain_user_properties, list(&[]), example ["write-id", "where"],
             "Control properties whose names clients use for data of their own; only banyan-NAME then has the meaning; \
              set the same value on every node";
+        ORDINARY_ROOTS = ordinary_roots, list(&[]), example ["$aws", "$sparkplug"],
+            "First levels with $ whose topics clients may write like any other, or * for all that the cluster does not use \
+             itself; set the same value on every node";
     }
     group "Subscriptions" {
         FILTERS_PER_SUBSCRIBE_MAX = filters_per_subscribe_max: usize,
@@ -301,7 +305,7 @@ settings! {
     }
     group "Sync" {
         SYNC_REMOTES = sync_remotes, list(&[]), example ["*.example.org", "10.0.0.0/8"],
-            "Host names and networks that sync jobs and sinks may connect to; empty: all but link-local addresses";
+            "Host names and networks that sync jobs, sinks and sources may connect to; empty: all but link-local addresses";
         SYNC_CA = sync_ca: Option<String>, text(None), example "/etc/banyan/sites-ca.crt",
             "File with the CA certificates that sync jobs and sinks trust (PEM); if not set, those of the system";
         ATTACHMENT_BYTES_MAX = attachment_bytes_max: usize,
@@ -385,6 +389,8 @@ settings! {
         cors_origins: Vec<PageOrigin>,
         /// The user properties that have a meaning: all control properties but `plain_user_properties`.
         control_names: ControlNames,
+        /// The roots with `$` that clients may write.
+        ordinary_roots: OrdinaryRoots,
         /// Hosts that jobs may connect to.
         sync_remotes: Remotes,
         /// Address to listen on for other nodes.

@@ -52,6 +52,7 @@ pub(super) fn service_settings(
         connections: listeners.connections.clone(),
         disconnects: Arc::clone(&listeners.disconnects),
         control_names: settings.control_names,
+        ordinary_roots: settings.ordinary_roots.clone(),
         retention: retention(settings),
         while_copying: match settings.entry {
             Entry::Bootstrap(_) => WhileCopying::All,

@@ -176,7 +176,7 @@ impl<'a> Writer<'a> {
         let packet_bytes = value.size() + PUBLISH_OVERHEAD_BYTES;
         // In a real run the clock and the setting of the cluster decide.
         let is_ahead = self.options.dry_run && value.timestamp_us > Some(now_us + TIMESTAMP_AHEAD_MAX_US);
-        Ok(if value.topic.is_reserved() {
+        Ok(if value.topic.is_system() {
             Some("topics that begin with $ are reserved: rename it, or omit it with --filter '#'".to_owned())
         } else if value.payload.is_empty() {
             Some("the payload is empty, and a value needs at least one byte: remove it".to_owned())

@@ -121,7 +121,7 @@ impl Queue {
     /// close the connection. Changed status topics are sent again once the connection has caught up, and an empty
     /// retained message that deleted nothing changes no copy.
     pub(super) fn miss(&mut self, message: &Message, qos: QoS) -> u64 {
-        if message.topic().is_reserved() {
+        if message.topic().is_system() {
             self.lag.missed_status = true;
         } else if !message.retain() {
             if qos == QoS::AtMostOnce {

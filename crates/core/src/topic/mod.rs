@@ -6,6 +6,7 @@
 //! | [`TopicFilter`] | the filter of a subscription or query: levels, `+` and `#` |
 //! | [`SubscriptionFilter`] | an entry of SUBSCRIBE: a filter, plain or as `$share/GROUP/FILTER` |
 //! | [`ViewFilter`] | the parts of a filter that selects rows or groups of a view |
+//! | [`OrdinaryRoots`] | the first levels with `$` that clients may write |
 //! | [`FilterTrie`] | many filters with their subscribers, searched by topic |
 //!
 //! Names and filters have the same limits ([`crate::limits`]) and the same rules for characters: well-formed UTF-8
@@ -17,6 +18,7 @@ mod character;
 mod filter;
 mod level_map;
 mod name;
+mod roots;
 mod shared;
 mod trie;
 mod view;
@@ -26,6 +28,7 @@ pub(crate) mod testing;
 
 pub use filter::{FilterLevel, TopicFilter, TopicFilterError};
 pub use name::{TopicName, TopicNameError};
+pub use roots::{OrdinaryRoots, Reserved, is_system};
 pub(crate) use shared::PREFIX as SHARED_PREFIX;
 pub use shared::{SharedFilter, SubscriptionFilter};
 pub use trie::FilterTrie;

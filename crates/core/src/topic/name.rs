@@ -136,7 +136,12 @@ impl TopicName {
         rest.strip_prefix(LEVEL_SEPARATOR).filter(|rest| !rest.is_empty())
     }
 
-    /// Whether the name begins with `$`: reserved for the server, and never matched by a leading wildcard (§4.7.2).
+    /// Whether the cluster serves this topic itself.
+    pub fn is_system(&self) -> bool {
+        self.is_reserved() && super::is_system(self.as_str())
+    }
+
+    /// Whether the name begins with `$`, so that no leading wildcard matches it (§4.7.2).
     pub fn is_reserved(&self) -> bool {
         self.0.first() == Some(&b'$')
     }

@@ -124,8 +124,11 @@ impl Connection {
         };
         let will = checked.and_then(|authentication| {
             self.client.authentication = authentication;
-            let names = self.settings.control_names;
-            connect.will.as_ref().map(|will| will::check(will, names)).transpose()
+            connect
+                .will
+                .as_ref()
+                .map(|will| will::check(will, &self.settings))
+                .transpose()
         });
         let will = match will {
             Ok(will) => will,

@@ -40,7 +40,7 @@
 //! | `order` | keeps packets from overtaking earlier ones |
 //! | [`deliver`], `inflight`, `aliases` | messages to the client |
 //! | `acknowledge` | acknowledgements and PUBREL from the client |
-//! | [`refused`] | requests refused because of settings, for the log |
+//! | [`refused`] | refused requests, for the log |
 //! | `answer` | outgoing packets, and the ways a connection ends |
 //! | `timers`, `pace` | CONNECT timeout, keep alive; publish rate limit |
 
@@ -94,7 +94,7 @@ use self::order::NextPacket;
 use self::pace::PublishPace;
 use self::pending::Subscriptions;
 pub use self::publish::HISTORY_TOPIC;
-pub use self::refused::{FilterLimit, RefusedFilters};
+pub use self::refused::{FilterLimit, RefusedFilters, RefusedMessages};
 pub use self::settings::ConnectionSettings;
 pub use self::subscribe::{NewSubscription, Subscription, SubscriptionOptions};
 use self::timers::{Elapsed, Timers};
@@ -146,6 +146,7 @@ pub struct Connection {
     /// The most subscriptions, and shared ones, that its roles permit.
     counts_max: [u32; 2],
     refused_filters: Option<Box<RefusedFilters>>,
+    refused_messages: Option<Box<RefusedMessages>>,
     refused_packet: Option<usize>,
     ending: Option<Box<Ending>>,
     counters: Counters,
@@ -179,6 +180,7 @@ impl Connection {
             rights: None,
             counts_max: [u32::MAX; 2],
             refused_filters: None,
+            refused_messages: None,
             refused_packet: None,
             ending: None,
             counters: Counters::default(),
@@ -274,6 +276,11 @@ impl Connection {
     /// The topic filters refused since the last call.
     pub fn take_refused_filters(&mut self) -> Option<Box<RefusedFilters>> {
         self.refused_filters.take()
+    }
+
+    /// The messages refused since the last call.
+    pub fn take_refused_messages(&mut self) -> Option<Box<RefusedMessages>> {
+        self.refused_messages.take()
     }
 
     /// Size of the packet that exceeded [`ConnectionSettings::packet_bytes_max`] and disconnected the client, bytes.

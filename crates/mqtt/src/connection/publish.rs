@@ -3,13 +3,14 @@
 use banyan_core::command::{Command, Delete, Event, Operation, Put, Sender};
 use banyan_core::control;
 use banyan_core::control::{ControlError, ControlNames, Place, WriteProperties};
-use banyan_core::topic::{TopicName, TopicNameError};
+use banyan_core::topic::{OrdinaryRoots, Reserved, TopicName, TopicNameError};
 use bytes::Bytes;
 
 use super::acks::Answer;
 use super::effect::{Effect, ProposeResult, Token};
 use super::inbound::Stage;
 use super::outcome::Verdict;
+use super::refused::RefusedMessages;
 use super::{Connection, properties};
 use crate::packet::{Ack, Packet, ProtocolVersion, Publish, QoS, UserProperties};
 use crate::reason::ReasonCode;
@@ -64,6 +65,11 @@ impl Connection {
                 self.propose(answer, operation, out);
             }
             Err((reason, detail)) => {
+                let by_alias = publish
+                    .topic_alias
+                    .and_then(|alias| self.inbound_aliases.get(alias)?.as_ref().ok());
+                let topic = by_alias.map_or(&publish.topic, TopicName::as_bytes);
+                RefusedMessages::add(&mut self.refused_messages, topic, &detail);
                 let Some(packet_id) = answer.packet_id() else {
                     self.counters.qos0_refused += 1;
                     return;
@@ -219,9 +225,10 @@ impl Connection {
             ));
         }
         let topic = self.topic(publish)?;
-        if is_read_only(&topic) && (publish.retain || !is_request(&topic)) {
-            let detail = "topics that begin with $ are read-only for clients".to_owned();
-            return Err(Refusal::Answer(ReasonCode::NotAuthorized, detail));
+        if let Err(reserved) = check_writable(&topic, &self.settings.ordinary_roots)
+            && (publish.retain || !is_request(&topic))
+        {
+            return Err(Refusal::Answer(ReasonCode::NotAuthorized, reserved.to_string()));
         }
         if publish
             .metadata
@@ -368,14 +375,17 @@ fn event(topic: TopicName, publish: &Publish, publisher: Bytes) -> Operation {
     })
 }
 
-/// Whether clients must not write the topic: all that begin with `$`, except the one in which a bridge publishes its
+/// Clients may write ordinary topics, and the one in which a bridge publishes its
 /// connection state (`notifications` in mosquitto.conf, on by default, also as a will).
-pub(super) fn is_read_only(topic: &TopicName) -> bool {
+pub(super) fn check_writable(topic: &TopicName, roots: &OrdinaryRoots) -> Result<(), Reserved> {
     let bridge = topic.as_bytes().strip_prefix(b"$SYS/broker/connection/");
     let is_bridge_state = bridge
         .and_then(|rest| rest.strip_suffix(b"/state"))
         .is_some_and(|client_id| !client_id.is_empty());
-    topic.is_reserved() && !is_bridge_state
+    match topic.is_reserved() && !is_bridge_state {
+        true => roots.check(topic.as_str()),
+        false => Ok(()),
+    }
 }
 
 /// Parses the topic name into its own buffer.

@@ -1,4 +1,4 @@
-//! Requests that were refused because of a setting, for the node's log: 3.1.1 clients receive no reason, and many
+//! Requests that the connection itself has refused, for the node's log: 3.1.1 clients receive no reason, and many
 //! clients do not display the reason that 5.0 sends.
 
 use bytes::Bytes;
@@ -50,5 +50,27 @@ impl RefusedFilters {
             })
         });
         refused.count += 1;
+    }
+}
+
+/// Messages of the client that were refused since the driver last took them, without reaching the cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RefusedMessages {
+    /// The topic of the first, truncated to [`TEXT_BYTES_MAX`] bytes.
+    pub topic: String,
+    /// The reason why the first was refused.
+    pub detail: String,
+    /// Their number.
+    pub count: u64,
+}
+
+impl RefusedMessages {
+    pub(super) fn add(refused: &mut Option<Box<Self>>, topic: &[u8], detail: &str) {
+        let first = || Self {
+            topic: String::from_utf8_lossy(topic.get(..TEXT_BYTES_MAX).unwrap_or(topic)).into_owned(),
+            detail: detail.to_owned(),
+            count: 0,
+        };
+        refused.get_or_insert_with(|| Box::new(first())).count += 1;
     }
 }

@@ -2,6 +2,7 @@
 
 use banyan_core::control::ControlNames;
 use banyan_core::limits;
+use banyan_core::topic::OrdinaryRoots;
 
 use crate::reason::ReasonCode;
 
@@ -56,6 +57,8 @@ pub struct ConnectionSettings {
     pub server_reference: Option<String>,
     /// The user properties that have a meaning.
     pub control_names: ControlNames,
+    /// The roots with `$` that clients may write.
+    pub ordinary_roots: OrdinaryRoots,
 }
 
 impl Default for ConnectionSettings {
@@ -81,6 +84,7 @@ impl Default for ConnectionSettings {
             response_information: None,
             server_reference: None,
             control_names: ControlNames::default(),
+            ordinary_roots: OrdinaryRoots::default(),
         }
     }
 }

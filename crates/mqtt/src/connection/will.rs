@@ -3,26 +3,25 @@
 //! A will is written without conditions, with the time of its publication as timestamp, so `timestamp` and `if-…` belong to
 //! its publisher. A `write-id` is removed: a will is published once anyway.
 
-use banyan_core::control::{ControlNames, Place};
+use banyan_core::control::Place;
 use banyan_core::topic::TopicName;
 use banyan_core::{command, control};
 use bytes::Bytes;
 
 use super::connect::Refusal;
-use super::publish::is_read_only;
+use super::publish::check_writable;
+use super::settings::ConnectionSettings;
 use crate::packet::Will;
 use crate::reason::ReasonCode;
 
 /// Validates the will and copies it into its own buffers.
-pub(super) fn check(will: &Will, names: ControlNames) -> Result<command::Will, Refusal> {
+pub(super) fn check(will: &Will, settings: &ConnectionSettings) -> Result<command::Will, Refusal> {
     let topic = TopicName::from_utf8(will.topic.clone()).map_err(|error| {
         let detail = format!("invalid will topic: {error}");
         Refusal::new(ReasonCode::TopicNameInvalid, detail)
     })?;
-    if is_read_only(&topic) {
-        let detail = "invalid will topic: topics that begin with $ are read-only for clients";
-        return Err(Refusal::new(ReasonCode::NotAuthorized, detail));
-    }
+    check_writable(&topic, &settings.ordinary_roots)
+        .map_err(|reserved| Refusal::new(ReasonCode::NotAuthorized, format!("invalid will topic: {reserved}")))?;
     if will.metadata.payload_format() == Some(1) && std::str::from_utf8(&will.payload).is_err() {
         // §3.1.3.2.3
         let detail = "payload format indicator 1, but the payload of the will is not UTF-8";
@@ -35,7 +34,7 @@ pub(super) fn check(will: &Will, names: ControlNames) -> Result<command::Will, R
         )
     })?;
     let mut metadata = will.metadata.detach();
-    names.take_write_id(&mut metadata);
+    settings.control_names.take_write_id(&mut metadata);
     Ok(command::Will {
         topic: topic.detach(),
         payload: Bytes::copy_from_slice(&will.payload),

@@ -508,6 +508,13 @@ impl Access {
         }
     }
 
+    /// Records a message that was refused for its topic or its form, whatever the rules.
+    pub fn record_message(&self, topic: String, reason: String) {
+        if let Some(rules) = &self.rules {
+            self.record(rules, "publish".to_owned(), Some(topic), reason);
+        }
+    }
+
     /// Records what the rules would refuse of a subscription, while the cluster observes them.
     pub fn observe_filter(&self, filter: &SubscriptionFilter) {
         if self.rules.as_ref().is_some_and(|rules| rules.mode() == Mode::Observe) {

@@ -5,20 +5,19 @@
 use banyan_core::keyspace::{RecordFields, Scan, Selection, TopicRecord, topic_key};
 use banyan_core::metadata::Metadata;
 use banyan_core::store::{MemoryStore, Store, StoreError};
-use banyan_core::topic::TopicName;
+use banyan_core::topic::{TopicName, is_system};
 use bytes::Bytes;
 
 use super::Lists;
 use super::cursor::Listing;
 
 impl Listing {
-    /// Whether the list contains topics that the node publishes about itself, and not stored ones. As in MQTT, only a
-    /// filter or prefix that begins with `$` selects topics that do.
+    /// Whether the list contains topics that the node publishes about itself, and not stored ones.
     #[must_use]
     pub fn selects_node_topics(&self) -> bool {
         match &self.selection {
-            Selection::Filter(filter) => filter.is_reserved(),
-            Selection::Range { prefix, .. } => prefix.as_ref().is_some_and(TopicName::is_reserved),
+            Selection::Filter(filter) => is_system(filter.as_str()),
+            Selection::Range { prefix, .. } => prefix.as_ref().is_some_and(TopicName::is_system),
         }
     }
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use banyan_core::control::{Control, ControlNames};
 use banyan_core::security::is_name;
+use banyan_core::topic::OrdinaryRoots;
 use banyan_runtime::net::entrance::ProxyCertificates;
 use banyan_runtime::net::network::Network;
 use banyan_runtime::net::tls::TlsFiles;
@@ -211,6 +212,16 @@ impl Validation<'_> {
             }
         }
         names
+    }
+
+    pub(super) fn ordinary_roots(&mut self) -> OrdinaryRoots {
+        OrdinaryRoots::parse(&self.values.list(&keys::ORDINARY_ROOTS).to_vec()).unwrap_or_else(|wrong| {
+            let message = format!(
+                "`ordinary_roots` lists `{wrong}`; write one level that begins with $, such as $aws, and that the cluster does not use itself"
+            );
+            self.problem(&keys::ORDINARY_ROOTS, message);
+            OrdinaryRoots::default()
+        })
     }
 
     /// Origins in the format of browsers: anything else would never match.

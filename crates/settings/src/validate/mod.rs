@@ -41,6 +41,7 @@ impl Validation<'_> {
         let websocket_origins = self.websocket_origins();
         let cors_origins = self.cors_origins();
         let control_names = self.control_names();
+        let ordinary_roots = self.ordinary_roots();
         let sync_remotes = self.sync_remotes();
         let peer = self.address(&keys::PEER);
         self.distinct_listeners(listeners.iter().flat_map(|(_, addresses)| addresses).chain(&peer));
@@ -74,6 +75,7 @@ impl Validation<'_> {
                     websocket_origins,
                     cors_origins,
                     control_names,
+                    ordinary_roots,
                     sync_remotes,
                     peer,
                     peer_advertise,

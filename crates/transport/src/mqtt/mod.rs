@@ -115,6 +115,7 @@ impl MqttSettings {
             response_information: settings.response_information.clone(),
             server_reference: settings.server_reference.clone(),
             control_names: settings.control_names,
+            ordinary_roots: settings.ordinary_roots.clone(),
             ..ConnectionSettings::default()
         };
         Self {

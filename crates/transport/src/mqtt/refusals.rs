@@ -1,7 +1,7 @@
-//! Logs the client and the setting when a packet or a topic filter is refused, because many clients do not show the
+//! Logs the client and the setting when a packet, a message or a topic filter is refused, because many clients do not show the
 //! reason.
 
-use banyan_mqtt::connection::{FilterLimit, RefusedFilters};
+use banyan_mqtt::connection::{FilterLimit, RefusedFilters, RefusedMessages};
 use banyan_runtime::log_limit::LogLimit;
 use banyan_settings::keys;
 
@@ -10,7 +10,9 @@ use banyan_settings::keys;
 #[derive(Default)]
 pub(super) struct RefusalLog {
     packets: LogLimit,
+    messages: LogLimit,
     filters: LogLimit,
+    idle_filters: LogLimit,
 }
 
 impl RefusalLog {
@@ -24,6 +26,33 @@ impl RefusalLog {
                 bytes_max,
                 suppressed,
                 "client disconnected: packet too large"
+            );
+        }
+    }
+
+    /// Logs that messages were refused.
+    pub(super) fn messages(&self, client_id: &[u8], refused: &RefusedMessages) {
+        if let Some(suppressed) = self.messages.pass() {
+            tracing::warn!(
+                client = %String::from_utf8_lossy(client_id),
+                topic = refused.topic,
+                reason = refused.detail,
+                count = refused.count,
+                suppressed,
+                "message refused"
+            );
+        }
+    }
+
+    /// Logs a subscription that is granted, although no client of this node can publish a message for it.
+    pub(super) fn idle_filter(&self, client_id: &[u8], filter: &str) {
+        if let Some(suppressed) = self.idle_filters.pass() {
+            tracing::warn!(
+                client = %String::from_utf8_lossy(client_id),
+                filter,
+                setting = keys::ORDINARY_ROOTS.name,
+                suppressed,
+                "subscription to topics that no client may publish"
             );
         }
     }

@@ -8,6 +8,7 @@ use banyan_core::cause::Cause;
 use banyan_core::command::{Command, Connect, Event, Operation, Redirect, Sender};
 use banyan_core::feature::DELAYS_WILLS;
 use banyan_core::state::Outcome;
+use banyan_core::topic::{Reserved, SubscriptionFilter};
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::{
     Authenticated, Effect, ProposeResult, RegisterResult, Registered, SubscribeResult, Token,
@@ -42,7 +43,7 @@ impl Task {
                 Effect::PublishEvent(event) => self.publish_event(event),
                 Effect::Subscribe(request) => {
                     let filters = request.subscriptions.iter().map(|new| &new.filter);
-                    filters.for_each(|filter| self.access.observe_filter(filter));
+                    filters.for_each(|filter| self.observe_filter(filter));
                     self.access.charge_subscribe(request.subscriptions.len());
                     self.keep_rate();
                     self.request_subscribe(request);
@@ -69,6 +70,14 @@ impl Task {
             self.effects = effects;
         } else {
             self.carry_out();
+        }
+    }
+
+    fn observe_filter(&self, filter: &SubscriptionFilter) {
+        self.access.observe_filter(filter);
+        let text = filter.filter().as_str();
+        if let Err(Reserved::Unlisted(_)) = self.service.ordinary_roots().check(text) {
+            self.settings.refusals.idle_filter(self.connection.client_id(), text);
         }
     }
 

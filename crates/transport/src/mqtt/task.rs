@@ -435,12 +435,16 @@ impl Task {
         }
     }
 
-    /// Logs packets and filters that the connection has refused because of a setting.
+    /// Logs the packets, messages and filters that the connection has refused.
     fn report_refusals(&mut self) {
         if let Some(bytes) = self.connection.take_refused_packet() {
             let bytes_max = self.settings.connection.packet_bytes_max;
             let client_id = self.connection.client_id();
             self.settings.refusals.packet(client_id, bytes, bytes_max);
+        }
+        if let Some(refused) = self.connection.take_refused_messages() {
+            self.settings.refusals.messages(self.connection.client_id(), &refused);
+            self.access.record_message(refused.topic, refused.detail);
         }
         match self.connection.take_refused_filters() {
             Some(refused) if refused.limit == Some(FilterLimit::Rules) => {

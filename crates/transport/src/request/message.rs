@@ -7,7 +7,8 @@ use banyan_core::command::{Condition, Delete, Event, Operation, Put};
 use banyan_core::control::{self, ControlError, ControlNames, Place, WriteProperties, both_conditions};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::timestamp::{Author, parse_json_time_us};
-use banyan_core::topic::TopicName;
+use banyan_core::topic::{Reserved, TopicName};
+use banyan_service::Service;
 use bytes::Bytes;
 use serde_json::value::RawValue;
 
@@ -30,7 +31,7 @@ pub(crate) fn translate(
     names: Option<ControlNames>,
 ) -> Result<Translated, Failure> {
     let topic = TopicName::parse(&message.topic)?;
-    refuse_reserved(&topic)?;
+    refuse_reserved(&requester.service, &topic)?;
     let qos = message.qos;
     if qos > 2 {
         return Err(Failure::body("qos must be 0, 1 or 2."));
@@ -204,14 +205,17 @@ pub(super) fn payload_bytes(payload: &Payload) -> Result<Bytes, Failure> {
 }
 
 /// Refuses topics that only the cluster may write.
-pub(crate) fn refuse_reserved(topic: &TopicName) -> Result<(), Failure> {
-    if topic.is_reserved() {
-        return Err(Failure::new(
+pub(crate) fn refuse_reserved(service: &Service, topic: &TopicName) -> Result<(), Failure> {
+    service.ordinary_roots().check(topic.as_str()).map_err(|reserved| {
+        let remedy = match reserved {
+            Reserved::System => String::new(),
+            Reserved::Unlisted(root) => format!(", or add {root} to the setting ordinary_roots"),
+        };
+        Failure::new(
             ProblemKind::ReservedTopic,
-            "Topics that begin with $ are read-only. Use another name.",
-        ));
-    }
-    Ok(())
+            format!("Topics that begin with $ are read-only. Use another name{remedy}."),
+        )
+    })
 }
 
 /// Refuses a record that could not be delivered as one packet.

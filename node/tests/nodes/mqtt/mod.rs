@@ -5,6 +5,7 @@
 //! | [`publish`] | from any node to any node, at every QoS and version |
 //! | [`order`] | packets of one connection that take different ways |
 //! | [`retained`] | retained messages: written, read, deleted |
+//! | [`roots`] | topics of clients that begin with `$` |
 //! | [`subscriptions`] | options, identifiers, overlaps, the end of a subscription |
 //! | [`promise`] | the state at one revision R, then every change: under load, with overlaps, with slow readers |
 //! | [`resume`] | `since`, `marker`, `consistency`, expired snapshots |
@@ -33,6 +34,7 @@ mod publish;
 mod quorum;
 mod resume;
 mod retained;
+mod roots;
 mod sequence;
 mod slow;
 mod slow_disk;

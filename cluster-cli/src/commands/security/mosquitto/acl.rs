@@ -188,8 +188,8 @@ impl Translation<'_> {
             let is_status = action == "read" && text.split('/').next() == Some("$SYS");
             let reason = "no rule can name these topics: %c fills a whole level and needs a user, and `%u`, `%c` and `%{` are never literal";
             match (entry.allows, filter) {
-                (true, _) if text.starts_with('$') && !is_status => {
-                    self.lose(entry, action, "left out: topics that begin with $ are reserved");
+                (true, _) if is_of_broker(&text) && !is_status => {
+                    self.lose(entry, action, "left out: these topics belong to the broker");
                 }
                 (_, Some(filter)) if is_exact => list.push(Filled { entry, filter }),
                 (true, _) => self.lose(entry, action, &format!("left out, because {reason}")),
@@ -274,4 +274,9 @@ fn overlap(one: &Filled<'_>, other: &Filled<'_>) -> Option<TopicFilter> {
             .expect("%c is a whole level")
     };
     meet(&widened(one), &widened(other))
+}
+
+/// Whether the filter `text` names topics of Banyan itself, or the commands of Mosquitto's plugins.
+pub(super) fn is_of_broker(text: &str) -> bool {
+    banyan_core::topic::is_system(text) || text.split('/').next() == Some("$CONTROL")
 }

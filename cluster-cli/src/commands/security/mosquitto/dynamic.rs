@@ -191,7 +191,7 @@ impl File {
                 .collect::<Vec<_>>()
         };
         let mut send = of("publishClientSend");
-        send.retain(|entry| !entry.topics.is_reserved());
+        send.retain(|entry| !super::acl::is_of_broker(entry.topics.as_str()));
         Entries {
             send,
             receive: of("publishClientReceive"),

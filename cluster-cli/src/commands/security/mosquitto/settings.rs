@@ -48,9 +48,10 @@ const OLD_DEVICES: &str = "need a proxy in front; see docs/move/old-devices.md";
 pub(super) type Settings = BTreeMap<&'static str, Value>;
 
 pub(super) fn translate(config: &Config, admits_anonymous: bool, differences: &mut Differences) -> Settings {
-    // By default, Mosquitto's sessions never expire.
+    // Mosquitto's clients may use any root with `$` that it does not use itself. By default, its sessions never expire.
     let mut settings = Settings::from([
         ("allow_anonymous", json!(admits_anonymous)),
+        ("ordinary_roots", json!(["*"])),
         ("session_expiry_max_s", json!(u32::MAX)),
     ]);
     for listener in config.listeners() {

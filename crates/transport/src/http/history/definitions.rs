@@ -57,7 +57,7 @@ pub(crate) async fn put(
     body: JsonBody<HistorySettings>,
 ) -> Answer {
     let is_forced = target.query()?.flag("force", false)?;
-    let definition = parse(&body.read().await?)?;
+    let definition = parse(&http, &body.read().await?)?;
     if !is_forced {
         check_room(&http, &target.name(&HISTORY_NAME)?, definition.keep_bytes)?;
     }
@@ -89,15 +89,15 @@ async fn change(
     }
 }
 
-fn parse(settings: &HistorySettings) -> Result<HistoryDefinition, Failure> {
+fn parse(http: &Caller, settings: &HistorySettings) -> Result<HistoryDefinition, Failure> {
     let filter = TopicFilter::parse(&settings.filter)?;
     let skip: Vec<_> = settings
         .skip
         .iter()
         .map(|text| TopicFilter::parse(text))
         .collect::<Result<_, _>>()?;
-    let mistake = if filter.is_reserved() {
-        "filter: topics that begin with $ are not stored, and have no history.".to_owned()
+    let mistake = if http.service.ordinary_roots().check(filter.as_str()).is_err() {
+        "filter: topics that begin with $ are not stored, and have no history, except those of the setting ordinary_roots.".to_owned()
     } else if skip.len() > HISTORY_SKIPS_MAX {
         format!("skip: write at most {HISTORY_SKIPS_MAX} filters.")
     } else if let Some(outside) = skip.iter().find(|skipped| meet(skipped, &filter).is_none()) {

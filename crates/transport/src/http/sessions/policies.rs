@@ -68,7 +68,10 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
         )));
     }
     let dead_letters = settings.dead_letters.as_deref().map(TopicName::parse).transpose()?;
-    dead_letters.as_ref().map(refuse_reserved).transpose()?;
+    dead_letters
+        .as_ref()
+        .map(|topic| refuse_reserved(&http.service, topic))
+        .transpose()?;
     let policy = GroupPolicy {
         key_levels: settings.key_levels,
         ack_timeout_s: settings.ack_timeout_s,

@@ -39,7 +39,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
 pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<PresenceSettings>) -> Answer {
     let PresenceSettings { topic, keep_s } = body.read().await?;
     let topic = TopicName::parse(&topic)?;
-    refuse_reserved(&topic)?;
+    refuse_reserved(&http.service, &topic)?;
     // In the first level, a client could choose to replace any topic there.
     let is_template = topic.as_str().matches('%').count() == 1 && topic.levels().skip(1).any(|level| level == "%c");
     if !is_template || topic.len() > TEMPLATE_BYTES_MAX {

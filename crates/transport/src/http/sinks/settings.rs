@@ -35,8 +35,8 @@ pub(super) struct Proposal {
 impl Proposal {
     pub(super) fn new(http: &Caller, name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<Self, Failure> {
         let mut settings: SinkSettings = json::parse_up_to(body, BODY_BYTES_MAX)?;
-        let filters = filters_of(&settings)?;
-        check_options(name, &settings)?;
+        let filters = filters_of(http, &settings)?;
+        check_options(http, name, &settings)?;
         let (sink, need) = (snapshot.sinks().get(name), need_of(&settings));
         let former = match sink {
             Some(sink) => Definition::of(sink).map_err(refused)?,
@@ -118,7 +118,7 @@ fn need_of(settings: &SinkSettings) -> Need {
     used.map_or(Need::NONE, |(_, name)| Need::of(ADDRESSES_SINKS, name))
 }
 
-fn check_options(name: &str, settings: &SinkSettings) -> Result<(), Failure> {
+fn check_options(http: &Caller, name: &str, settings: &SinkSettings) -> Result<(), Failure> {
     if settings
         .batch_items
         .is_some_and(|items| usize::from(items.get()) > BATCH_ITEMS_MAX)
@@ -144,7 +144,7 @@ fn check_options(name: &str, settings: &SinkSettings) -> Result<(), Failure> {
         ));
     }
     if let Some(root) = &settings.dead_letters {
-        refuse_reserved(&TopicName::parse(root)?)?;
+        refuse_reserved(&http.service, &TopicName::parse(root)?)?;
         let subtree = LetterOwner::Sink(name.to_owned()).subtree(Some(root));
         let longest = TopicName::parse(&format!("{subtree}/{}", MessagePosition::END));
         longest.map_err(|_| {
@@ -154,13 +154,17 @@ fn check_options(name: &str, settings: &SinkSettings) -> Result<(), Failure> {
     Ok(())
 }
 
-fn filters_of(settings: &SinkSettings) -> Result<Vec<TopicFilter>, Failure> {
+fn filters_of(http: &Caller, settings: &SinkSettings) -> Result<Vec<TopicFilter>, Failure> {
     if !(1..=SINK_FILTERS_MAX).contains(&settings.filters.len()) {
         return Err(Failure::body(format!("filters: write 1 to {SINK_FILTERS_MAX}.")));
     }
-    if settings.filters.iter().any(|text| text.starts_with('$')) {
+    if settings
+        .filters
+        .iter()
+        .any(|text| http.service.ordinary_roots().check(text).is_err())
+    {
         return Err(Failure::body(
-            "filters: topics that begin with $ are not in the log. Write plain filters, such as plant/#.",
+            "filters: topics that begin with $ are not in the log, except those of the setting ordinary_roots. Write plain filters, such as plant/#.",
         ));
     }
     settings

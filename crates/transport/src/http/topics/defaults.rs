@@ -53,7 +53,7 @@ pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
 
 async fn set(http: &Caller, target: &RequestTarget, defaults: Option<Defaults>) -> Answer {
     let topic = target.topic()?;
-    refuse_reserved(&topic)?;
+    refuse_reserved(&http.service, &topic)?;
     match http.write(SetDefaults { topic, defaults }).await? {
         Outcome::DefaultsChanged { revision } => Ok(Json(DefaultsChanged { revision }).into_response()),
         Outcome::NotFound => Err(not_found()),

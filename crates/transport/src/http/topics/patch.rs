@@ -38,7 +38,7 @@ pub(crate) async fn by_query(http: Caller, target: RequestTarget, headers: Heade
 }
 
 async fn patch(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -> Answer {
-    refuse_reserved(&topic)?;
+    refuse_reserved(&http.service, &topic)?;
     http.require(Action::Put, &topic)?;
     http.require(Action::Read, &topic)?;
     if !is_merge_patch(request) {

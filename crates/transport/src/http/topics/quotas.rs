@@ -47,7 +47,7 @@ pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
 
 async fn set(http: &Caller, target: &RequestTarget, quota: Option<Quota>) -> Answer {
     let topic = target.topic()?;
-    refuse_reserved(&topic)?;
+    refuse_reserved(&http.service, &topic)?;
     // It would bound only the topics with an empty level there.
     if quota.is_some() && topic.as_str().ends_with('/') {
         return Err(Failure::new(

@@ -66,7 +66,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         ..render::Shown::whole(http.service.control_names())
     };
     let moment = moment::of(query)?;
-    if topic.is_reserved() && moment.is_none() {
+    if topic.is_system() && moment.is_none() {
         query.consistency()?;
         return node_topics::read(http, topic, form, request);
     }
@@ -142,7 +142,7 @@ fn accepts_record(headers: &HeaderMap) -> bool {
 
 /// Writes a topic.
 async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -> Answer {
-    refuse_reserved(&topic)?;
+    refuse_reserved(&http.service, &topic)?;
     http.require(Action::Put, &topic)?;
 
     // RFC 9110 §14.5: storing a part as the whole would lose the rest.
@@ -229,7 +229,7 @@ fn blind_answer(revision: u64) -> Response {
 
 /// Deletes a topic.
 pub(crate) async fn delete(http: &Caller, topic: TopicName, request: &HeaderMap) -> Answer {
-    refuse_reserved(&topic)?;
+    refuse_reserved(&http.service, &topic)?;
     http.require(Action::Delete, &topic)?;
 
     let described = Described::of(http, &topic, request, &headers::user_properties(request)?).await?;

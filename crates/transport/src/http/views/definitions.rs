@@ -9,7 +9,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::view::{ViewDefined, ViewList, ViewState};
 use banyan_api::write::DeleteAnswer;
 use banyan_core::command::{ChangeView, ViewChange};
-use banyan_core::feature::{HAS_DATABASE_VIEWS, Need};
+use banyan_core::feature::{HAS_DATABASE_VIEWS, INDEXES_ROOTS, Need};
 use banyan_core::limits::{FUNCTION_VIEWS_MAX, VIEWS_MAX};
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
@@ -52,6 +52,11 @@ pub(in crate::http) async fn put(http: Caller, target: RequestTarget, headers: H
     let (views, refuse) = (http.service.views(), |error| Failure::of_view(&http.access, error));
     if let Some(database) = &definition.database {
         check_database(&http, database).await?;
+    }
+    if definition.filter.is_reserved() {
+        let checked = http.service.ordinary_roots().check(definition.filter.as_str());
+        checked.map_err(|reserved| InvalidDefinition::new("filter", reserved))?;
+        require_level(&http.service, Need::of(INDEXES_ROOTS, "a view of topics with $")).await?;
     }
     if is_dry_run {
         let state = http.service.reader().read(Consistency::Linearizable).await?;

@@ -206,7 +206,7 @@ fn step(requester: &Requester, operation: api::Operation, ignored: &mut Vec<Stri
         api::Operation::Publish(publish) => message(requester, publish, false, ignored).map(Step::Write),
         api::Operation::Patch(request) => {
             let topic = TopicName::parse(&request.topic)?;
-            refuse_reserved(&topic)?;
+            refuse_reserved(&requester.service, &topic)?;
             let changes = request.json.get().to_owned().into();
             patch::step(requester, topic, changes, request.expiry_s).map(Step::Patch)
         }
@@ -221,7 +221,7 @@ fn delete(requester: &Requester, request: &api::DeleteOperation) -> Result<Opera
     match (&request.topic, &request.filter, request.limit) {
         (Some(topic), None, None) => {
             let topic = TopicName::parse(topic)?;
-            refuse_reserved(&topic)?;
+            refuse_reserved(&requester.service, &topic)?;
             Ok(Operation::Delete(Delete {
                 topic,
                 publisher,
