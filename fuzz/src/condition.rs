@@ -23,7 +23,7 @@ const FIELDS: Fields<'_> = Fields {
 pub fn run(data: &[u8]) {
     let [text, payload] = pair::split(data);
     let Ok(text) = str::from_utf8(text) else { return };
-    let Ok(Some(document)) = Document::parse(FIELDS, payload) else {
+    let Ok(document) = Document::parse(FIELDS, payload) else {
         return;
     };
     let is_met = Condition::parse(text).ok().map(|condition| {

@@ -58,7 +58,7 @@ fn measure(test: &str, count: usize, payload: &str) {
     print!("{count:2} x {test:32.32} compile {compile:8.1?}  ");
     match condition {
         Ok(condition) => {
-            let (document, parse) = fastest(|| Document::parse(fields, payload.as_bytes()).unwrap().unwrap());
+            let (document, parse) = fastest(|| Document::parse(fields, payload.as_bytes()).unwrap());
             let ((), evaluate) = fastest(|| assert!(!condition.is_met(&document)));
             println!("payload {parse:8.1?}  evaluate {evaluate:8.1?}");
         }

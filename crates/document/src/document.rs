@@ -35,31 +35,73 @@ impl PartialEq for Document<'_> {
     }
 }
 
-/// A payload begins like an object or an array, but [`Value::parse`] refuses it.
+/// Why a payload is no document.
 #[derive(Debug, thiserror::Error)]
-#[error("the payload is not valid JSON: {0}")]
-pub struct InvalidJson(serde_json::Error);
+pub enum Unreadable {
+    /// It begins like an object or an array, but [`Value::parse`] refuses it.
+    #[error("the payload is not valid JSON: {0}")]
+    Json(serde_json::Error),
+    /// It is not UTF-8, or its content type is a binary one.
+    #[error("the payload is binary, and only JSON and text can be read")]
+    Binary,
+}
+
+/// Whether `content_type` names a binary format, in which a short value may be valid UTF-8 by chance. `application/octet-stream` names
+/// none: HTTP clients send it for any body.
+fn is_binary(content_type: &str) -> bool {
+    const FORMATS: [&str; 14] = [
+        "avro",
+        "bson",
+        "cbor",
+        "cose",
+        "cwt",
+        "flatbuffers",
+        "gzip",
+        "messagepack",
+        "msgpack",
+        "pdf",
+        "proto",
+        "protobuf",
+        "zip",
+        "zstd",
+    ];
+    let essence = content_type.split(';').next().unwrap_or_default().trim();
+    let (kind, subtype) = essence.split_once('/').unwrap_or(("", essence));
+    let is_any = |word: &str, names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(word));
+    let mut words = subtype.split(['+', '.', '-']);
+    !words.clone().any(|word| is_any(word, &["json", "xml"]))
+        && (is_any(kind, &["audio", "font", "image", "video"]) || words.any(|word| is_any(word, &FORMATS)))
+}
 
 impl<'a> Document<'a> {
     /// Parses a payload, ignoring a byte order mark. Text that is not JSON, such as `ON`, becomes a string.
-    /// Returns `None` if the payload is not UTF-8.
     ///
     /// # Errors
-    /// The text is not JSON although it begins, after any whitespace, with `{` or `[`.
-    pub fn parse(fields: Fields<'a>, payload: &'a [u8]) -> Result<Option<Self>, InvalidJson> {
-        let Ok(text) = str::from_utf8(payload) else {
-            return Ok(None);
-        };
+    /// The payload is binary, or it is not JSON although it begins, after any whitespace, with `{` or `[`.
+    pub fn parse(fields: Fields<'a>, payload: &'a [u8]) -> Result<Self, Unreadable> {
+        match str::from_utf8(payload) {
+            Ok(text) if !fields.content_type.is_some_and(is_binary) => Self::parse_text(fields, text),
+            _ => Err(Unreadable::Binary),
+        }
+    }
+
+    /// As [`parse`](Self::parse), whatever the content type.
+    ///
+    /// # Errors
+    /// The text is invalid JSON.
+    pub fn parse_text(fields: Fields<'a>, text: &'a str) -> Result<Self, Unreadable> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let payload = match Value::parse(text) {
             Ok(value) => value,
-            Err(error) if text.trim_start_matches(BLANKS).starts_with(['{', '[']) => return Err(InvalidJson(error)),
+            Err(error) if text.trim_start_matches(BLANKS).starts_with(['{', '[']) => {
+                return Err(Unreadable::Json(error));
+            }
             Err(_) => Value::String(text.to_owned()),
         };
-        Ok(Some(Self {
+        Ok(Self {
             text,
             ..Self::new(fields, payload)
-        }))
+        })
     }
 
     /// A document whose payload is parsed already.

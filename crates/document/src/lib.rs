@@ -23,7 +23,7 @@ mod scanner;
 mod value;
 
 pub use condition::Condition;
-pub use document::{Document, Fields, InvalidJson};
+pub use document::{Document, Fields, Unreadable};
 pub use path::Path;
 pub use scanner::SyntaxError;
 pub use value::{Value, number};

@@ -89,14 +89,14 @@ impl Mapper {
         let (mut inputs, mut bytes) = (Vec::new(), 0);
         for (topic, record) in records {
             let metadata = record.metadata();
-            let parse = |payload| Document::parse(fields(topic, record, &metadata), payload);
+            let fields = fields(topic, record, &metadata);
             let json;
             let parsed = match &self.definition.database {
                 Some(database) => {
                     json = couch_document(database, topic, record);
-                    json.as_ref().map_or(Ok(None), |json| parse(json.as_bytes()))
+                    json.as_ref().map(|json| Document::parse_text(fields, json)).transpose()
                 }
-                None => parse(record.payload_bytes()),
+                None => Document::parse(fields, record.payload_bytes()).map(Some),
             };
             let result = match parsed {
                 Ok(Some(document)) => self.map_or_defer(&document, &mut inputs),

@@ -75,7 +75,7 @@ impl Condition {
         // A parsed payload takes up to 32 times its size, and any number of readers may send conditions.
         static TESTING_LARGE: Mutex<()> = Mutex::new(());
         let _alone = (payload.len() > LARGE_PAYLOAD_BYTES).then(|| TESTING_LARGE.lock());
-        matches!(Document::parse(fields, payload), Ok(Some(document)) if self.is_met(&document))
+        Document::parse(fields, payload).is_ok_and(|document| self.is_met(&document))
     }
 }
 

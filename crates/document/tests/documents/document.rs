@@ -1,6 +1,6 @@
 //! Payloads, fields, errors and limits: the behaviour that the compliance suite does not cover.
 
-use banyan_document::{Condition, Document, Fields, Path, Value, number};
+use banyan_document::{Condition, Document, Fields, Path, Unreadable, Value, number};
 use proptest::prelude::*;
 
 const FIELDS: Fields = Fields {
@@ -11,7 +11,7 @@ const FIELDS: Fields = Fields {
 };
 
 fn document(payload: &str) -> Document<'_> {
-    Document::parse(FIELDS, payload.as_bytes()).unwrap().unwrap()
+    Document::parse(FIELDS, payload.as_bytes()).unwrap()
 }
 
 fn is_met(condition: &str, payload: &str) -> bool {
@@ -37,7 +37,7 @@ fn repeated_name_keeps_first_position_and_last_value() {
 }
 
 #[test]
-fn other_payloads_are_strings_errors_or_ignored() {
+fn other_payloads_are_strings_or_errors() {
     for text in ["ON", "", " 21 C", "007", "1e999", "\"open"] {
         assert_eq!(document(text).payload, Value::String(text.into()));
     }
@@ -45,7 +45,28 @@ fn other_payloads_are_strings_errors_or_ignored() {
         assert!(Document::parse(FIELDS, text.as_bytes()).is_err(), "{text}");
     }
     assert_eq!(document("\u{feff}21.5\n").payload, Value::Number(21.5));
-    assert_eq!(Document::parse(FIELDS, b"{\xFF").unwrap(), None);
+    assert!(matches!(Document::parse(FIELDS, b"{\xFF"), Err(Unreadable::Binary)));
+}
+
+/// In MessagePack, the byte of `5` is the number 53.
+#[test]
+fn a_declared_binary_type_is_never_text() {
+    let is_read = |content_type| {
+        Document::parse(
+            Fields {
+                content_type: Some(content_type),
+                ..FIELDS
+            },
+            b"5",
+        )
+        .is_ok()
+    };
+    let binary = "application/msgpack application/x-msgpack application/vnd.msgpack Application/CBOR;v=1 application/senml+cbor \
+        application/cbor-seq application/x-protobuf application/vnd.google.protobuf application/avro image/png cbor";
+    let text = "application/json text/plain application/octet-stream application/senml+json image/svg+xml \
+        application/vnd.protobuf+json application/x-www-form-urlencoded text/csv;note=cbor";
+    assert_eq!(binary.split(' ').find(|name| is_read(name)), None);
+    assert_eq!(text.split(' ').find(|name| !is_read(name)), None);
 }
 
 #[test]

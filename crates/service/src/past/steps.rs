@@ -25,7 +25,7 @@ impl Steps {
     /// Adds the numbers at `path` to the step that begins `at`.
     pub(super) fn add(&mut self, topic: &TopicName, at: u64, record: &TopicRecord, path: &Path) {
         let metadata = record.metadata();
-        let Ok(Some(document)) = Document::parse(fields(topic, record, &metadata), record.payload_bytes()) else {
+        let Ok(document) = Document::parse(fields(topic, record, &metadata), record.payload_bytes()) else {
             return;
         };
         for value in path.select(&document) {

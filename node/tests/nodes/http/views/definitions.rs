@@ -100,16 +100,24 @@ fn records_that_cannot_be_indexed_are_listed_until_they_work() {
     node.put("hidden", r#"{"tags":["a"],"hidden":true}"#);
     node.put("text", "ON");
     node.call("PUT", "/v1/topics/bytes", &[], b"\xff");
+    node.call(
+        "PUT",
+        "/v1/topics/packed",
+        &[("Content-Type", "application/msgpack")],
+        b"5",
+    );
     node.put("broken", "{tags");
     node.put("long", &json!({ "tags": ["a", "x".repeat(5_000)] }).to_string());
     node.put("many", &json!({ "tags": vec![0; 1_001] }).to_string());
     assert_eq!(column(&node.view("v/rows"), "key"), json!(["a", "b"]));
     assert_eq!(
         column(&node.view("v/errors"), "topic"),
-        json!(["broken", "long", "many"])
+        json!(["broken", "bytes", "long", "many", "packed"])
     );
     node.put("broken", r#"{"tags":["a"],"n":1}"#);
-    node.call("DELETE", "/v1/topics/long", &[], b"");
+    for topic in ["bytes", "long", "packed"] {
+        node.call("DELETE", &format!("/v1/topics/{topic}"), &[], b"");
+    }
     assert_eq!(
         column(&node.view("v/errors"), "message"),
         json!(["the record has more than 1000 rows"])
