@@ -29,6 +29,9 @@ pub(crate) enum CliError {
     /// The reader of the output has closed it, which is not reported as an error.
     #[error("the output was closed")]
     OutputClosed,
+    /// The node demands a confirmation, for this reason.
+    #[error("{0}")]
+    Unconfirmed(String),
 }
 
 impl CliError {
@@ -38,7 +41,7 @@ impl CliError {
             Self::OutputClosed => 0,
             Self::Reported(code) => *code,
             Self::Failed(_) | Self::CredentialsRequired(_) | Self::SinceTooOld(_) => 1,
-            Self::Usage(_) => 2,
+            Self::Usage(_) | Self::Unconfirmed(_) => 2,
             Self::NotFound(_) => 3,
             Self::Unavailable(_) => 4,
         }
@@ -66,6 +69,7 @@ impl From<Problem> for CliError {
                 ProblemKind::TopicNotFound
                 | ProblemKind::DefaultsNotFound
                 | ProblemKind::QuotaNotFound
+                | ProblemKind::KeepNotFound
                 | ProblemKind::HistoryNotFound
                 | ProblemKind::GroupNotFound
                 | ProblemKind::SinkNotFound
@@ -86,6 +90,7 @@ impl From<Problem> for CliError {
                 | ProblemKind::InvalidView
                 | ProblemKind::EmptyPayload,
             ) => Self::Usage(text),
+            Some(ProblemKind::KeepUnconfirmed) => Self::Unconfirmed(text),
             Some(ProblemKind::SinceTooOld) => Self::SinceTooOld(text),
             _ => Self::Failed(text),
         }

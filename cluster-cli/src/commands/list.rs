@@ -6,7 +6,7 @@ use banyan_api::timestamp::format_utc;
 use clap::Args;
 
 use super::history::{AsOf, warn_if_partial};
-use super::{ReadOptions, payload_text};
+use super::{ReadOptions, keep, payload_text};
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, or_dash, shorten};
@@ -71,6 +71,17 @@ impl List {
             whole.next = page.next;
         }
         warn_if_partial(whole.partial);
+        let is_whole = !self.count
+            && [&self.start, &self.end, &self.condition]
+                .iter()
+                .all(|given| given.is_none());
+        if whole.items.is_empty() && is_whole && !output.is_json() {
+            let of_prefix = self.prefix.as_ref().map(|prefix| format!("{prefix}/#"));
+            keep::offer_rule(
+                client,
+                self.filter.as_ref().or(of_prefix.as_ref()).map_or("#", String::as_str),
+            );
+        }
         self.print(&whole, output)
     }
 

@@ -16,6 +16,7 @@ mod history;
 mod import;
 mod json_members;
 mod json_mistake;
+mod keep;
 mod leader;
 mod list;
 mod man;
@@ -90,6 +91,9 @@ pub(crate) enum Command {
     /// Share subtrees with PouchDB, CouchDB and other clusters, and resolve conflicts
     #[command(subcommand)]
     Sync(Box<sync::Commands>),
+    /// Store the messages of devices that set neither retain nor a QoS
+    #[command(subcommand)]
+    Keep(keep::Commands),
     /// Show and change the default expiry of subtrees
     #[command(subcommand)]
     Defaults(defaults::Commands),
@@ -187,6 +191,7 @@ impl Command {
             Self::History(history) => history.run(client, output),
             Self::View(view) => view.run(client, output),
             Self::Sync(sync) => sync.run(client, output),
+            Self::Keep(keep) => keep.run(client, output),
             Self::Quota(quota) => quota.run(client, output),
             Self::Defaults(defaults) => defaults.run(client, output),
             Self::Export(export) => export.run(client, output),

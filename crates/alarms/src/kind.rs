@@ -2,8 +2,8 @@
 
 use self::AlarmKind::{
     ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
-    LoginService, MessagesDropped, NetworkSlow, NoQuorum, OtherCluster, RunningOut, SettingsDiffer, SinkBehind,
-    SinkGap, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    LoginService, MessagesDropped, NetworkSlow, NoQuorum, NotKept, OtherCluster, RunningOut, SettingsDiffer,
+    SinkBehind, SinkGap, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -47,6 +47,8 @@ pub enum AlarmKind {
     SinkGap,
     /// A sink, a group or a persistent session has lost messages in the last minutes.
     MessagesDropped,
+    /// A keep rule could not keep a message in the last minutes.
+    NotKept,
     /// A sink or a group has dead letters.
     DeadLetters,
     /// An item of a sink has waited for minutes.
@@ -61,7 +63,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -81,6 +83,7 @@ impl AlarmKind {
         Expiring,
         SinkGap,
         MessagesDropped,
+        NotKept,
         DeadLetters,
         SinkBehind,
         ViewBehind,
@@ -111,6 +114,7 @@ impl AlarmKind {
             Expiring => "expiring",
             SinkGap => "sink-gap",
             MessagesDropped => "messages-dropped",
+            NotKept => "not-kept",
             DeadLetters => "dead-letters",
             SinkBehind => "sink-behind",
             ViewBehind => "view-behind",
@@ -201,6 +205,10 @@ impl AlarmKind {
             MessagesDropped => {
                 "A sink, a group or a persistent session will never get some messages that match its filters. The cause says why: \
                  for example, they waited too long, or the session ended while they waited."
+            }
+            NotKept => {
+                "A keep rule has matched messages that it could not store. Their subscribers have received them, but the values are missing \
+                 or outdated."
             }
             DeadLetters => {
                 "A sink or a group has given up messages, and has stored them as dead letters. They are not lost, and later \
@@ -301,6 +309,10 @@ impl AlarmKind {
             MessagesDropped => {
                 "Find the consumer in the node's log, and see its numbers with banyanctl sink show, group show or session show. \
                  docs/develop/accounting.md has the remedy for each cause. The alarm clears by itself five minutes after the last drop."
+            }
+            NotKept => {
+                "banyanctl keep list shows the causes and the last topic. Correct the rule or the device, skip such topics, or raise the \
+                 quota."
             }
             DeadLetters => {
                 "Find them with banyanctl sink show NAME or group show NAME; each names its cause. Repair the receiver, and run \

@@ -11,6 +11,7 @@
 //! | [`children`] | the next level below a topic |
 //! | [`mod@write`] | answers to writes and deletes |
 //! | [`defaults`] | the default expiry of subtrees |
+//! | [`keep`] | rules that turn messages into values |
 //! | [`quota`] | bounds on the values of subtrees |
 //! | [`publish`] | events and their answers |
 //! | [`transaction`] | conditions, operations and results of transactions |
@@ -46,6 +47,7 @@ pub mod drain;
 pub mod group;
 pub mod history;
 pub mod job;
+pub mod keep;
 pub mod list;
 pub mod messages;
 pub mod past;

@@ -90,6 +90,8 @@ problem_kinds! {
     DatabaseNotFound = "database-not-found", 404, "There is no such database";
     /// No job has this name.
     JobNotFound = "job-not-found", 404, "There is no such job";
+    /// No keep rule has this name.
+    KeepNotFound = "keep-not-found", 404, "There is no such keep rule";
     /// No sink has this name.
     SinkNotFound = "sink-not-found", 404, "There is no such sink";
     /// The client has no session.
@@ -120,6 +122,8 @@ problem_kinds! {
     TooManyDatabases = "too-many-databases", 409, "No further database can be created";
     /// The cluster has as many jobs as it can have.
     TooManyJobs = "too-many-jobs", 409, "No further job can be added";
+    /// The rule would store messages to which devices seem to subscribe, and the request lacks `confirm=true`.
+    KeepUnconfirmed = "keep-unconfirmed", 409, "The rule may repeat commands";
     /// The cluster has 64 sinks, the mode of a sink would change, or its target has not refused the item to skip.
     SinkRefused = "sink-refused", 409, "The sink cannot be changed like this";
     /// A paused job cannot be started.

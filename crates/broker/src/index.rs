@@ -13,6 +13,7 @@ use banyan_mqtt::connection::{NewSubscription, SubscriptionOptions};
 use banyan_mqtt::packet::{QoS, RetainHandling};
 
 use crate::early::EarlyEvents;
+use crate::roots::EventRoots;
 use crate::shares::{Match, Shares, Slot};
 use crate::{ConnectionId, Message, Outbox};
 
@@ -146,6 +147,7 @@ pub(crate) struct Index {
     waiting_replays: Vec<(u64, Arc<Outbox>, u64)>,
     /// Events of QoS 0 that are ahead of the dispatcher.
     pub(crate) early: EarlyEvents,
+    pub(crate) event_roots: EventRoots,
     /// The deliveries of the changes that are being matched.
     pub(crate) shares: Shares,
     /// The matches of the current message. Empty otherwise: kept for its memory.
@@ -162,6 +164,7 @@ impl Index {
             dispatched_revision: 0,
             waiting_replays: Vec::new(),
             early: EarlyEvents::default(),
+            event_roots: EventRoots::default(),
             shares: Shares::default(),
             matches: Vec::new(),
         }

@@ -19,6 +19,7 @@
 //! | `early` | events of QoS 0 that wait for an earlier write |
 //! | `lagging` | filling the outboxes of lagging connections |
 //! | `watches` | positions of recent changes by filter, for change feeds |
+//! | `roots` | the first levels in which events were seen |
 //! | `taps` | samples of messages, for observers without a session |
 //! | `status`, `traffic` | the node's `$SYS` topics, and the counters behind them |
 //! | `activity` | the client and the counters of one connection |
@@ -32,6 +33,7 @@ mod index;
 mod lagging;
 mod message;
 mod outbox;
+mod roots;
 mod shares;
 mod status;
 mod taps;
@@ -47,7 +49,7 @@ use banyan_consensus::changes::{ChangeBatch, ChangeRing, Read};
 use banyan_core::command::Event;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::position::MessagePosition;
-use banyan_core::state::StateSnapshot;
+use banyan_core::state::{ChangeKind, StateSnapshot};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
@@ -177,6 +179,12 @@ impl Broker {
     #[must_use]
     pub fn dispatched_revision(&self) -> u64 {
         self.index.lock().dispatched_revision
+    }
+
+    /// Some of the first levels in which this node has seen events since its start.
+    #[must_use]
+    pub fn event_roots(&self) -> Vec<String> {
+        self.index.lock().event_roots.0.clone()
     }
 
     /// Counters of received and sent traffic.
@@ -359,6 +367,7 @@ impl Broker {
         self.taps.dispatch_event(&event, received_at_us);
         let message = Message::of_event(event, received_at_us);
         let mut index = self.index.lock();
+        index.event_roots.note(message.topic());
         let through = index.dispatched_revision;
         if after > through {
             index.early.hold(after, message.detach());
@@ -469,6 +478,11 @@ impl Broker {
     fn dispatch_batches(&self, batches: &[Arc<ChangeBatch>]) {
         let mut index = self.index.lock();
         for batch in batches {
+            let events = batch
+                .changes
+                .iter()
+                .filter(|change| matches!(change.kind, ChangeKind::Event { retain: false, .. }));
+            events.for_each(|event| index.event_roots.note(&event.topic));
             if index.has_subscriptions() {
                 for change in &batch.changes {
                     self.match_early(&mut index, change.revision.saturating_sub(1));

@@ -75,6 +75,7 @@ impl Rights {
             Operation::Transaction(transaction) => self.authorize_transaction(transaction),
             Operation::SetDefaults(_)
             | Operation::SetQuota(_)
+            | Operation::SetKeep(_)
             | Operation::ChangeHistory(_)
             | Operation::SetPresence(_)
             | Operation::ChangeSink(_)
@@ -94,6 +95,7 @@ impl Rights {
                 false => self.require(ClusterRight::Admin),
             },
             Operation::Blind(operation) => self.authorize(operation, user),
+            Operation::Attributed(attributed) => self.authorize(&attributed.message, user),
             Operation::Disconnect(_)
             | Operation::Unsubscribe(_)
             | Operation::Redirect(_)

@@ -46,7 +46,7 @@ pub const LEVELS: [LevelInfo; 6] = [
     LevelInfo {
         level: FeatureLevel(6),
         version: "0.5",
-        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service; users have fair shares of stored and unacknowledged messages, idempotency keys and tokens; tenants; quotas; policies of groups for a filter; limits of subscriptions and connects; messages name their user",
+        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service; users have fair shares of stored and unacknowledged messages, idempotency keys and tokens; tenants; quotas; policies of groups for a filter; limits of subscriptions and connects; messages name their user; keep rules; links to other brokers",
     },
 ];
 
@@ -205,6 +205,9 @@ pub const HAS_QUOTAS: FeatureLevel = FeatureLevel(6);
 
 /// The filter of a view may begin with an [ordinary root](crate::topic::OrdinaryRoots).
 pub const INDEXES_ROOTS: FeatureLevel = FeatureLevel(6);
+
+/// Messages may be kept by [rules](crate::keep).
+pub const HAS_KEEPS: FeatureLevel = FeatureLevel(6);
 
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);

@@ -18,6 +18,7 @@
 //! | [`state`] | `apply`, and the queries |
 //! | [`sync`] | revisions of documents, and the rules that choose their winner |
 //! | [`security`] | rules about who may read and write what, and the decisions |
+//! | [`keep`] | rules that turn messages into values |
 //! | [`tenant`] | client identifiers and names of groups that belong to a tenant |
 //! | [`share`] | the part of a common limit that one party may take |
 //! | [`publisher`] | the client and the user that have sent a message |
@@ -42,6 +43,7 @@ pub mod dead_letter;
 pub mod feature;
 pub mod gap;
 pub mod json;
+pub mod keep;
 pub mod keyspace;
 pub mod limits;
 pub mod metadata;

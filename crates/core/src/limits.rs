@@ -118,6 +118,15 @@ pub const RECEIPT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 /// Maximum number of receipts that one entry removes.
 pub const RECEIPT_CHUNK_MAX: u32 = 1_000;
 
+/// Maximum number of keep rules. Each message is compared with all of them.
+pub const KEEPS_MAX: usize = 256;
+
+/// Maximum number of filters that a keep rule skips.
+pub const KEEP_SKIPS_MAX: usize = 16;
+
+/// Largest value that a keep rule merges, bytes. Apply parses it for each message.
+pub const MERGED_BYTES_MAX: usize = 256 * 1024;
+
 /// Maximum number of subtrees with a quota.
 pub const QUOTAS_MAX: usize = 10_000;
 

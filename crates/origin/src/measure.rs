@@ -109,6 +109,7 @@ impl CommandResult {
                 | Outcome::TooManyKeys
                 | Outcome::TooManyDefaults
                 | Outcome::TooManyQuotas
+                | Outcome::TooManyKeeps
                 | Outcome::OverQuota(_)
                 | Outcome::HistoryRefused(_)
                 | Outcome::TooManyViews

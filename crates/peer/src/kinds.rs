@@ -59,6 +59,8 @@ kinds! {
     CONNECTIONS = 0x59,
     /// Requests the answers that a node has of login services.
     LOGIN_ANSWERS = 0x5A,
+    /// Requests the subscriptions at a node that a keep rule would send commands again.
+    LISTENERS = 0x5B,
     /// Requests the status of a node, for alarms.
     VITALS = 0x60,
     /// A node announces that it stops, because its state differs from that of the others.

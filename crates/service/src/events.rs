@@ -1,4 +1,4 @@
-//! Events of QoS 0 on their way to the subscribers of all nodes. They bypass the log, unless a sink or a group with a
+//! Events of QoS 0 on their way to the subscribers of all nodes. They bypass the log, unless a keep rule, a sink or a group with a
 //! policy needs them. An event names the revision of its publisher's last write, and each node delivers it after that revision.
 
 use std::collections::BTreeMap;
@@ -54,12 +54,18 @@ impl Events {
         }
     }
 
-    /// Whether an event of QoS 0 of `topic` must be proposed instead of published. Without a leader, its subscribers still get it.
+    /// Whether an event of QoS 0 of `topic` must be proposed instead of published. Without a leader, only one that is kept waits
+    /// for the log.
     #[must_use]
     pub fn needs_log(&self, topic: &TopicName) -> bool {
-        self.replica.has_defined_consumers()
-            && self.replica.leadership().leader.is_some()
-            && self.replica.snapshot().logs_event(topic)
+        let is_kept = self
+            .replica
+            .keep_rules()
+            .is_some_and(|rules| rules.matching(topic).next().is_some());
+        is_kept
+            || self.replica.has_defined_consumers()
+                && self.replica.leadership().leader.is_some()
+                && self.replica.snapshot().logs_event(topic)
     }
 
     /// Whether the log accepts events at present. If not, an event overtakes the writes before it, instead of failing with them.
@@ -169,7 +175,7 @@ impl Events {
                 Err(error) => tracing::warn!(from, %error, "invalid event from a peer"),
             },
             kinds::SHARED_EVENT => match message::decode_shared_event(body) {
-                Ok((fence, subscription_id, (event, Envelope { rules, .. }))) if self.has(rules) => {
+                Ok((fence, subscription_id, event, Envelope { rules, .. })) if self.has(rules) => {
                     let log_time_us = self.replica.log_time_us();
                     self.broker.deliver_event(fence, subscription_id, event, log_time_us);
                 }

@@ -13,6 +13,7 @@
 //! | [`past`] | earlier values, earlier states and reverts |
 //! | [`record`] | records as the items of all these |
 //! | [`documents`], [`jobs`] | revising the documents that clients read; the choice of a node for each job |
+//! | [`keeps`] | rules that turn messages into values |
 //! | [`sinks`] | the items that wait for webhooks and tables |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
 //! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
@@ -52,6 +53,7 @@ pub mod groups;
 pub mod history;
 pub mod issuer_keys;
 pub mod jobs;
+pub mod keeps;
 pub mod last_backup;
 mod layers;
 pub mod lists;
@@ -110,6 +112,7 @@ use self::groups::Groups;
 use self::history::History;
 use self::issuer_keys::IssuerKeys;
 use self::jobs::Scheduler;
+use self::keeps::Keeps;
 use self::last_backup::LastBackup;
 pub use self::layers::Layers;
 use self::lists::Lists;
@@ -200,6 +203,8 @@ parts! {
     scheduler: Arc<Scheduler>,
     /// The sinks.
     sinks: Arc<Sinks>,
+    /// The keep rules.
+    keeps: Keeps,
     /// MQTT clients.
     clients: Clients,
     /// The open MQTT connections at all members.
@@ -275,6 +280,7 @@ impl Service {
             documents: Arc::new(Documents::new(layers)),
             scheduler: Arc::new(Scheduler::new(layers, &drain)),
             sinks: Arc::new(Sinks::new(layers, settings.retention)),
+            keeps: Keeps::new(layers),
             clients: Clients::new(layers, &views, settings.write_timeout),
             connections: Connections::new(layers),
             disconnects: Disconnects::new(layers, &settings.disconnects),
@@ -332,6 +338,7 @@ impl Service {
             "alarms of sinks",
             Arc::clone(&parts.sinks).keep_watching(Arc::clone(&parts.groups)),
         );
+        tasks.spawn("alarm of keep rules", parts.keeps.clone().keep_watching());
         tasks.spawn("views", Arc::clone(&parts.views).run());
     }
 

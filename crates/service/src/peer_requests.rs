@@ -15,6 +15,7 @@ use crate::deletes::STORAGE_BEHIND;
 use crate::disconnects::DISCONNECTS;
 use crate::drainer::DRAIN;
 use crate::issuer_keys::ISSUER_KEYS;
+use crate::keeps::LISTENERS;
 use crate::lists::PAGE;
 use crate::logins::{LOGIN_ANSWERS, PASSWORD_CHECKS, REFUSALS};
 use crate::members::{ADDRESS, MEMBERS};
@@ -78,6 +79,11 @@ impl ServiceRequests {
             kinds::CONNECTIONS => self.ask(|service| {
                 CONNECTIONS.answer(body, async move |search| {
                     Ok(service.connections().find_here(search).await)
+                })
+            }),
+            kinds::LISTENERS => self.ask(|service| {
+                LISTENERS.answer(body, async move |filters| {
+                    Ok(service.keeps().listeners_here(filters).await)
                 })
             }),
             kinds::PASSWORD_CHECKS => self.ask(|service| {

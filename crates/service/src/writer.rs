@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use banyan_alarms::Alarms;
+use banyan_consensus::Replica;
 use banyan_core::command::{ChangeSync, Command, Operation};
 use banyan_core::state::Outcome;
 use banyan_origin::{Completion, Origin, ProposeError, Reply};
@@ -10,11 +11,13 @@ use banyan_runtime::trace::context;
 use banyan_security::Access;
 
 use crate::deletes::Deletes;
+use crate::keeps::attributed;
 use crate::layers::Layers;
 
 /// Writes to the state of the cluster.
 pub struct Writer {
     origin: Origin,
+    replica: Arc<Replica>,
     alarms: Alarms,
     deletes: Deletes,
 }
@@ -23,6 +26,7 @@ impl Writer {
     pub(crate) fn new(layers: &Layers) -> Self {
         Self {
             origin: layers.origin.clone(),
+            replica: Arc::clone(&layers.replica),
             alarms: layers.alarms.clone(),
             deletes: Deletes::new(layers),
         }
@@ -40,7 +44,10 @@ impl Writer {
     /// While disk space is low, commands that add to the state are refused; those that delete or end something are not. Writes count
     /// against the rates of their user.
     pub fn propose(&self, access: &Arc<Access>, command: impl Into<Command>, completion: Completion) {
-        let command = command.into();
+        let mut command: Command = command.into();
+        if let Some(rules) = self.replica.keep_rules() {
+            command.operation = attributed(command.operation, &rules, access);
+        }
         let adds = command.adds_data();
         let full = self.alarms.refusal().filter(|_| adds).map(ProposeError::Full);
         match full.or_else(|| access.charge(&command.operation).err().map(ProposeError::Refused)) {

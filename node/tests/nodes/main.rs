@@ -18,6 +18,7 @@ mod failover;
 mod history;
 mod http;
 mod in_process;
+mod keeps;
 mod large_checkpoint;
 mod listeners;
 mod log_files;

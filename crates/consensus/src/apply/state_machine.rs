@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 
 use banyan_core::command::Entry;
 use banyan_core::feature::{FeatureLevel, UnknownLevel};
+use banyan_core::keep::KeepRules;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::security::Directory;
 use banyan_core::state::{
@@ -125,6 +126,10 @@ pub struct SharedState {
     pub(crate) has_groups: AtomicBool,
     /// Whether the state has sinks, or policies of groups.
     pub(crate) has_defined_consumers: AtomicBool,
+    /// The keep rules of the state.
+    pub(crate) keep_rules: watch::Sender<Arc<KeepRules>>,
+    /// Whether there are any, readable without a lock by every write.
+    pub(crate) has_keep_rules: AtomicBool,
     /// Feature level of the state.
     pub(crate) feature_level: watch::Sender<FeatureLevel>,
     /// Users, roles and tokens of the state.
@@ -172,11 +177,18 @@ impl SharedState {
         feature_level_max: FeatureLevel,
         fatal: Fatal,
     ) -> Arc<Self> {
-        let Definitions { directory, catalog, .. } = state.definitions();
+        let Definitions {
+            directory,
+            catalog,
+            keeps,
+            ..
+        } = state.definitions();
         let shared = Self {
             feature_level: watch::Sender::new(state.feature_level()),
             directory: watch::Sender::new(Arc::clone(directory)),
             catalog: watch::Sender::new(Arc::clone(catalog)),
+            keep_rules: watch::Sender::new(Arc::clone(&keeps.rules)),
+            has_keep_rules: AtomicBool::new(!keeps.rules.0.is_empty()),
             enforced_revision: Arc::new(AtomicU64::new(directory.enforced_revision())),
             feature_level_max,
             applied: watch::Sender::new(applied_of(&state)),
@@ -243,10 +255,17 @@ impl SharedState {
             .store(state.has_defined_consumers(), Ordering::Relaxed);
     }
 
-    /// Publishes users, roles, tokens and views, before anything that follows them in the log.
+    /// Publishes users, roles, tokens, views and keep rules, before anything that follows them in the log.
     fn publish_definitions(&self, state: &State) {
-        let Definitions { directory, catalog, .. } = state.definitions();
+        let Definitions {
+            directory,
+            catalog,
+            keeps,
+            ..
+        } = state.definitions();
         publish_if_replaced(&self.catalog, catalog);
+        publish_if_replaced(&self.keep_rules, &keeps.rules);
+        self.has_keep_rules.store(!keeps.rules.0.is_empty(), Ordering::Release);
         publish_if_replaced(&self.directory, directory);
         // Afterwards: a reader of the new revision finds the new rules.
         let revision = directory.enforced_revision();

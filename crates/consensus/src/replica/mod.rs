@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use banyan_core::feature::FeatureLevel;
+use banyan_core::keep::KeepRules;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
@@ -128,6 +129,13 @@ impl Replica {
     #[must_use]
     pub fn has_defined_consumers(&self) -> bool {
         self.shared.has_defined_consumers.load(Ordering::Relaxed)
+    }
+
+    /// The keep rules that this node has applied; `None` if there are none.
+    #[must_use]
+    pub fn keep_rules(&self) -> Option<Arc<KeepRules>> {
+        let has_any = self.shared.has_keep_rules.load(Ordering::Acquire);
+        has_any.then(|| Arc::clone(&self.shared.keep_rules.borrow()))
     }
 
     /// Users, roles and tokens, as far as this node has applied.

@@ -268,6 +268,26 @@ fn operations() -> Vec<Operation> {
             quota: Some(Quota::default()),
         }
         .into(),
+        SetKeep {
+            name: name.clone(),
+            rule: Some(crate::keep::KeepRule {
+                filter: "a/#".parse().unwrap(),
+                skip: vec!["a/b".parse().unwrap()],
+                to: crate::keep::TopicTemplate::parse("b/%u/%t").ok(),
+                form: crate::keep::KeptAs::Merged,
+                expiry_s: Some(5),
+            }),
+        }
+        .into(),
+        Attributed {
+            subject: crate::security::Subject {
+                user: Some(name.clone()),
+                client_id: None,
+                attributes: [("plant".to_owned(), "north".to_owned())].into(),
+            },
+            message: put().into(),
+        }
+        .into(),
         Shed::Session(Bytes::from_static(b"c")).into(),
         RetryLetters {
             owner: crate::dead_letter::LetterOwner::Sink(name.clone()),
@@ -833,6 +853,7 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::RetryLetters(_)
             | Operation::Shed(_)
             | Operation::SetQuota(_)
+            | Operation::SetKeep(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),

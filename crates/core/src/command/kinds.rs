@@ -2,13 +2,13 @@
 
 use super::body::Body;
 use super::{
-    CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSync, ChangeView, Connect, Delete,
-    DeleteFilter, Disconnect, Event, Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults,
-    SetPresence, SetQuota, Shed, Subscribe, Transaction, Unsubscribe,
+    Attributed, CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSync, ChangeView, Connect,
+    Delete, DeleteFilter, Disconnect, Event, Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults,
+    SetKeep, SetPresence, SetQuota, Shed, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{
-    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS,
-    HAS_VIEWS, Need, RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
+    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS, HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC,
+    HAS_TRANSACTIONS, HAS_VIEWS, Need, RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -182,4 +182,8 @@ operations! {
     27 => Shed(Box<Shed>), "shed", Node, Need::of(SHEDS_UNACKNOWLEDGED, "dropping unacknowledged messages");
     /// Set the quota of a subtree.
     28 => SetQuota(SetQuota), "set quota", Operator, Need::of(HAS_QUOTAS, "a quota");
+    /// Set a keep rule.
+    29 => SetKeep(Box<SetKeep>), "set keep", Operator, Need::of(HAS_KEEPS, "a keep rule");
+    /// A message with the placeholders of its client, for keep rules.
+    30 => Attributed(Box<Attributed>), "attributed message", Publisher, Need::of(HAS_KEEPS, "a keep rule");
 }

@@ -45,7 +45,7 @@ impl Operation {
     #[must_use]
     pub fn written_bytes(&self) -> usize {
         match self {
-            Self::Put(_) | Self::Delete(_) | Self::Event(_) | Self::Sync(_) | Self::Revert(_) => {
+            Self::Put(_) | Self::Delete(_) | Self::Event(_) | Self::Attributed(_) | Self::Sync(_) | Self::Revert(_) => {
                 self.body().held_bytes()
             }
             Self::DeleteFilter(delete) => delete.filter.as_str().len(),
@@ -61,7 +61,7 @@ impl Operation {
     pub fn usage(&self) -> (usize, usize) {
         let of_branch = |steps: &[Step]| steps.iter().filter(|step| !step.is_read()).count();
         let writes = match self {
-            Self::Put(_) | Self::Delete(_) | Self::DeleteFilter(_) | Self::Event(_) => 1,
+            Self::Put(_) | Self::Delete(_) | Self::DeleteFilter(_) | Self::Event(_) | Self::Attributed(_) => 1,
             Self::Blind(operation) => return operation.usage(),
             Self::Connect(Connect { will: Some(will), .. }) => return (1, will.content_bytes()),
             Self::Transaction(transaction) => match of_branch(&transaction.then).max(of_branch(&transaction.otherwise))
@@ -120,11 +120,10 @@ impl Operation {
 
     /// Decodes one operation with `number`, which must use all bytes of `reader`.
     pub(super) fn decode(number: u8, mut reader: FieldReader<'_>) -> Result<Self, DecodeError> {
-        use OperationKind::{Delete, Put, Transaction};
+        use OperationKind::{Attributed, Delete, Put, Transaction};
         match number {
-            BLIND => {
-                Self::decode_one_of(&[Put, Delete, Transaction], reader).map(|within| Self::Blind(Box::new(within)))
-            }
+            BLIND => Self::decode_one_of(&[Put, Delete, Transaction, Attributed], &mut reader)
+                .map(|within| Self::Blind(Box::new(within))),
             DELETE_UNCHANGED => {
                 let unchanged_since = Some(reader.u64()?);
                 let delete = DeleteFilter::decode(&mut reader)?;
@@ -140,15 +139,15 @@ impl Operation {
     }
 
     /// Decodes a write within a transaction.
-    pub(super) fn decode_step(reader: FieldReader<'_>) -> Result<Self, DecodeError> {
+    pub(super) fn decode_step(mut reader: FieldReader<'_>) -> Result<Self, DecodeError> {
         use OperationKind::{Delete, DeleteFilter, Event, Put};
-        Self::decode_one_of(&[Put, Delete, DeleteFilter, Event], reader)
+        Self::decode_one_of(&[Put, Delete, DeleteFilter, Event], &mut reader)
     }
 
     /// Decodes a number, which must be that of one of `kinds`, and its operation.
-    fn decode_one_of(kinds: &[OperationKind], mut reader: FieldReader<'_>) -> Result<Self, DecodeError> {
+    pub(super) fn decode_one_of(kinds: &[OperationKind], reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let number = reader.u8()?;
         let kind = kinds.iter().find(|kind| **kind as u8 == number);
-        kind.ok_or(DecodeError::Kind(number))?.decode(&mut reader)
+        kind.ok_or(DecodeError::Kind(number))?.decode(reader)
     }
 }

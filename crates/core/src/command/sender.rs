@@ -76,7 +76,12 @@ impl Command {
     /// Whether it may store a value, a message, or a receipt with records.
     #[must_use]
     pub fn adds_data(&self) -> bool {
-        let is_message = |operation: &Operation| matches!(operation, Operation::Put(_) | Operation::Event(_));
+        let is_message = |operation: &Operation| {
+            matches!(
+                operation,
+                Operation::Put(_) | Operation::Event(_) | Operation::Attributed(_)
+            )
+        };
         let transaction = match &self.operation {
             Operation::Transaction(transaction) => transaction,
             Operation::Sync(sync) => return sync.adds_data(),
@@ -216,7 +221,10 @@ impl Prefixes {
 fn is_single_message(operation: &Operation) -> bool {
     match operation {
         Operation::Blind(operation) => is_single_message(operation),
-        other => matches!(other, Operation::Put(_) | Operation::Delete(_) | Operation::Event(_)),
+        other => matches!(
+            other,
+            Operation::Put(_) | Operation::Delete(_) | Operation::Event(_) | Operation::Attributed(_)
+        ),
     }
 }
 
@@ -232,7 +240,7 @@ fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
     if let Operation::Blind(within) = operation {
         return matches!(
             **within,
-            Operation::Put(_) | Operation::Delete(_) | Operation::Transaction(_)
+            Operation::Put(_) | Operation::Delete(_) | Operation::Transaction(_) | Operation::Attributed(_)
         );
     }
     match operation.kind().proposer() {

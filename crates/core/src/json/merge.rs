@@ -4,6 +4,11 @@ use std::collections::BTreeSet;
 
 use super::{Content, Json, by_name, unescaped};
 
+const EMPTY: Json<'static> = Json {
+    text: "{}",
+    content: Content::Object(Vec::new()),
+};
+
 impl Json<'_> {
     /// The text of this value after `patch`.
     #[must_use]
@@ -11,6 +16,12 @@ impl Json<'_> {
         let mut merged = String::with_capacity(self.text.len() + patch.text.len());
         write_merged(Some(self), patch, &mut merged);
         merged
+    }
+
+    /// The text of `value` after this patch; `None` unless the patch is an object.
+    #[must_use]
+    pub fn merged_into(&self, value: Option<&Json<'_>>) -> Option<String> {
+        matches!(self.content, Content::Object(_)).then(|| value.unwrap_or(&EMPTY).merged(self))
     }
 }
 

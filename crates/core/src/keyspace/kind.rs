@@ -20,6 +20,8 @@ pub enum KeyKind {
     Presence = 0x0C,
     /// The quota of a subtree.
     Quota = 0x0D,
+    /// A keep rule.
+    Keep = 0x0E,
     /// Index: the names of records and tombstones, by their levels.
     Name = 0x0F,
     /// A topic's record.
@@ -54,7 +56,7 @@ pub enum KeyKind {
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
@@ -63,6 +65,7 @@ impl KeyKind {
         Self::Catalog,
         Self::Presence,
         Self::Quota,
+        Self::Keep,
         Self::Name,
         Self::Topic,
         Self::Tombstone,

@@ -12,6 +12,7 @@
 //! | 0x0B Catalog | name of a view | [`DefinedView`](catalog::DefinedView) | the view is defined | [`catalog`] |
 //! | 0x0C Presence | none | [`PresenceRow`](presence::PresenceRow) | presence is on, or its topics are being deleted | [`presence`] |
 //! | 0x0D Quota | stored topic | [`quota::QuotaRow`] | it is set | [`quota`] |
+//! | 0x0E Keep | name of a rule | [`keep::KeepRow`] | it is set | [`keep`] |
 //! | 0x0F Name | list, stored topic | empty | the topic has a record or a tombstone, from feature level 5 on | [`name`] |
 //! | 0x10 Topic | stored topic | [`TopicRecord`] | the topic holds a value | [`topic`], [`record`] |
 //! | 0x11 Tombstone | stored topic | [`Tombstone`] | the topic was deleted recently | [`tombstone`] |
@@ -42,6 +43,7 @@ pub mod defaults;
 pub mod expiry;
 pub mod group;
 pub mod history;
+pub mod keep;
 pub mod kind;
 pub mod loss;
 pub mod member;

@@ -338,6 +338,14 @@ impl Directory {
         Some((subject.unwrap_or_default(), rules, account.and_then(Account::token)))
     }
 
+    /// The values of placeholders for a client; none if its user or token is deleted or disabled.
+    #[must_use]
+    pub fn subject(&self, credential: Option<&Credential>, client_id: &str) -> Subject {
+        self.rules(credential, client_id)
+            .map(|(subject, ..)| subject)
+            .unwrap_or_default()
+    }
+
     /// Whether `credential` prescribes this client identifier, so that no other user can claim it.
     #[must_use]
     pub fn names_client(&self, credential: &Credential, client_id: &str) -> bool {

@@ -43,7 +43,7 @@ pub use credential::{ANONYMOUS, Claims, Credential, NAME_BYTES_MAX, USER_NAME_BY
 pub use directory::{ADMIN, Directory, EVERYONE};
 pub use limits::Limits;
 pub use overlap::{are_covered, is_covered, meet};
-pub use pattern::{FilterPattern, Subject};
+pub use pattern::{FilterPattern, Placeholder, Subject};
 pub use rights::{Rights, RuleSet, deciding_rule};
 pub use rule::{Action, Actions, ClusterRight, ClusterRights, Effect, Rule, RuleError};
 pub use warnings::warnings;

@@ -26,10 +26,14 @@ pub struct FilterPattern {
     has_placeholders: bool,
 }
 
-#[derive(Clone, Copy)]
-enum Placeholder<'a> {
+/// A level that a [`Subject`] fills.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Placeholder<'a> {
+    /// `%u`
     User,
+    /// `%c`
     ClientId,
+    /// `%{NAME}`
     Attribute(&'a str),
 }
 
@@ -40,7 +44,7 @@ impl FilterPattern {
         let filter = TopicFilter::parse(text)?;
         let mut has_placeholders = false;
         for level in text.split(LEVEL_SEPARATOR) {
-            if placeholder(level).is_some() {
+            if Placeholder::parse(level).is_some() {
                 has_placeholders = true;
             } else if ["%u", "%c", "%{"].iter().any(|begin| level.contains(begin)) {
                 return Err(RuleError::Placeholder(level.to_owned()));
@@ -64,7 +68,7 @@ impl FilterPattern {
         self.filter
             .as_str()
             .split(LEVEL_SEPARATOR)
-            .find_map(|level| match placeholder(level)? {
+            .find_map(|level| match Placeholder::parse(level)? {
                 Placeholder::Attribute(name) if !is_name(name) => Some(name),
                 _ => None,
             })
@@ -80,7 +84,7 @@ impl FilterPattern {
         let fill = |subject: &Subject| {
             let mut levels = Vec::new();
             for level in self.filter.as_str().split(LEVEL_SEPARATOR) {
-                levels.push(match placeholder(level) {
+                levels.push(match Placeholder::parse(level) {
                     None => level,
                     Some(placeholder) => match (subject.value(placeholder), effect) {
                         (Some(value), _) => value,
@@ -107,7 +111,7 @@ impl fmt::Display for FilterPattern {
 
 impl Subject {
     /// The value of `placeholder`, if it can be a level: a value such as `+` would match the topics of all others.
-    fn value(&self, placeholder: Placeholder<'_>) -> Option<&str> {
+    pub(crate) fn value(&self, placeholder: Placeholder<'_>) -> Option<&str> {
         let value = match placeholder {
             Placeholder::User => self.user.as_deref(),
             Placeholder::ClientId => self.client_id.as_deref(),
@@ -117,14 +121,16 @@ impl Subject {
     }
 }
 
-fn placeholder(level: &str) -> Option<Placeholder<'_>> {
-    match level {
-        "%u" => Some(Placeholder::User),
-        "%c" => Some(Placeholder::ClientId),
-        _ => {
-            let name = level.strip_prefix("%{")?.strip_suffix('}')?;
-            let is_name = !name.is_empty() && !name.contains(['{', '}']);
-            is_name.then_some(Placeholder::Attribute(name))
+impl<'a> Placeholder<'a> {
+    pub(crate) fn parse(level: &'a str) -> Option<Self> {
+        match level {
+            "%u" => Some(Self::User),
+            "%c" => Some(Self::ClientId),
+            _ => {
+                let name = level.strip_prefix("%{")?.strip_suffix('}')?;
+                let is_name = !name.is_empty() && !name.contains(['{', '}']);
+                is_name.then_some(Self::Attribute(name))
+            }
         }
     }
 }

@@ -138,6 +138,7 @@ impl State {
         self.settle_sessions();
         self.settle_histories()?;
         self.settle_quotas()?;
+        self.settle_keeps()?;
         self.read_ahead.clear();
         applied.fates = std::mem::take(&mut self.scratch.fates);
         invariants::assert_entry(&before, &self.position, &applied);
@@ -266,6 +267,7 @@ impl State {
                 Operation::Security(change) => Ok(self.change_security(&change)),
                 Operation::SetDefaults(set) => Ok(self.set_defaults(set)),
                 Operation::SetQuota(set) => self.set_quota(set),
+                Operation::SetKeep(set) => Ok(self.set_keep(*set)),
                 Operation::ChangeView(change) => Ok(self.change_view(change)),
                 Operation::ChangeHistory(change) => Ok(self.change_history(change)),
                 Operation::SetPresence(set) => self.set_presence(set, applied),
@@ -273,7 +275,7 @@ impl State {
                 Operation::ChangeSink(change) => self.change_sink(*change, applied),
                 Operation::RetryLetters(retry) => self.retry_letters(&retry, applied),
                 Operation::Sync(sync) => self.change_sync(*sync, applied),
-                write => self.write_within_quotas(write, applied),
+                write => self.publish(write, applied),
             };
         };
         let Some(client_id) = self.sessions.client_of(fence) else {
@@ -292,7 +294,7 @@ impl State {
             (Operation::Progress(progress), _) => self.progress(&client_id, &progress, applied),
             (write, packet_id) => self.by_author(Author::Connection(fence), |state| match packet_id {
                 Some(packet_id) => state.receive(&client_id, packet_id, write, applied),
-                None => state.write_within_quotas(write, applied),
+                None => state.publish(write, applied),
             }),
         }
     }
@@ -322,6 +324,7 @@ impl State {
             Operation::Revert(revert) => self.revert(revert, revision, changes)?,
             Operation::Event(event) => self.event(event, false, revision, changes),
             Operation::Blind(operation) => return self.write_at(revision, *operation, Sight::Blind, applied),
+            Operation::Attributed(attributed) => return self.write_at(revision, attributed.message, sight, applied),
             Operation::Transaction(transaction) => return self.transact(*transaction, sight, applied),
             other => unreachable!("decoded with a sender that it does not allow: {other:?}"),
         };

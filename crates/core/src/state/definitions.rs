@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use super::defaults::DefaultsByTopic;
-use super::{Databases, Histories, Jobs, Members, OpenError, Quotas, Sinks, State, StateSnapshot};
-use super::{catalog, defaults, quotas, security, session, sync};
+use super::{Databases, Histories, Jobs, Keeps, Members, OpenError, Quotas, Sinks, State, StateSnapshot};
+use super::{catalog, defaults, keeps, quotas, security, session, sync};
 use crate::command::Presence;
 use crate::keyspace::catalog::Catalog;
 use crate::keyspace::presence::PresenceRow;
@@ -28,6 +28,8 @@ pub struct Definitions {
     pub defaults: DefaultsByTopic,
     /// The quotas of subtrees, with their use.
     pub quotas: Quotas,
+    /// The keep rules, with their counts.
+    pub keeps: Keeps,
     /// The definitions of views. Each change replaces the [`Arc`].
     pub catalog: Arc<Catalog>,
     /// The databases, with their settings and the positions of their documents.
@@ -50,6 +52,7 @@ impl Definitions {
             directory: Arc::new(security::read_directory(rows)?),
             defaults: defaults::read(rows)?,
             quotas: quotas::read(rows)?,
+            keeps: keeps::read(rows)?,
             catalog: catalog::read(rows)?,
             databases: Databases::read(rows)?,
             jobs: sync::read_jobs(rows, Table::Job)?,

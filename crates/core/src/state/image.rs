@@ -24,6 +24,7 @@ use crate::keyspace::change::change_key;
 use crate::keyspace::defaults::parse_defaults;
 use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::group::{POLICY_PREFIX, parse_policy};
+use crate::keyspace::keep::KeepRow;
 use crate::keyspace::loss::{LOSS_PREFIX, Loss};
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
 use crate::keyspace::meta::StatePosition;
@@ -65,6 +66,7 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Message
         | KeyKind::Defaults
         | KeyKind::Quota
+        | KeyKind::Keep
         | KeyKind::Catalog
         | KeyKind::Receipt
         | KeyKind::Presence
@@ -325,6 +327,7 @@ fn validate(key: &Bytes, value: &Bytes) -> Result<(), ImageError> {
         Some(KeyKind::Security) => drop(SecurityRow::parse(key, value)?),
         Some(KeyKind::Presence) => drop(PresenceRow::parse(value)?),
         Some(KeyKind::History) => history::validate(key, value)?,
+        Some(KeyKind::Keep) => drop(KeepRow::parse(key, value)?),
         Some(KeyKind::Quota) => drop(QuotaRow::parse(key, value)?),
         Some(KeyKind::Defaults) => drop(parse_defaults(key, value)?),
         Some(KeyKind::Catalog) => drop(DefinedView::parse(key, value)?),

@@ -23,6 +23,7 @@
 //! | `transaction` | tests, and several reads and writes at one revision |
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
 //! | `definitions` | members, users, views and the other definitions, as one value |
+//! | `keeps` | rules that turn messages into values |
 //! | `quotas` | bounds on the values of a subtree |
 //! | `shedding` | drops messages that stay unacknowledged |
 //! | `defaults` | expiry for a subtree |
@@ -132,6 +133,7 @@ mod image;
 mod interest;
 mod interruptions;
 mod invariants;
+mod keeps;
 mod letter_format;
 mod letter_readers;
 mod lookups;
@@ -206,6 +208,7 @@ pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, Journa
 pub use self::image::{ImageError, ImageSum, push_indexed};
 pub use self::interest::BacklogSize;
 pub use self::interruptions::{force_interruptions, is_interruption_forced};
+pub use self::keeps::Keeps;
 pub use self::lookups::Lookups;
 pub use self::matches::Search;
 pub use self::members::{Admission, EnterRefusal, Members};

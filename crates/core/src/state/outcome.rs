@@ -103,6 +103,8 @@ pub enum Outcome {
     },
     /// No further subtree can have defaults.
     TooManyDefaults,
+    /// No further keep rule can be set.
+    TooManyKeeps,
     /// The most subtrees that may have a quota have one.
     TooManyQuotas,
     /// The write would exceed a quota. Nothing has changed.

@@ -65,6 +65,7 @@ impl<'a> Planned<'a> {
                     .collect()
             }
             Operation::Blind(operation) => Self::of(operation),
+            Operation::Attributed(attributed) => Self::of(&attributed.message),
             _ => Vec::new(),
         }
     }

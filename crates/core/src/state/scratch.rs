@@ -32,6 +32,8 @@ pub(super) struct EntryScratch {
     pub(super) touched_sessions: BTreeMap<Bytes, Option<Bytes>>,
     /// The roots of the quotas whose rows it may have changed.
     pub(super) touched_quotas: BTreeSet<String>,
+    /// The names of the keep rules whose rows it may have changed.
+    pub(super) touched_keeps: BTreeSet<String>,
     /// Its changes that are not in a journal yet, by the index of their history.
     pub(super) unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
 }

@@ -115,13 +115,14 @@ impl State {
 /// Kinds of rows in the digest of topics, in addition to origins.
 const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
-/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, quotas, views, receipts, databases,
-/// presence and histories.
-const OF_SESSIONS: [KeyKind; 14] = [
+/// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, quotas, keep rules, views, receipts,
+/// databases, presence and histories.
+const OF_SESSIONS: [KeyKind; 15] = [
     KeyKind::Member,
     KeyKind::Security,
     KeyKind::Defaults,
     KeyKind::Quota,
+    KeyKind::Keep,
     KeyKind::Catalog,
     KeyKind::Session,
     KeyKind::Subscription,

@@ -116,6 +116,7 @@ impl From<ProposeResult> for Verdict {
             | Outcome::DefaultsChanged { .. }
             | Outcome::TooManyDefaults
             | Outcome::TooManyQuotas
+            | Outcome::TooManyKeeps
             | Outcome::HistoryRefused(_)
             | Outcome::Reverted(_)
             | Outcome::TooManyViews

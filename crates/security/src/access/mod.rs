@@ -11,7 +11,7 @@ use banyan_core::authorize::{Denied, Sight};
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::keyspace::Scan;
 use banyan_core::planted::{Bug, planted};
-use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, are_covered};
+use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, Subject, are_covered};
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use banyan_runtime::party::{Party, PartyMember};
 use parking_lot::{Mutex, RwLock};
@@ -301,6 +301,13 @@ impl Access {
     #[must_use]
     pub fn user(&self) -> Option<Arc<str>> {
         self.credential().map(|credential| credential.user)
+    }
+
+    /// The values of placeholders for this client.
+    #[must_use]
+    pub fn subject(&self) -> Subject {
+        let of_rules = |rules: &Rules| rules.directory().subject(self.credential().as_ref(), &self.client_id);
+        self.rules.as_ref().map(of_rules).unwrap_or_default()
     }
 
     /// The party for which its use of shared things counts.

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 
 use banyan_core::command::{
-    ChangeGroup, ChangeHistory, ChangeJob, ChangeSink, ChangeSync, ChangeView, Command, Condition, DeleteFilter, Event,
-    JobChange, Kick, Operation, OperationKind, Redirect, RequestKey, RetryLetters, Revert, SecurityChange, SetDefaults,
-    SetPresence, SetQuota, Shed, SinkHold, SyncChange, Transaction, ViewChange,
+    Attributed, ChangeGroup, ChangeHistory, ChangeJob, ChangeSink, ChangeSync, ChangeView, Command, Condition,
+    DeleteFilter, Event, JobChange, Kick, Operation, OperationKind, Redirect, RequestKey, RetryLetters, Revert,
+    SecurityChange, SetDefaults, SetKeep, SetPresence, SetQuota, Shed, SinkHold, SyncChange, Transaction, ViewChange,
 };
 use banyan_core::feature::{FeatureLevel, LEVELS};
 use banyan_core::metadata::Metadata;
@@ -27,12 +27,30 @@ fn commands() -> Vec<Command> {
         revision: 1,
         change: JobChange::Delete,
     };
-    let operations: [Operation; 15] = [
+    let event = Operation::from(Event {
+        topic: topic.clone(),
+        payload: Bytes::new(),
+        metadata: Metadata::default(),
+        publisher: publisher.clone(),
+        qos: 1,
+        expiry_s: None,
+    });
+    let operations: [Operation; 17] = [
         SecurityChange::SetMode(Mode::Enforce).into(),
         Transaction {
             tests: Vec::new(),
             then: Vec::new(),
             otherwise: Vec::new(),
+        }
+        .into(),
+        SetKeep {
+            name: "k".to_owned(),
+            rule: None,
+        }
+        .into(),
+        Attributed {
+            subject: banyan_core::security::Subject::default(),
+            message: event.clone(),
         }
         .into(),
         SetQuota {
@@ -96,14 +114,6 @@ fn commands() -> Vec<Command> {
         }
         .into(),
     ];
-    let event = Operation::from(Event {
-        topic,
-        payload: Bytes::new(),
-        metadata: Metadata::default(),
-        publisher,
-        qos: 1,
-        expiry_s: None,
-    });
     let with_key = |number| {
         Command::from(event.clone()).with_key(Some(RequestKey {
             id: 1,
@@ -134,19 +144,14 @@ fn each_operation_is_refused_one_level_too_low_and_later_writes_go_on() {
             continue;
         }
         let node = Node::start_with(|settings| settings.feature_level_max = level);
-        for command in too_new {
+        for (index, command) in too_new.into_iter().enumerate() {
             let (what, needed) = (command.need().what, level.next());
             untested.remove(&command.operation.kind());
             let (completion, mut reply) = Completion::oneshot();
             node.service().writer().propose(&Access::free(), command, completion);
             let refusal = format!("{what} needs feature level {needed}, and the cluster is at {level}");
             assert_eq!(reply.try_recv(), Ok(Err(ProposeError::Unavailable(refusal))));
-            assert_eq!(
-                node.put(&format!("/v1/topics/after/{}", what.replace([' ', '`'], "-")), "1")
-                    .0,
-                201,
-                "{what}"
-            );
+            assert_eq!(node.put(&format!("/v1/topics/after/{index}"), "1").0, 201, "{what}");
         }
     }
     assert_eq!((untested, commands), (BTreeSet::new(), Vec::new()), "not proposed");

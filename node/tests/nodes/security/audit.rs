@@ -43,6 +43,8 @@ const CHANGES: &[(&str, &str, &str, &str)] = &[
     ("POST /v1/history/revert", "/v1/history/revert", r#"{"filter":"a/1","to":{revision},"unchanged_since":{latest}}"#, "revert of a/1: 1 written, 0 deleted"),
     ("POST /v1/transactions", "/v1/transactions", r#"{"then":[{"delete":{"filter":"a/#"}}],"else":[{"delete":{"filter":"b/#"}}]}"#, "delete of a/#: 1 deleted"),
     ("DELETE /v1/histories/{name}", "/v1/histories/h", "", "history h deleted"),
+    ("PUT /v1/keeps/{name}", "/v1/keeps/k", r#"{"filter":"k/#","to":"c/%t"}"#, "keep rule k set: skip none, to c/%t, as Value, expiry_s none"),
+    ("DELETE /v1/keeps/{name}", "/v1/keeps/k", "", "keep rule k deleted"),
     ("PUT /v1/quotas/{*topic}", "/v1/quotas/q", r#"{"topics":5}"#, "quota of q set: bytes none, topics 5"),
     ("DELETE /v1/quotas/{*topic}", "/v1/quotas/q", "", "quota of q deleted"),
     ("PUT /v1/defaults/{*topic}", "/v1/defaults/d", r#"{"expiry_s":5}"#, "defaults of d set: expiry_s 5"),

@@ -101,6 +101,13 @@ const REQUESTS: &[Request] = &[
     to("POST", "/v1/transactions")
         .with(r#"{"else":[{"delete":{"topic":"{topic}"}}]}"#)
         .note("that writes"),
+    to("GET", "/v1/keeps"),
+    to("GET", "/v1/keeps/{name}").at("/v1/keeps/k"),
+    to("PUT", "/v1/keeps/{name}")
+        .at("/v1/keeps/k")
+        .with(r#"{"filter":"kept/#"}"#),
+    to("DELETE", "/v1/keeps/{name}").at("/v1/keeps/k"),
+    to("GET", "/v1/unkept"),
     to("GET", "/v1/quotas"),
     to("GET", "/v1/quotas/{*topic}").at("/v1/quotas/plant"),
     to("PUT", "/v1/quotas/{*topic}").at("/v1/quotas/plant").with("{}"),

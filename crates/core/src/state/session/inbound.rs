@@ -21,7 +21,7 @@ impl State {
         if session.is_some_and(|session| session.inbound.contains(&packet_id)) {
             return Ok(Outcome::Duplicate);
         }
-        let outcome = self.write_within_quotas(operation, applied)?;
+        let outcome = self.publish_message(operation, applied)?;
         match outcome {
             Outcome::ConditionFailed { .. }
             | Outcome::TimestampAhead { .. }

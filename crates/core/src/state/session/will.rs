@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::command::{Condition, Delete, Event, Operation, Put, Redirect, Will};
+use crate::command::{Attributed, Condition, Delete, Event, Operation, Put, Redirect, Will};
 use crate::feature::{DELIVERS_EMPTY_RETAINED, SIGNS_MESSAGES};
 use crate::keyspace::session::seconds_after;
 use crate::keyspace::will::{encode_will, parse_will, will_key};
@@ -83,6 +83,10 @@ impl State {
             delay_s: _,
             expiry_s,
         } = will;
+        let subject = self.definitions.keeps.rules.matching(&topic).next().map(|_| {
+            let client_id = Qualified::of_bytes(&client_id).name;
+            self.definitions.directory.subject(credential, client_id)
+        });
         let publisher = match self.feature_level() >= SIGNS_MESSAGES {
             true => publisher::sign(&client_id, credential.map(|credential| &*credential.user)),
             false => client_id,
@@ -117,8 +121,12 @@ impl State {
                 qos,
             }),
         };
+        let operation = match (subject, operation) {
+            (Some(subject), message) => Attributed { subject, message }.into(),
+            (None, message) => message,
+        };
         let author = Author::User(credential.map(|credential| credential.user.clone()));
-        self.by_author(author, |state| state.write_within_quotas(operation, applied))
+        self.by_author(author, |state| state.publish_message(operation, applied))
             .map(drop)
     }
 }

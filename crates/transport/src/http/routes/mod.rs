@@ -2,7 +2,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `writes`, `history`, `views`, `sync`, `sinks`, `security`, `cluster`, `groups` | the parts of the table |
+//! | `reads`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `security`, `cluster`, `groups` | the parts of the table |
 //! | `input` | refuses or names the input that a route does not take |
 //! | `parameters` | parameters and headers that several routes have |
 
@@ -10,6 +10,7 @@ mod cluster;
 mod groups;
 mod history;
 mod input;
+mod keeps;
 mod parameters;
 mod reads;
 mod security;
@@ -203,13 +204,14 @@ impl Checks {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 13] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 14] {
     [
         ("reads", reads::topics()),
         ("feeds", reads::feeds()),
         ("writes", writes::topics()),
         ("defaults", writes::defaults()),
         ("quotas", writes::quotas()),
+        ("keeps", keeps::routes()),
         ("history", history::routes()),
         ("views", views::routes()),
         ("sync", sync::routes()),

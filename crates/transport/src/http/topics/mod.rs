@@ -11,6 +11,7 @@
 //! | `delete_filter` | delete by filter |
 //! | `node_topics` | topics beneath `$SYS` |
 //! | `defaults` | expiry for a subtree |
+//! | `keeps` | rules that turn messages into values |
 //! | `quotas` | bounds on a subtree |
 //! | `transactions` | several reads and writes at one revision |
 //! | `publish` | events and retained messages |
@@ -18,6 +19,7 @@
 pub(super) mod children;
 pub(super) mod defaults;
 pub(super) mod delete_filter;
+pub(super) mod keeps;
 pub(super) mod list;
 mod moment;
 pub(super) mod ndjson;

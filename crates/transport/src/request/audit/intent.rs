@@ -107,6 +107,18 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
             ),
             None => format!("quota of {} deleted", set.topic),
         }),
+        Operation::SetKeep(set) => match &set.rule {
+            Some(rule) => setting(format!(
+                "keep rule {} set: skip {}, to {}, as {:?}, expiry_s {}",
+                set.name,
+                list(&rule.skip),
+                or_none(rule.to.as_ref().map(|to| to.as_str())),
+                rule.form,
+                or_none(rule.expiry_s)
+            ))
+            .with_filter(&rule.filter),
+            None => setting(format!("keep rule {} deleted", set.name)),
+        },
         Operation::ChangeView(view) => setting(match view.change {
             ViewChange::Delete => format!("view {} deleted", view.name),
             _ => format!("view {} set", view.name),

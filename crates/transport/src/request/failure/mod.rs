@@ -3,7 +3,9 @@
 mod conversions;
 
 use banyan_api::problem::{Problem, ProblemKind};
-use banyan_core::limits::{DEFAULTS_MAX, QUOTAS_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
+use banyan_core::limits::{
+    DEFAULTS_MAX, KEEPS_MAX, QUOTAS_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX,
+};
 use banyan_core::state::{HistoryRefusal, Outcome, PatchError, SyncRefusal};
 use banyan_security::{Access, LoginError, Refused};
 use banyan_service::ProposeError;
@@ -121,6 +123,10 @@ impl Failure {
                 "Too many idempotency keys were used in the last ten minutes. Nothing was written; try again later.",
             ),
             Outcome::OverQuota(ref over) => Self::new(ProblemKind::QuotaExceeded, sentence(over)),
+            Outcome::TooManyKeeps => Self::new(
+                ProblemKind::UnsafeChange,
+                format!("A cluster can have {KEEPS_MAX} keep rules. Delete one, or use wildcards and placeholders."),
+            ),
             Outcome::TooManyQuotas => Self::new(
                 ProblemKind::UnsafeChange,
                 format!("At most {QUOTAS_MAX} subtrees can have a quota. Delete one."),

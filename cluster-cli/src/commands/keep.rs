@@ -1,0 +1,163 @@
+//! `banyanctl keep`: rules that store the messages of devices which set neither retain nor a QoS.
+
+use std::num::NonZeroU32;
+
+use banyan_api::keep::{Keep, KeepList, KeepSettings, UnkeptFilters};
+use banyan_api::url::encode;
+use banyan_core::security::meet;
+use banyan_core::topic::TopicFilter;
+use clap::{Args, Subcommand};
+
+use super::change_setting;
+use crate::client::{Call, Client};
+use crate::error::CliError;
+use crate::output::{Output, count_text, duration, or_dash, printable};
+use crate::{ask, complain, times};
+
+/// Subcommands of `keep`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Commands {
+    /// List the rules, with the number of messages of each
+    List,
+    /// Treat matching messages as if they had retain and QoS 1; replaces a rule of this name
+    Set(Set),
+    /// Remove a rule; its values stay
+    Delete {
+        /// The name of the rule
+        name: String,
+    },
+}
+
+/// Arguments of `keep set`.
+#[derive(Debug, Args)]
+pub(crate) struct Set {
+    /// The name of the rule
+    name: String,
+    /// The topics of the messages
+    filter: String,
+    /// Leave these topics alone, such as those of commands; can be repeated
+    #[arg(long, value_name = "FILTER")]
+    skip: Vec<String>,
+    /// Leave the message as it is, and write a copy to this topic. A level may be %1, %2, … or %t of its topic, or %u, %c or %{NAME}
+    #[arg(long, value_name = "TEMPLATE")]
+    to: Option<String>,
+    /// Merge a JSON object into the value, for devices that report parts
+    #[arg(long, conflicts_with = "events")]
+    merge: bool,
+    /// Store no value, and only give the message QoS 1, so that sessions, groups and sinks get it
+    #[arg(long)]
+    events: bool,
+    /// The expiry of a message that has none, such as 3600 or 7d
+    #[arg(long, value_name = "DURATION", value_parser = expiry_s)]
+    expiry: Option<NonZeroU32>,
+    /// Do not ask if devices seem to subscribe to these topics
+    #[arg(long, short)]
+    yes: bool,
+}
+
+fn expiry_s(text: &str) -> Result<NonZeroU32, String> {
+    let seconds = u32::try_from(times::seconds(text)?).ok().and_then(NonZeroU32::new);
+    seconds.ok_or_else(|| format!("write 1 to {} seconds", u32::MAX))
+}
+
+fn path(name: &str) -> String {
+    format!("/v1/keeps/{}", encode(name))
+}
+
+impl Commands {
+    /// Executes the command.
+    pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        match self {
+            Self::List => print(&client.fetch(&Call::get("/v1/keeps"))?, output),
+            Self::Set(set) => match set.send(client, set.yes, output) {
+                Err(CliError::Unconfirmed(text)) => {
+                    complain(&printable(&text));
+                    ask::to_confirm("Type yes to set the rule:", "yes")?;
+                    set.send(client, true, output)
+                }
+                sent => sent,
+            },
+            Self::Delete { name } => change_setting(client, Call::get(&path(name)), None::<&()>, output),
+        }
+    }
+}
+
+impl Set {
+    fn send(&self, client: &Client, is_confirmed: bool, output: &mut Output<'_>) -> Result<(), CliError> {
+        let settings = KeepSettings {
+            filter: self.filter.clone(),
+            skip: self.skip.clone(),
+            to: self.to.clone(),
+            merge: self.merge,
+            events: self.events,
+            expiry_s: self.expiry,
+        };
+        let path = path(&self.name);
+        let mut call = Call::get(&path);
+        call.query.push(("confirm", is_confirmed.then(|| "true".to_owned())));
+        change_setting(client, call, Some(&settings), output)
+    }
+}
+
+/// Explains an empty list of `filter`, if messages flow there.
+pub(super) fn offer_rule(client: &Client, filter: &str) {
+    // A node of an earlier version lacks the route.
+    let unkept: UnkeptFilters = client.fetch(&Call::get("/v1/unkept")).unwrap_or_default();
+    let listed = TopicFilter::parse(filter).ok();
+    let common = unkept
+        .filters
+        .iter()
+        .filter_map(|text| meet(&text.parse().ok()?, listed.as_ref()?));
+    // The advice is pasted into a shell.
+    let texts = Vec::from_iter(common.map(|filter| format!("'{}'", filter.as_str().replace('\'', r"'\''"))));
+    if let Some(first) = texts.first() {
+        complain(&printable(&format!(
+            "note: messages arrive at {} without retain, so they are not stored. To store them: banyanctl keep set readings {first}",
+            texts.join(", ")
+        )));
+    }
+}
+
+fn print(keeps: &KeepList, output: &mut Output<'_>) -> Result<(), CliError> {
+    if output.is_json() {
+        return output.json(keeps);
+    }
+    let row = |Keep {
+                   name,
+                   settings,
+                   kept,
+                   not_kept,
+                   last_not_kept,
+               }: &Keep| {
+        let form = match (settings.merge, settings.events) {
+            (true, _) => "merged",
+            (_, true) => "events",
+            _ => "values",
+        };
+        let skip = settings.skip.iter().map(|skip| format!(", not {skip}"));
+        let to = settings.to.iter().map(|to| format!(" at {to}"));
+        let expiry = settings
+            .expiry_s
+            .map(|seconds| format!(" for {}", duration(seconds.get().into())));
+        let causes = Vec::from_iter(
+            not_kept
+                .iter()
+                .map(|(cause, count)| format!("{} {cause}", count_text(*count))),
+        );
+        let last = last_not_kept
+            .as_ref()
+            .map(|topic| format!("; last: {topic}"))
+            .unwrap_or_default();
+        [
+            name.clone(),
+            settings.filter.clone() + &String::from_iter(skip),
+            form.to_owned() + &String::from_iter(to.chain(expiry)),
+            count_text(*kept),
+            or_dash((!causes.is_empty()).then(|| causes.join(", ") + &last)),
+        ]
+    };
+    output.table(
+        ["RULE", "FILTER", "AS", "KEPT", "NOT-KEPT"],
+        keeps.items.iter().map(row).collect(),
+    )
+}

@@ -1,0 +1,92 @@
+//! Sets a keep rule, and gives a message the values that such rules need of its client.
+//!
+//! ```text
+//! SetKeep     name | flag u8 | rule if it is 1, see `crate::keep`
+//! Attributed  flag u8 | user if it is 1 | flag u8 | client_id if it is 1 | count u16 | (name | value)* | kind u8 | body of a Put or Event
+//! ```
+
+use super::body::Body;
+use super::{Operation, OperationKind};
+use crate::keep::KeepRule;
+use crate::limits::JOB_NAME_BYTES_MAX;
+use crate::security::Subject;
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_option};
+
+/// Sets or removes a keep rule.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SetKeep {
+    /// Its name.
+    pub name: String,
+    /// `None` removes it.
+    pub rule: Option<KeepRule>,
+}
+
+/// A put or an event whose copy needs the placeholders of its client. The state lacks those of HTTP clients, and the claims of sessions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Attributed {
+    /// The values that the rules of the proposing node need.
+    pub subject: Subject,
+    /// The put or the event.
+    pub message: Operation,
+}
+
+impl Body for SetKeep {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_field(out, self.name.as_bytes());
+        put_option(out, self.rule.as_ref(), KeepRule::encode);
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let name = Some(reader.text()?).filter(|name| name.len() <= JOB_NAME_BYTES_MAX);
+        let (name, rule) = (name.ok_or(DecodeError::Name)?, reader.option(KeepRule::decode)?);
+        reader.finish().map(|()| Self { name, rule })
+    }
+
+    fn held_bytes(&self) -> usize {
+        let filters = self.rule.iter().flat_map(|rule| rule.skip.iter().chain([&rule.filter]));
+        filters.map(|filter| filter.as_str().len()).sum()
+    }
+
+    fn subject(&self) -> String {
+        self.name.clone()
+    }
+}
+
+impl Body for Attributed {
+    fn encode(&self, out: &mut Vec<u8>) {
+        let put_text = |text: &String, out: &mut Vec<u8>| put_field(out, text.as_bytes());
+        put_option(out, self.subject.user.as_ref(), put_text);
+        put_option(out, self.subject.client_id.as_ref(), put_text);
+        put_count(out, self.subject.attributes.len());
+        for (name, value) in &self.subject.attributes {
+            put_text(name, out);
+            put_text(value, out);
+        }
+        self.message.encode(out);
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let (user, client_id) = (reader.option(FieldReader::text)?, reader.option(FieldReader::text)?);
+        let attributes = reader.list(|reader| Ok((reader.text()?, reader.text()?)))?;
+        if !attributes.is_sorted_by(|(one, _), (next, _)| one < next) {
+            return Err(DecodeError::Name);
+        }
+        let attributes = attributes.into_iter().collect();
+        Ok(Self {
+            subject: Subject {
+                user,
+                client_id,
+                attributes,
+            },
+            message: Operation::decode_one_of(&[OperationKind::Put, OperationKind::Event], reader)?,
+        })
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.message.body().held_bytes()
+    }
+
+    fn subject(&self) -> String {
+        self.message.subject()
+    }
+}

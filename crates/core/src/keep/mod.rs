@@ -1,0 +1,122 @@
+//! Keep rules: they turn the messages of devices that cannot set retain or a QoS into values, or copy them to other topics.
+
+mod template;
+
+use std::collections::BTreeMap;
+
+pub use self::template::{TemplateError, TopicTemplate};
+use crate::topic::{TopicFilter, TopicName};
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_option};
+
+/// The form in which a rule keeps a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeptAs {
+    /// Merged into the value of its topic, as a merge patch.
+    Merged = 0,
+    /// As the value of its topic.
+    Value = 1,
+    /// As an event of QoS 1.
+    Event = 2,
+}
+
+/// One rule.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeepRule {
+    /// The topics of its messages.
+    pub filter: TopicFilter,
+    /// Exceptions from `filter`.
+    pub skip: Vec<TopicFilter>,
+    /// The topic of a copy; `None` keeps the message itself.
+    pub to: Option<TopicTemplate>,
+    /// The form of the message, or of its copy.
+    pub form: KeptAs,
+    /// The expiry of a message that has none, seconds.
+    pub expiry_s: Option<u32>,
+}
+
+/// All rules, by name.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct KeepRules(pub BTreeMap<String, KeepRule>);
+
+/// Why a message was only delivered. The numbers are positions in [`KeepCounts::unkept`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unkept {
+    /// It has no payload, and so would have deleted a value.
+    Empty = 0,
+    /// A merge needs a JSON object.
+    NotObject = 1,
+    /// The merged value would exceed [`MERGED_BYTES_MAX`](crate::limits::MERGED_BYTES_MAX).
+    TooLarge = 2,
+    /// A placeholder has no usable value, or the result is no topic that clients may write.
+    NoTopic = 3,
+    /// A quota is full.
+    Quota = 4,
+}
+
+/// The messages that a rule has matched since it was set.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct KeepCounts {
+    /// Those that it has kept.
+    pub kept: u64,
+    /// The others, by [`Unkept`].
+    pub unkept: [u64; Unkept::ALL.len()],
+    /// The topic of the last of those that was not empty.
+    pub last_unkept: Option<TopicName>,
+}
+
+impl Unkept {
+    /// All causes.
+    pub const ALL: [Self; 5] = [Self::Empty, Self::NotObject, Self::TooLarge, Self::NoTopic, Self::Quota];
+
+    /// The name in answers and metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Empty => "empty",
+            Self::NotObject => "not-an-object",
+            Self::TooLarge => "too-large",
+            Self::NoTopic => "no-topic",
+            Self::Quota => "quota",
+        }
+    }
+}
+
+impl KeepRules {
+    /// The rules for `topic`, with their names.
+    pub fn matching<'a>(&'a self, topic: &TopicName) -> impl Iterator<Item = (&'a String, &'a KeepRule)> {
+        let is_skipped = |rule: &KeepRule| rule.skip.iter().any(|skip| skip.matches(topic));
+        self.0
+            .iter()
+            .filter(move |(_, rule)| rule.filter.matches(topic) && !is_skipped(rule))
+    }
+}
+
+impl KeepRule {
+    /// ```text
+    /// filter | count u16 | skipped filter* | flag u8 | template if it is 1 | form u8 | flag u8 | expiry_s u32 if it is 1
+    /// ```
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_field(out, self.filter.as_bytes());
+        put_count(out, self.skip.len());
+        self.skip.iter().for_each(|skip| put_field(out, skip.as_bytes()));
+        put_option(out, self.to.as_ref(), |to, out| put_field(out, to.as_str().as_bytes()));
+        out.push(self.form as u8);
+        put_option(out, self.expiry_s, |expiry_s, out| out.extend(expiry_s.to_be_bytes()));
+    }
+
+    /// The rule owns its bytes.
+    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            filter: reader.filter()?.detach(),
+            skip: reader.list(|reader| Ok(reader.filter()?.detach()))?,
+            to: reader.option(|reader| TopicTemplate::parse(&reader.text()?).map_err(|_| DecodeError::Name))?,
+            form: match reader.u8()? {
+                0 => KeptAs::Merged,
+                1 => KeptAs::Value,
+                2 => KeptAs::Event,
+                other => return Err(DecodeError::Kind(other)),
+            },
+            expiry_s: reader.option(FieldReader::u32)?,
+        })
+    }
+}

@@ -1,0 +1,286 @@
+//! Applies [keep rules](crate::keep) to the single messages of clients, wills and sources. The steps of a transaction are written as
+//! they stand, and a copy is not matched again.
+//!
+//! Invariant: a rule never costs a message its delivery, and the publisher of an event learns nothing about the value that it replaces.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use imbl::OrdMap;
+
+use super::quotas::Planned;
+use super::rows::{Current, TopicKey};
+use super::work::ROW_WORK;
+use super::{Applied, ApplyError, OpenError, Outcome, State};
+use crate::command::{Condition, Event, Operation, Put, SetKeep};
+use crate::json::Json;
+use crate::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept};
+use crate::keyspace::KeyKind;
+use crate::keyspace::keep::{KeepRow, encode_keep, keep_key};
+use crate::limits::{KEEPS_MAX, MERGED_BYTES_MAX};
+use crate::security::Subject;
+use crate::store::{Direction, StoreSnapshot};
+use crate::topic::TopicName;
+
+/// The keep rules. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct Keeps {
+    /// Each change replaces the [`Arc`].
+    pub rules: Arc<KeepRules>,
+    /// Of each rule, by its name.
+    pub counts: OrdMap<String, KeepCounts>,
+}
+
+/// The result of a rule for one message.
+type Kept<T = ()> = Result<T, Unkept>;
+
+/// Reads the rows when a state is opened.
+pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Keeps, OpenError> {
+    let ((lower, upper), mut keeps) = (KeyKind::Keep.range(), Keeps::default());
+    for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
+        let (key, value) = row?;
+        let KeepRow { name, rule, counts } = KeepRow::parse(&key, &value)?;
+        Arc::make_mut(&mut keeps.rules).0.insert(name.clone(), rule);
+        keeps.counts.insert(name, counts);
+    }
+    Ok(keeps)
+}
+
+/// The write or event that `rule` makes of `message`.
+fn kept_form(rule: &KeepRule, mut message: Event, timestamp_us: Option<u64>) -> Operation {
+    (message.qos, message.expiry_s) = (message.qos.max(1), message.expiry_s.or(rule.expiry_s));
+    match rule.form {
+        KeptAs::Event => Operation::Event(message),
+        KeptAs::Value | KeptAs::Merged => Operation::Put(Put {
+            topic: message.topic,
+            payload: message.payload,
+            metadata: message.metadata,
+            publisher: message.publisher,
+            // A merged value has parts of several times.
+            timestamp_us: timestamp_us.filter(|_| rule.form == KeptAs::Value),
+            expiry_s: message.expiry_s,
+            never_expires: false,
+            condition: Condition::None,
+            qos: message.qos,
+        }),
+    }
+}
+
+impl State {
+    pub(super) fn set_keep(&mut self, SetKeep { name, rule }: SetKeep) -> Outcome {
+        let Keeps { rules, counts } = &mut self.definitions.keeps;
+        let created = !rules.0.contains_key(&name);
+        match rule {
+            None if created => return Outcome::NotFound,
+            None => drop((Arc::make_mut(rules).0.remove(&name), counts.remove(&name))),
+            Some(_) if created && rules.0.len() >= KEEPS_MAX => return Outcome::TooManyKeeps,
+            Some(rule) if rules.0.get(&name) == Some(&rule) => {
+                let revision = self.position.revision;
+                return Outcome::Unchanged { revision };
+            }
+            Some(rule) => {
+                Arc::make_mut(rules).0.insert(name.clone(), rule);
+                counts.insert(name.clone(), KeepCounts::default());
+            }
+        }
+        self.scratch.touched_keeps.insert(name);
+        let revision = self.next_revision();
+        Outcome::Applied { revision, created }
+    }
+
+    /// Applies the write or event of a client, with the keep rules and within the quotas.
+    pub(super) fn publish_message(
+        &mut self,
+        operation: Operation,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        if self.definitions.keeps.rules.0.is_empty() {
+            return self.write_within_quotas(operation, applied);
+        }
+        let (is_blind, operation) = match operation {
+            Operation::Blind(within) => (true, *within),
+            other => (false, other),
+        };
+        let (subject, operation) = match operation {
+            Operation::Attributed(attributed) => (attributed.subject, attributed.message),
+            other => (Subject::default(), other),
+        };
+        let rules = Arc::clone(&self.definitions.keeps.rules);
+        let matching = match &operation {
+            Operation::Put(Put { topic, .. }) | Operation::Event(Event { topic, .. }) => {
+                rules.matching(topic).collect()
+            }
+            _ => Vec::new(),
+        };
+        let in_place = matching.iter().filter(|(_, rule)| rule.to.is_none());
+        let in_place = in_place.min_by_key(|(_, rule)| rule.form).map(|(_, rule)| *rule);
+        let is_event = matches!(operation, Operation::Event(_));
+        let has_copies = matching.iter().any(|(_, rule)| rule.to.is_some());
+        let original = has_copies.then(|| original_of(&operation)).flatten();
+        let (operation, kept) = match (in_place, operation) {
+            (Some(rule), Operation::Event(event)) => self.in_place(rule, event)?,
+            (Some(_), Operation::Put(put)) => (
+                Put {
+                    qos: put.qos.max(1),
+                    ..put
+                }
+                .into(),
+                Ok(()),
+            ),
+            (_, other) => (other, Ok(())),
+        };
+        let first_change = applied.changes.len();
+        let outcome = match is_blind {
+            true => self.write_within_quotas(Operation::Blind(Box::new(operation)), applied)?,
+            false => self.write_within_quotas(operation, applied)?,
+        };
+        if applied.changes.len() == first_change {
+            // The write was refused, or has lost by its timestamp.
+            return Ok(outcome);
+        }
+        for (name, rule) in matching {
+            let kept = match (&rule.to, &original) {
+                (Some(to), Some(original)) => self.copy(rule, to, original, &subject, applied)?,
+                _ if rule.form == KeptAs::Event => Ok(()),
+                _ => kept,
+            };
+            self.count_kept(name, kept, &applied.changes[first_change].topic);
+        }
+        let revision = applied.changes[first_change].revision;
+        Ok(if is_event {
+            Outcome::Published { revision }
+        } else {
+            outcome
+        })
+    }
+
+    /// The operation that replaces `event`. It stays an event if it cannot be kept.
+    fn in_place(&mut self, rule: &KeepRule, event: Event) -> Result<(Operation, Kept), ApplyError> {
+        Ok(match self.payload_to_keep(rule, &event)? {
+            Ok(payload) => (kept_form(rule, Event { payload, ..event }, None), Ok(())),
+            Err(cause) => (
+                Event {
+                    qos: event.qos.max(1),
+                    ..event
+                }
+                .into(),
+                Err(cause),
+            ),
+        })
+    }
+
+    fn copy(
+        &mut self,
+        rule: &KeepRule,
+        to: &TopicTemplate,
+        (message, timestamp_us): &(Event, Option<u64>),
+        subject: &Subject,
+        applied: &mut Applied,
+    ) -> Result<Kept, ApplyError> {
+        self.scratch.work.add(ROW_WORK + message.payload.len());
+        let Some(topic) = to.fill(&message.topic, subject) else {
+            return Ok(Err(Unkept::NoTopic));
+        };
+        let copy = Event {
+            topic,
+            ..message.clone()
+        };
+        let payload = match self.payload_to_keep(rule, &copy)? {
+            Ok(payload) => payload,
+            Err(cause) => return Ok(Err(cause)),
+        };
+        self.write(kept_form(rule, Event { payload, ..copy }, *timestamp_us), applied)?;
+        Ok(Ok(()))
+    }
+
+    /// The payload that `rule` gives the topic of `message`.
+    fn payload_to_keep(&mut self, rule: &KeepRule, message: &Event) -> Result<Kept<Bytes>, ApplyError> {
+        let payload = match rule.form {
+            KeptAs::Event => return Ok(Ok(message.payload.clone())),
+            _ if message.payload.is_empty() => Err(Unkept::Empty),
+            KeptAs::Value => Ok(message.payload.clone()),
+            KeptAs::Merged => self.merged(message)?,
+        };
+        if let Ok(payload) = &payload
+            && self
+                .quota_refusal(|| vec![Planned::value(&message.topic, &message.metadata, payload)])?
+                .is_some()
+        {
+            return Ok(Err(Unkept::Quota));
+        }
+        Ok(payload)
+    }
+
+    /// A value that is missing, or is no JSON object, counts as an empty object (RFC 7396).
+    fn merged(&mut self, message: &Event) -> Result<Kept<Bytes>, ApplyError> {
+        let key = TopicKey::of(&message.topic);
+        let record = match self.current(&key)? {
+            _ if message.payload.len() > MERGED_BYTES_MAX => return Ok(Err(Unkept::TooLarge)),
+            Current::Record(stored) if stored.head.content_bytes() > 2 * MERGED_BYTES_MAX as u64 => {
+                return Ok(Err(Unkept::TooLarge));
+            }
+            Current::Record(_) => Some(self.record(&key)?),
+            Current::Missing | Current::Tombstone(_) => None,
+        };
+        let former = record.as_ref().map_or(&[][..], |record| record.payload_bytes());
+        self.scratch.work.add(former.len() + message.payload.len());
+        let merged = Json::parse(&message.payload).and_then(|patch| patch.merged_into(Json::parse(former).as_ref()));
+        Ok(match merged {
+            None => Err(Unkept::NotObject),
+            Some(merged) if merged.len() > MERGED_BYTES_MAX => Err(Unkept::TooLarge),
+            Some(merged) => Ok(merged.into()),
+        })
+    }
+
+    fn count_kept(&mut self, name: &str, kept: Kept, topic: &TopicName) {
+        let Some(counts) = self.definitions.keeps.counts.get_mut(name) else {
+            return;
+        };
+        match kept {
+            Ok(()) => counts.kept += 1,
+            Err(cause) => counts.unkept[cause as usize] += 1,
+        }
+        if kept.is_err_and(|cause| cause != Unkept::Empty) {
+            counts.last_unkept = Some(topic.detach());
+        }
+        if !self.scratch.touched_keeps.contains(name) {
+            self.scratch.touched_keeps.insert(name.to_owned());
+        }
+    }
+
+    /// Writes the rows of the rules that this entry has changed or counted for.
+    pub(super) fn settle_keeps(&mut self) -> Result<(), ApplyError> {
+        while let Some(name) = self.scratch.touched_keeps.pop_first() {
+            let (key, Keeps { rules, counts }) = (keep_key(&name), &self.definitions.keeps);
+            let new = rules
+                .0
+                .get(&name)
+                .zip(counts.get(&name))
+                .map(|(rule, counts)| encode_keep(rule, counts));
+            let old = self.layer.get(&key)?;
+            if old != new {
+                self.replace_row(key, old, new);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The message of a put or an event as it was published, with its timestamp.
+fn original_of(operation: &Operation) -> Option<(Event, Option<u64>)> {
+    match operation.clone() {
+        Operation::Event(event) => Some((event, None)),
+        Operation::Put(put) => {
+            let message = Event {
+                topic: put.topic,
+                payload: put.payload,
+                metadata: put.metadata,
+                publisher: put.publisher,
+                qos: put.qos,
+                expiry_s: put.expiry_s,
+            };
+            Some((message, put.timestamp_us))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,153 @@
+//! Keep rules as a node sees them. Apply executes them.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | this one | the placeholders of a message; answers, metrics and the alarm |
+//! | `listeners` | the devices that would get a kept command again |
+
+mod listeners;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use banyan_alarms::AlarmKind;
+use banyan_api::keep::{Keep, KeepSettings};
+use banyan_core::command::{Attributed, Event, Operation, Put};
+use banyan_core::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept};
+use banyan_core::security::{Placeholder, meet};
+use banyan_core::topic::TopicFilter;
+use banyan_runtime::metrics::Families;
+use banyan_runtime::metrics::sample::counter;
+use banyan_security::Access;
+use tokio::time::Instant;
+
+pub(crate) use self::listeners::LISTENERS;
+pub use self::listeners::Listener;
+use crate::counts::summary;
+use crate::layers::Layers;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The alarm lasts so long after the last message that was not kept.
+const ALARM_TIME: Duration = Duration::from_secs(300);
+
+/// `operation` with the placeholders of its client, if a copy of it needs them.
+pub(crate) fn attributed(operation: Operation, rules: &KeepRules, access: &Access) -> Operation {
+    let (Operation::Put(Put { topic, .. }) | Operation::Event(Event { topic, .. })) = &operation else {
+        return operation;
+    };
+    let templates = rules.matching(topic).filter_map(|(_, rule)| rule.to.as_ref());
+    let needed = Vec::from_iter(templates.flat_map(TopicTemplate::placeholders));
+    if needed.is_empty() {
+        return operation;
+    }
+    let mut subject = access.subject();
+    subject
+        .attributes
+        .retain(|name, _| needed.contains(&Placeholder::Attribute(name)));
+    Attributed {
+        subject,
+        message: operation,
+    }
+    .into()
+}
+
+/// A rule as the API shows it.
+#[must_use]
+pub fn describe(name: &str, rule: &KeepRule, counts: &KeepCounts) -> Keep {
+    let causes = Unkept::ALL
+        .into_iter()
+        .zip(counts.unkept)
+        .filter(|(_, count)| *count > 0);
+    Keep {
+        name: name.to_owned(),
+        settings: KeepSettings {
+            filter: rule.filter.to_string(),
+            skip: rule.skip.iter().map(ToString::to_string).collect(),
+            to: rule.to.as_ref().map(|to| to.as_str().to_owned()),
+            merge: rule.form == KeptAs::Merged,
+            events: rule.form == KeptAs::Event,
+            expiry_s: rule.expiry_s.and_then(|seconds| seconds.try_into().ok()),
+        },
+        kept: counts.kept,
+        not_kept: causes.map(|(cause, count)| (cause.name().to_owned(), count)).collect(),
+        last_not_kept: counts.last_unkept.as_ref().map(ToString::to_string),
+    }
+}
+
+/// Observes the keep rules.
+#[derive(Clone)]
+pub struct Keeps {
+    layers: Layers,
+}
+
+impl Keeps {
+    pub(crate) fn new(layers: &Layers) -> Self {
+        Self { layers: layers.clone() }
+    }
+
+    /// A filter `ROOT/#` for some of the first levels in which this node has seen events, and for which there is no rule.
+    #[must_use]
+    pub fn unkept_filters(&self) -> Vec<TopicFilter> {
+        let (rules, roots) = (
+            self.layers.replica.keep_rules().unwrap_or_default(),
+            self.layers.broker.event_roots(),
+        );
+        let filters = roots
+            .iter()
+            .filter_map(|root| TopicFilter::parse(&format!("{root}/#")).ok());
+        filters
+            .filter(|filter| rules.0.values().all(|rule| meet(&rule.filter, filter).is_none()))
+            .collect()
+    }
+
+    /// Never returns. All nodes have the same counts, so only the leader raises the alarm.
+    pub(crate) async fn keep_watching(self) {
+        let replica = &self.layers.replica;
+        // The number of failures of each rule, and when it last rose.
+        let mut seen: BTreeMap<String, (u64, Option<Instant>)> = BTreeMap::new();
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            let counts = replica
+                .keep_rules()
+                .map(|_| replica.definitions().keeps.counts)
+                .unwrap_or_default();
+            let former = std::mem::take(&mut seen);
+            for (name, counts) in counts {
+                let failures = counts.unkept.iter().sum::<u64>() - counts.unkept[Unkept::Empty as usize];
+                let rose_at = match former.get(&name) {
+                    Some((count, _)) if failures > *count => Some(Instant::now()),
+                    Some((count, rose_at)) if failures == *count => *rose_at,
+                    _ => None,
+                };
+                seen.insert(name, (failures, rose_at));
+            }
+            let is_recent = |at: Instant| replica.is_leader() && at.elapsed() < ALARM_TIME;
+            let failing = seen.iter().filter(|(_, (_, rose_at))| rose_at.is_some_and(is_recent));
+            let details = Vec::from_iter(failing.map(|(name, _)| format!("the rule {name} could not keep messages")));
+            self.layers
+                .alarms
+                .set(AlarmKind::NotKept, replica.node_id(), summary(&details));
+        }
+    }
+
+    /// Adds the samples of the rules, which are the same on all nodes.
+    pub(crate) fn gather(&self, families: &mut Families) {
+        for (name, counts) in &self.layers.replica.definitions().keeps.counts {
+            let kept = counter("banyan_keep_kept", counts.kept, "Messages that a rule has kept.");
+            let unkept = Unkept::ALL.into_iter().zip(counts.unkept).map(|(cause, count)| {
+                counter(
+                    "banyan_keep_not_kept",
+                    count,
+                    "Messages of a rule that were only delivered.",
+                )
+                .label("cause", cause.name())
+            });
+            families.add(
+                [kept]
+                    .into_iter()
+                    .chain(unkept)
+                    .map(|sample| sample.label("rule", name.as_str())),
+            );
+        }
+    }
+}
