@@ -79,6 +79,8 @@ impl Rights {
             | Operation::ChangeHistory(_)
             | Operation::SetPresence(_)
             | Operation::ChangeSink(_)
+            | Operation::ChangeSource(_)
+            | Operation::Import(_)
             | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
             Operation::Sync(sync) => self.authorize_sync(sync),
             Operation::Kick(_) | Operation::Shed(_) => self.require(ClusterRight::Operate),

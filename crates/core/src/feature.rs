@@ -209,6 +209,9 @@ pub const INDEXES_ROOTS: FeatureLevel = FeatureLevel(6);
 /// Messages may be kept by [rules](crate::keep).
 pub const HAS_KEEPS: FeatureLevel = FeatureLevel(6);
 
+/// A sink may publish to another broker, and a source subscribe there.
+pub const HAS_LINKS: FeatureLevel = FeatureLevel(6);
+
 /// A rule may deny to join shared subscriptions.
 pub const DENIES_JOINING: FeatureLevel = FeatureLevel(6);
 

@@ -118,6 +118,9 @@ pub const RECEIPT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 /// Maximum number of receipts that one entry removes.
 pub const RECEIPT_CHUNK_MAX: u32 = 1_000;
 
+/// Maximum number of sources.
+pub const SOURCES_MAX: usize = 64;
+
 /// Maximum number of keep rules. Each message is compared with all of them.
 pub const KEEPS_MAX: usize = 256;
 

@@ -288,6 +288,23 @@ fn operations() -> Vec<Operation> {
             message: put().into(),
         }
         .into(),
+        ChangeSource(ChangeJob {
+            name: name.clone(),
+            revision: 1,
+            change: JobChange::Assign(2),
+        })
+        .into(),
+        Import {
+            name: name.clone(),
+            revision: 1,
+            node_id: 2,
+            peer: 3,
+            messages: vec![
+                (put().into(), None),
+                (put().into(), Some(crate::position::MessagePosition::end_of(4))),
+            ],
+        }
+        .into(),
         Shed::Session(Bytes::from_static(b"c")).into(),
         RetryLetters {
             owner: crate::dead_letter::LetterOwner::Sink(name.clone()),
@@ -854,6 +871,8 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::Shed(_)
             | Operation::SetQuota(_)
             | Operation::SetKeep(_)
+            | Operation::ChangeSource(_)
+            | Operation::Import(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_) => (false, false),
             Operation::DeleteFilter(_) => (true, false),

@@ -2,12 +2,12 @@
 
 use super::body::Body;
 use super::{
-    Attributed, CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSync, ChangeView, Connect,
-    Delete, DeleteFilter, Disconnect, Event, Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults,
-    SetKeep, SetPresence, SetQuota, Shed, Subscribe, Transaction, Unsubscribe,
+    Attributed, CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSource, ChangeSync, ChangeView,
+    Connect, Delete, DeleteFilter, Disconnect, Event, Import, Kick, Progress, Put, Redirect, Release, RetryLetters,
+    Revert, SetDefaults, SetKeep, SetPresence, SetQuota, Shed, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{
-    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS, HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC,
+    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS, HAS_LINKS, HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC,
     HAS_TRANSACTIONS, HAS_VIEWS, Need, RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
 };
 use crate::wire::{DecodeError, FieldReader};
@@ -123,7 +123,8 @@ macro_rules! operations {
             }
         })+
 
-        const _: () = assert!($($number != BLIND && $number != DELETE_UNCHANGED)&&+);
+        // The numbers from 0x20 to 0x23 begin the prefixes of a command.
+        const _: () = assert!($(!matches!($number, BLIND | DELETE_UNCHANGED | 0x20..=0x23))&&+);
     };
     (@fields Box $fields:ident) => { $fields };
     (@fields $fields:ident) => { $fields };
@@ -186,4 +187,8 @@ operations! {
     29 => SetKeep(Box<SetKeep>), "set keep", Operator, Need::of(HAS_KEEPS, "a keep rule");
     /// A message with the placeholders of its client, for keep rules.
     30 => Attributed(Box<Attributed>), "attributed message", Publisher, Need::of(HAS_KEEPS, "a keep rule");
+    /// Set or remove a source, or store its progress.
+    31 => ChangeSource(Box<ChangeSource>), "change source", Node, Need::of(HAS_LINKS, "a source");
+    /// Write the messages of a source.
+    36 => Import(Box<Import>), "import", Node, Need::of(HAS_LINKS, "a message of a source");
 }

@@ -19,7 +19,7 @@
 //! command    length u32 | (key | party?)? | sender? | kind u8 | body
 //!                                                        kind: see `kinds.rs`; 14 Blind, 15 DeleteUnchanged. Bodies that are
 //!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`, `sink.rs`, `letters.rs`,
-//!                                                        `quota.rs`, `keep.rs`
+//!                                                        `quota.rs`, `keep.rs`, `source.rs`
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
 //! party      0x23 u8 | party u64
@@ -108,6 +108,7 @@ mod security;
 mod sender;
 mod shed;
 mod sink;
+mod source;
 mod subscribe;
 mod summary;
 mod sync;
@@ -137,6 +138,7 @@ pub use security::{ChangeSecurity, Rehash, SecurityChange};
 pub use sender::{Command, RequestKey, Sender};
 pub use shed::Shed;
 pub use sink::{ChangeSink, SinkHold};
+pub use source::{ChangeSource, Import};
 pub use subscribe::{ReplayFrom, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
 pub use sync::{ChangeSync, DocumentWrite, IncomingRev, SyncChange};
 pub use transaction::{Expectation, ListStep, Patch, Step, Test, Transaction};

@@ -45,9 +45,13 @@ impl Operation {
     #[must_use]
     pub fn written_bytes(&self) -> usize {
         match self {
-            Self::Put(_) | Self::Delete(_) | Self::Event(_) | Self::Attributed(_) | Self::Sync(_) | Self::Revert(_) => {
-                self.body().held_bytes()
-            }
+            Self::Put(_)
+            | Self::Delete(_)
+            | Self::Event(_)
+            | Self::Attributed(_)
+            | Self::Import(_)
+            | Self::Sync(_)
+            | Self::Revert(_) => self.body().held_bytes(),
             Self::DeleteFilter(delete) => delete.filter.as_str().len(),
             Self::Blind(operation) => operation.written_bytes(),
             Self::Transaction(transaction) => transaction.content_bytes(),
@@ -79,12 +83,12 @@ impl Operation {
         (writes, self.written_bytes())
     }
 
-    /// Whether the encoded operation with `number` is a delete by filter, a transaction, a revert, about documents, or has many filters.
+    /// Whether the encoded operation with `number` is a delete by filter, a transaction, a revert, an import, about documents, or has many filters.
     pub(super) fn may_take_long(number: u8, mut reader: FieldReader<'_>) -> bool {
-        use OperationKind::{DeleteFilter, Revert, Subscribe, Sync, Transaction, Unsubscribe};
+        use OperationKind::{DeleteFilter, Import, Revert, Subscribe, Sync, Transaction, Unsubscribe};
         let number = if number == BLIND { reader.u8() } else { Ok(number) };
         match number.ok().and_then(OperationKind::of_number) {
-            Some(DeleteFilter | Transaction | Sync | Revert) => true,
+            Some(DeleteFilter | Transaction | Sync | Revert | Import) => true,
             Some(Subscribe | Unsubscribe) => reader.rest().len() >= MANY_FILTERS_BYTES,
             _ => false,
         }

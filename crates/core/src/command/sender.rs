@@ -85,6 +85,7 @@ impl Command {
         let transaction = match &self.operation {
             Operation::Transaction(transaction) => transaction,
             Operation::Sync(sync) => return sync.adds_data(),
+            Operation::Import(_) => return true,
             Operation::Revert(revert) => return revert.topics.iter().any(|(_, value)| value.is_some()),
             other => return is_message(other),
         };

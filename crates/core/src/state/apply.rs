@@ -273,9 +273,11 @@ impl State {
                 Operation::SetPresence(set) => self.set_presence(set, applied),
                 Operation::ChangeGroup(change) => self.change_group(*change, applied),
                 Operation::ChangeSink(change) => self.change_sink(*change, applied),
+                Operation::ChangeSource(change) => Ok(self.change_source(*change)),
+                Operation::Import(import) => self.import(*import, applied),
                 Operation::RetryLetters(retry) => self.retry_letters(&retry, applied),
                 Operation::Sync(sync) => self.change_sync(*sync, applied),
-                write => self.publish(write, applied),
+                write => self.publish_message(write, applied),
             };
         };
         let Some(client_id) = self.sessions.client_of(fence) else {
@@ -294,7 +296,7 @@ impl State {
             (Operation::Progress(progress), _) => self.progress(&client_id, &progress, applied),
             (write, packet_id) => self.by_author(Author::Connection(fence), |state| match packet_id {
                 Some(packet_id) => state.receive(&client_id, packet_id, write, applied),
-                None => state.publish(write, applied),
+                None => state.publish_message(write, applied),
             }),
         }
     }

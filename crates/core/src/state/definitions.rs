@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::defaults::DefaultsByTopic;
-use super::{Databases, Histories, Jobs, Keeps, Members, OpenError, Quotas, Sinks, State, StateSnapshot};
+use super::{Databases, Histories, Jobs, Keeps, Members, OpenError, Quotas, Sinks, Sources, State, StateSnapshot};
 use super::{catalog, defaults, keeps, quotas, security, session, sync};
 use crate::command::Presence;
 use crate::keyspace::catalog::Catalog;
@@ -38,6 +38,8 @@ pub struct Definitions {
     pub jobs: Jobs,
     /// The sinks, with their nodes and cursors.
     pub sinks: Sinks,
+    /// The sources, with their nodes and counts.
+    pub sources: Sources,
     /// The histories, with their sizes and horizons.
     pub histories: Histories,
     /// The setting of presence, and the progress of its last change.
@@ -57,6 +59,7 @@ impl Definitions {
             databases: Databases::read(rows)?,
             jobs: sync::read_jobs(rows, Table::Job)?,
             sinks: sync::read_jobs(rows, Table::Sink)?,
+            sources: sync::read_jobs(rows, Table::Source)?,
             histories: Histories::read(rows)?,
             presence: Arc::new(session::read_presence(rows)?),
         })

@@ -222,7 +222,7 @@ pub use self::retries::Unacknowledged;
 pub use self::security::SecurityRefusal;
 pub use self::shedding::Holding;
 pub use self::snapshot::{ChangeRow, StateSnapshot};
-pub use self::sync::{Databases, Jobs, Sinks, SyncRefusal};
+pub use self::sync::{Databases, Jobs, Sinks, Sources, SyncRefusal};
 pub use self::topic_cache::CacheLoad;
 pub use self::transaction::{PatchError, StepResult, Transacted};
 pub use self::trim::Retention;

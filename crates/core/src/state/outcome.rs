@@ -103,6 +103,11 @@ pub enum Outcome {
     },
     /// No further subtree can have defaults.
     TooManyDefaults,
+    /// The first messages of an [`Import`](crate::command::Import) have taken effect.
+    Imported {
+        /// Their number.
+        count: usize,
+    },
     /// No further keep rule can be set.
     TooManyKeeps,
     /// The most subtrees that may have a quota have one.

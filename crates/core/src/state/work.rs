@@ -67,7 +67,11 @@ impl State {
 fn changes_many(operation: &Operation) -> bool {
     match operation {
         Operation::Blind(operation) => changes_many(operation),
-        Operation::DeleteFilter(_) | Operation::Transaction(_) | Operation::Revert(_) | Operation::Sync(_) => true,
+        Operation::DeleteFilter(_)
+        | Operation::Transaction(_)
+        | Operation::Revert(_)
+        | Operation::Sync(_)
+        | Operation::Import(_) => true,
         _ => false,
     }
 }

@@ -117,6 +117,7 @@ impl From<ProposeResult> for Verdict {
             | Outcome::TooManyDefaults
             | Outcome::TooManyQuotas
             | Outcome::TooManyKeeps
+            | Outcome::Imported { .. }
             | Outcome::HistoryRefused(_)
             | Outcome::Reverted(_)
             | Outcome::TooManyViews

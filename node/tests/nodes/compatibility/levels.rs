@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 
 use banyan_core::command::{
-    Attributed, ChangeGroup, ChangeHistory, ChangeJob, ChangeSink, ChangeSync, ChangeView, Command, Condition,
-    DeleteFilter, Event, JobChange, Kick, Operation, OperationKind, Redirect, RequestKey, RetryLetters, Revert,
-    SecurityChange, SetDefaults, SetKeep, SetPresence, SetQuota, Shed, SinkHold, SyncChange, Transaction, ViewChange,
+    Attributed, ChangeGroup, ChangeHistory, ChangeJob, ChangeSink, ChangeSource, ChangeSync, ChangeView, Command,
+    Condition, DeleteFilter, Event, Import, JobChange, Kick, Operation, OperationKind, Redirect, RequestKey,
+    RetryLetters, Revert, SecurityChange, SetDefaults, SetKeep, SetPresence, SetQuota, Shed, SinkHold, SyncChange,
+    Transaction, ViewChange,
 };
 use banyan_core::feature::{FeatureLevel, LEVELS};
 use banyan_core::metadata::Metadata;
@@ -35,12 +36,21 @@ fn commands() -> Vec<Command> {
         qos: 1,
         expiry_s: None,
     });
-    let operations: [Operation; 17] = [
+    let operations: [Operation; 19] = [
         SecurityChange::SetMode(Mode::Enforce).into(),
         Transaction {
             tests: Vec::new(),
             then: Vec::new(),
             otherwise: Vec::new(),
+        }
+        .into(),
+        ChangeSource(job.clone()).into(),
+        Import {
+            name: name.clone(),
+            revision: 1,
+            node_id: 1,
+            peer: 0,
+            messages: Vec::new(),
         }
         .into(),
         SetKeep {

@@ -3,8 +3,10 @@
 //! ```text
 //! job     database | revision, pass, node id: u64 each | is paused u8 | definition | report, to the end
 //! sink    as a job, with its queue in place of the database
+//! source  as a job, with its intake in place of the database
 //! secret  key: 0x41 | name of the job; value: the header `Authorization`
 //!         key: 0x41 | `sink/` | name of the sink; value: its key, token or password
+//!         key: 0x41 | `source/` | name of the source; value: its password and private key
 //! ```
 //!
 //! Secrets have a kind of their own, which the digest and backups leave out.
@@ -39,6 +41,12 @@ pub struct Job<S = TopicName> {
 #[must_use]
 pub fn sink_secret_key(name: &str) -> Bytes {
     secret_key(&format!("sink/{name}"))
+}
+
+/// Key of the secret of the source `name`.
+#[must_use]
+pub fn source_secret_key(name: &str) -> Bytes {
+    secret_key(&format!("source/{name}"))
 }
 
 /// Key of the secret for the login service of the issuer `name`.

@@ -94,7 +94,7 @@ impl State {
         })
     }
 
-    /// The copy of a cluster must not write to the partners and targets of the original.
+    /// The copy of a cluster must not write to the partners and targets of the original, or take the messages of its sources.
     pub(in crate::state) fn pause_restored_jobs(&mut self) {
         for (name, job) in self.definitions.jobs.clone() {
             self.store_job(name, Some(self.restored(job)));
@@ -104,6 +104,9 @@ impl State {
             // The count of delivered messages is in the report.
             sink.source.tally = Tally::default();
             self.store_sink(name, Some(sink));
+        }
+        for (name, source) in self.definitions.sources.clone() {
+            self.store_source(name, Some(self.restored(source)));
         }
     }
 

@@ -10,7 +10,7 @@
 //! | `revise` | from the topic to the document |
 //! | `write` | from the document to the topic: edits, merges, resolutions |
 //! | `blobs`, `locals` | bytes of attachments; `_local` documents |
-//! | `jobs`, `sinks` | links with other servers |
+//! | `jobs`, `sinks`, `sources` | links with other servers |
 //! | `tend` | the leader's housekeeping |
 //! | `queries` | reading from a snapshot |
 
@@ -22,6 +22,7 @@ mod locals;
 mod queries;
 mod revise;
 mod sinks;
+mod sources;
 mod tend;
 mod write;
 
@@ -32,6 +33,7 @@ pub use self::jobs::Jobs;
 pub(super) use self::jobs::read_jobs;
 pub use self::sinks::Sinks;
 pub(super) use self::sinks::has_entry_for;
+pub use self::sources::Sources;
 use super::{Applied, ApplyError, Outcome, State};
 use crate::command::{ChangeSync, SyncChange};
 use crate::keyspace::sync::Row;

@@ -1,0 +1,98 @@
+//! Stores sources, and writes their messages.
+
+use bytes::Bytes;
+
+use super::{Jobs, SyncRefusal};
+use crate::command::{ChangeSource, Delete, Import, Operation, Put};
+use crate::keyspace::sync::{Intake, Source, Table, source_secret_key};
+use crate::limits::SOURCES_MAX;
+use crate::state::history::Author;
+use crate::state::rows::TopicKey;
+use crate::state::{Applied, ApplyError, Outcome, State, StateSnapshot};
+use crate::store::{StoreError, StoreSnapshot};
+
+/// All sources, by name. Cheap to clone.
+pub type Sources = Jobs<Intake>;
+
+impl State {
+    pub(in crate::state) fn change_source(&mut self, ChangeSource(job): ChangeSource) -> Outcome {
+        let (name, has_room) = (job.name.clone(), self.definitions.sources.len() < SOURCES_MAX);
+        let old = self.definitions.sources.get(&name).cloned();
+        let intake = old.as_ref().map(|old| old.source).unwrap_or_default();
+        match self.changed_job(old, job, has_room, &source_secret_key(&name), intake) {
+            Ok(new) => self.store_source(name, new),
+            Err(refusal) => return refusal.into(),
+        }
+        Outcome::Synced
+    }
+
+    /// Writes the first messages of `import`, as far as the entry has room. If the first is refused, that is the outcome.
+    pub(in crate::state) fn import(&mut self, import: Import, applied: &mut Applied) -> Result<Outcome, ApplyError> {
+        let is_current = |source: &&Source| (source.revision, source.node_id) == (import.revision, import.node_id);
+        let Some(mut source) = self.definitions.sources.get(&import.name).filter(is_current).cloned() else {
+            return Ok(SyncRefusal::Conflict.into());
+        };
+        let intake = &mut source.source;
+        if intake.peer != import.peer {
+            *intake = Intake {
+                received: intake.received,
+                peer: import.peer,
+                ..Intake::default()
+            };
+        }
+        let mut count = 0;
+        for (message, position) in import.messages {
+            let last = match message {
+                Operation::Event(_) => &mut intake.last_event,
+                _ => &mut intake.last_value,
+            };
+            if !(position.is_some_and(|position| position <= *last) && self.is_known(&message)?) {
+                match self.by_author(Author::User(None), |state| state.publish_message(message, applied))? {
+                    refusal @ (Outcome::OverQuota(_) | Outcome::TimestampAhead { .. }) if count == 0 => {
+                        return Ok(refusal);
+                    }
+                    Outcome::OverQuota(_) | Outcome::TimestampAhead { .. } => break,
+                    _ => intake.received += 1,
+                }
+            }
+            *last = position.map_or(*last, |position| position.max(*last));
+            count += 1;
+            if self.is_item_full() {
+                break;
+            }
+        }
+        self.store_source(import.name, Some(source));
+        Ok(Outcome::Imported { count })
+    }
+
+    /// Whether a message that is not later than the last one can be left out. A value would otherwise count as a late write.
+    fn is_known(&mut self, message: &Operation) -> Result<bool, ApplyError> {
+        let (Operation::Put(Put {
+            topic, timestamp_us, ..
+        })
+        | Operation::Delete(Delete {
+            topic, timestamp_us, ..
+        })) = message
+        else {
+            return Ok(true);
+        };
+        let current = self.current(&TopicKey::of(topic))?;
+        Ok(timestamp_us.is_some() && self.plausible_timestamp_us(&current) >= *timestamp_us)
+    }
+
+    pub(super) fn store_source(&mut self, name: String, new: Option<Source>) {
+        let old = self.definitions.sources.remove(&name);
+        self.replace(Table::Source.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
+        self.definitions.sources.extend(new.map(|source| (name, source)));
+    }
+}
+
+impl StateSnapshot {
+    /// The secret of the source `name`.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn source_secret(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
+        self.store.get(&source_secret_key(name))
+    }
+}
