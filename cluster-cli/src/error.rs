@@ -73,6 +73,7 @@ impl From<Problem> for CliError {
                 | ProblemKind::HistoryNotFound
                 | ProblemKind::GroupNotFound
                 | ProblemKind::SinkNotFound
+                | ProblemKind::SourceNotFound
                 | ProblemKind::MessageNotFound
                 | ProblemKind::PresenceOff
                 | ProblemKind::SessionNotFound

@@ -10,7 +10,7 @@ const GROUPS: [(&str, &str); 6] = [
         "Topics",
         "get put patch delete list children watch txn history keep defaults quota",
     ),
-    ("Views and copies", "view sync sink export import"),
+    ("Views and copies", "view sync sink source export import"),
     ("Monitoring", "status health top session group presence"),
     ("Cluster", "member leader node time snapshot recover"),
     ("Security", "security user role token issuer acl cert"),

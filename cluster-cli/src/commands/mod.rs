@@ -18,6 +18,7 @@ mod json_members;
 mod json_mistake;
 mod keep;
 mod leader;
+mod link;
 mod list;
 mod man;
 mod member;
@@ -32,6 +33,7 @@ mod security;
 mod session;
 mod sink;
 mod snapshot;
+mod source;
 mod status;
 mod sync;
 mod time;
@@ -125,9 +127,12 @@ pub(crate) enum Command {
     /// Show the groups of shared subscriptions, and set their order, timeout and dead letters
     #[command(subcommand)]
     Group(group::Commands),
-    /// Send messages, or the latest values, to a webhook or a PostgreSQL table
+    /// Send messages, or the latest values, to a webhook, a PostgreSQL table or another broker
     #[command(subcommand)]
     Sink(sink::Commands),
+    /// Receive the messages of another MQTT broker
+    #[command(subcommand)]
+    Source(source::Commands),
     /// Keep a topic for each MQTT client that shows whether it is connected
     #[command(subcommand)]
     Presence(presence::Commands),
@@ -206,6 +211,7 @@ impl Command {
             Self::Session(session) => session.run(client, output),
             Self::Group(group) => group.run(client, output),
             Self::Sink(sink) => sink.run(client, output),
+            Self::Source(source) => source.run(client, output),
             Self::Presence(presence) => presence.run(client, output),
             Self::Security(security) => security.run(client, output),
             Self::User(user) => user.run(client, output),

@@ -3,7 +3,7 @@
 use self::AlarmKind::{
     ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
     LoginService, MessagesDropped, NetworkSlow, NoQuorum, NotKept, OtherCluster, RunningOut, SettingsDiffer,
-    SinkBehind, SinkGap, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    SinkBehind, SinkGap, SourceFailing, SourceGap, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -45,10 +45,14 @@ pub enum AlarmKind {
     Expiring,
     /// The target of a sink lacks messages that cannot be sent any more.
     SinkGap,
+    /// Messages of the broker of a source may be missing.
+    SourceGap,
     /// A sink, a group or a persistent session has lost messages in the last minutes.
     MessagesDropped,
     /// A keep rule could not keep a message in the last minutes.
     NotKept,
+    /// A source has had no working connection for a minute.
+    SourceFailing,
     /// A sink or a group has dead letters.
     DeadLetters,
     /// An item of a sink has waited for minutes.
@@ -63,7 +67,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 27] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -82,8 +86,10 @@ impl AlarmKind {
         LoginService,
         Expiring,
         SinkGap,
+        SourceGap,
         MessagesDropped,
         NotKept,
+        SourceFailing,
         DeadLetters,
         SinkBehind,
         ViewBehind,
@@ -113,8 +119,10 @@ impl AlarmKind {
             LoginService => "login-service",
             Expiring => "expiring",
             SinkGap => "sink-gap",
+            SourceGap => "source-gap",
             MessagesDropped => "messages-dropped",
             NotKept => "not-kept",
+            SourceFailing => "source-failing",
             DeadLetters => "dead-letters",
             SinkBehind => "sink-behind",
             ViewBehind => "view-behind",
@@ -202,6 +210,10 @@ impl AlarmKind {
                 "The target of a sink lacks messages for good: retention has dropped them before they were sent, or the target has \
                  lost them. The target gets an item of the kind gap with their revisions."
             }
+            SourceGap => {
+                "Messages of another broker may be missing for good: it has lost the session of the source, has reported a gap, or has sent a \
+                 message that cannot be written."
+            }
             MessagesDropped => {
                 "A sink, a group or a persistent session will never get some messages that match its filters. The cause says why: \
                  for example, they waited too long, or the session ended while they waited."
@@ -209,6 +221,10 @@ impl AlarmKind {
             NotKept => {
                 "A keep rule has matched messages that it could not store. Their subscribers have received them, but the values are missing \
                  or outdated."
+            }
+            SourceFailing => {
+                "A source has had no working connection for a minute, or cannot write its messages. They wait at the other broker, as \
+                 far as its queue permits."
             }
             DeadLetters => {
                 "A sink or a group has given up messages, and has stored them as dead letters. They are not lost, and later \
@@ -306,6 +322,10 @@ impl AlarmKind {
                 "See the revisions with banyanctl sink show NAME, and repair the target. To survive longer outages, raise \
                  message_keep_bytes. Then clear the alarm with banyanctl sink run NAME."
             }
+            SourceGap => {
+                "banyanctl source show NAME has the time and the cause. Let the other broker store its sessions, with a long queue. Then \
+                 clear the alarm with banyanctl source run NAME."
+            }
             MessagesDropped => {
                 "Find the consumer in the node's log, and see its numbers with banyanctl sink show, group show or session show. \
                  docs/develop/accounting.md has the remedy for each cause. The alarm clears by itself five minutes after the last drop."
@@ -313,6 +333,9 @@ impl AlarmKind {
             NotKept => {
                 "banyanctl keep list shows the causes and the last topic. Correct the rule or the device, skip such topics, or raise the \
                  quota."
+            }
+            SourceFailing => {
+                "banyanctl source show NAME has the error. Repair the connection, the login or the quota, or pause the source."
             }
             DeadLetters => {
                 "Find them with banyanctl sink show NAME or group show NAME; each names its cause. Repair the receiver, and run \

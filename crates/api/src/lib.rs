@@ -20,7 +20,8 @@
 //! | [`presence`] | the topics that show which clients are connected |
 //! | [`view`], [`rows`] | definitions of views; their rows and groups |
 //! | [`sync`], [`job`] | databases and conflicts; their links with other servers |
-//! | [`sink`] | webhooks and tables that receive messages |
+//! | [`sink`] | webhooks, tables and brokers that receive messages |
+//! | [`source`], [`link`] | subscriptions at other brokers; the settings of a connection to one |
 //! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
 //! | [`history`] | the recent load of the members |
@@ -48,6 +49,7 @@ pub mod group;
 pub mod history;
 pub mod job;
 pub mod keep;
+pub mod link;
 pub mod list;
 pub mod messages;
 pub mod past;
@@ -61,6 +63,7 @@ pub mod schema;
 pub mod security;
 pub mod session;
 pub mod sink;
+pub mod source;
 pub mod sync;
 pub mod timestamp;
 pub mod transaction;

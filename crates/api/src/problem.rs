@@ -92,6 +92,8 @@ problem_kinds! {
     JobNotFound = "job-not-found", 404, "There is no such job";
     /// No keep rule has this name.
     KeepNotFound = "keep-not-found", 404, "There is no such keep rule";
+    /// No source has this name.
+    SourceNotFound = "source-not-found", 404, "There is no such source";
     /// No sink has this name.
     SinkNotFound = "sink-not-found", 404, "There is no such sink";
     /// The client has no session.
@@ -152,6 +154,8 @@ problem_kinds! {
     TimestampAhead = "timestamp-ahead", 422, "The timestamp is too far ahead";
     /// The idempotency key was sent with another request in the last ten minutes.
     KeyReused = "key-reused", 422, "The idempotency key belongs to another request";
+    /// The node has tried the broker of a source without success. Nothing was changed.
+    BrokerFailed = "broker-failed", 422, "The broker of the source does not work";
     /// The node has tried the target of a sink without success. Nothing was changed.
     TargetFailed = "target-failed", 422, "The target of the sink does not work";
     /// Too many requests of this kind are in progress.

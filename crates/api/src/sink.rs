@@ -1,4 +1,4 @@
-//! `/v1/sinks`: webhooks and PostgreSQL tables to which the cluster sends messages.
+//! `/v1/sinks`: webhooks, PostgreSQL tables and MQTT brokers to which the cluster sends messages.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::counts::Counts;
 use crate::job::JobState;
+use crate::link::LinkSettings;
 use crate::messages::MessageItem;
 
 /// Body of `PUT /v1/sinks/{name}`.
@@ -16,7 +17,7 @@ use crate::messages::MessageItem;
 pub struct SinkSettings {
     /// 1 to 16 topic filters.
     pub filters: Vec<String>,
-    /// The URL of a webhook, or one of libpq such as `postgres://USER@HOST/DATABASE`; without credentials.
+    /// The URL of a webhook, one of libpq such as `postgres://USER@HOST/DATABASE`, or `mqtt[s]://HOST[:PORT]`; without credentials.
     pub to: String,
     /// For PostgreSQL: `TABLE` or `SCHEMA.TABLE`. The table is created if it is missing.
     pub table: Option<String>,
@@ -41,6 +42,9 @@ pub struct SinkSettings {
     /// For a webhook: further headers of its requests. Their values are shown as `null`, and `null` keeps a value as long as `to` stays.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, Option<String>>,
+    /// For a broker: user, version, topics and client certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mqtt: Option<LinkSettings>,
     /// The CA certificates that the sink trusts, or the server's own, as PEM. The default is `sync_ca`, or else those of the system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
@@ -54,7 +58,7 @@ pub struct SinkSettings {
     /// For a webhook: a bearer token, instead of signatures.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
-    /// For PostgreSQL: the password of the user.
+    /// For PostgreSQL or a broker: the password of the user.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
 }

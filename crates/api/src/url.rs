@@ -1,4 +1,4 @@
-//! The address of a database or a document on another server.
+//! The address of a database or a document on another server, or of another broker.
 
 use http::Uri;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -47,7 +47,7 @@ impl RemoteUrl {
     pub fn parse_webhook(text: &str) -> Result<Self, &'static str> {
         Self::parse_or(
             text,
-            "write a URL such as https://app.example/hook or postgres://banyan@db.example/iot",
+            "write a URL such as https://app.example/hook, postgres://banyan@db.example/iot or mqtts://broker.example",
         )
     }
 
@@ -81,6 +81,54 @@ impl RemoteUrl {
             },
             path: path.to_string(),
         })
+    }
+}
+
+/// `mqtt[s]://HOST[:PORT]`.
+#[derive(Debug, Clone)]
+pub struct BrokerUrl {
+    /// Whether the scheme is `mqtts`.
+    pub has_tls: bool,
+    /// In lower case. An IPv6 address has its brackets.
+    pub host: String,
+    /// The given port, or the default of the scheme.
+    pub port: u16,
+}
+
+impl BrokerUrl {
+    /// Whether `text` has the scheme of a broker.
+    #[must_use]
+    pub fn is_meant(text: &str) -> bool {
+        text.starts_with("mqtt://") || text.starts_with("mqtts://")
+    }
+
+    /// # Errors
+    /// What to write instead. It does not repeat the text, which may contain a password.
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
+        const FORM: &str = "write mqtt://HOST[:PORT] or mqtts://HOST[:PORT], without a path";
+        let rest = text.strip_prefix("mqtt").ok_or(FORM)?;
+        let url = RemoteUrl::parse_or(&format!("http{rest}"), FORM)?;
+        let port = match (url.authority != url.host, url.has_tls) {
+            (true, _) => url.port,
+            (false, true) => 8883,
+            (false, false) => 1883,
+        };
+        let (has_tls, host) = (url.has_tls, url.host.to_ascii_lowercase());
+        (url.path == "/").then_some(Self { has_tls, host, port }).ok_or(FORM)
+    }
+
+    /// Whether the host is the machine itself.
+    #[must_use]
+    pub fn is_local(&self) -> bool {
+        ["localhost", "127.0.0.1", "[::1]"].contains(&self.host.as_str())
+    }
+
+    /// Whether both name one broker, as far as their texts show it. The two standard ports of a host count as one.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        let is_standard = |url: &Self| [1883, 8883].contains(&url.port);
+        (self.host == other.host || self.is_local() && other.is_local())
+            && (self.port == other.port || is_standard(self) && is_standard(other))
     }
 }
 

@@ -3,8 +3,10 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`jobs`] | replication with other clusters and CouchDB |
-//! | [`sinks`] | webhooks and PostgreSQL |
-//! | `supervisor` | runs the jobs and sinks that the leader has given to this node |
+//! | [`sinks`] | sends to webhooks, PostgreSQL and other brokers |
+//! | [`sources`] | receives from other brokers |
+//! | `link` | the MQTT client of both |
+//! | `supervisor` | runs the jobs, sinks and sources that the leader has given to this node |
 //! | [`provider`] | fetching the keys of an identity provider |
 //! | [`login_service`] | asking a service about a password |
 //! | [`signature`] | the signature of requests to webhooks and login services |
@@ -13,9 +15,11 @@
 
 mod connection;
 pub mod jobs;
+mod link;
 pub mod login_service;
 pub mod provider;
 pub mod signature;
 pub mod sinks;
+pub mod sources;
 pub mod spool;
 mod supervisor;

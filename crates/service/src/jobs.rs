@@ -1,4 +1,4 @@
-//! The jobs of the cluster as every node sees them, and the leader's choice of nodes for them and for sinks. `banyan_outbound::jobs` runs them.
+//! The jobs of the cluster as every node sees them, and the leader's choice of nodes for them, sinks and sources. `banyan_outbound::jobs` runs them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::drain::Drain;
 use crate::layers::Layers;
-use crate::sinks;
 use crate::writer::Writer;
+use crate::{sinks, sources};
 
 /// Interval at which the leader checks the nodes of the jobs.
 const SPREAD_INTERVAL: Duration = Duration::from_millis(200);
@@ -144,13 +144,20 @@ impl Scheduler {
             tokio::time::sleep(SPREAD_INTERVAL).await;
             applied.push_back(self.replica.applied().index);
             let index_min = applied.pop_front().unwrap_or(0);
-            let Definitions { jobs, sinks, .. } = self.replica.definitions();
-            if jobs.is_empty() && sinks.is_empty() || !self.replica.is_leader() {
+            let Definitions {
+                jobs, sinks, sources, ..
+            } = self.replica.definitions();
+            if jobs.is_empty() && sinks.is_empty() && sources.is_empty() || !self.replica.is_leader() {
                 continue;
             }
             let (access, ready) = (Access::free(), self.ready_nodes(index_min));
             let of_jobs = assignments(&jobs, &ready, command);
-            let of_sinks = assignments(&sinks, &ready, sinks::command);
+            let of_sinks = assignments(&sinks, &ready, sinks::command)
+                .into_iter()
+                .map(Operation::from);
+            let of_sources = assignments(&sources, &ready, sources::command)
+                .into_iter()
+                .map(Operation::from);
             join(
                 join_all(
                     of_jobs
@@ -159,8 +166,8 @@ impl Scheduler {
                 ),
                 join_all(
                     of_sinks
-                        .into_iter()
-                        .map(|change| self.writer.write(&access, Operation::from(change))),
+                        .chain(of_sources)
+                        .map(|change| self.writer.write(&access, change)),
                 ),
             )
             .await;

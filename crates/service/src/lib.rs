@@ -14,7 +14,7 @@
 //! | [`record`] | records as the items of all these |
 //! | [`documents`], [`jobs`] | revising the documents that clients read; the choice of a node for each job |
 //! | [`keeps`] | rules that turn messages into values |
-//! | [`sinks`] | the items that wait for webhooks and tables |
+//! | [`sinks`], [`sources`] | the items that wait for webhooks, tables and brokers; subscriptions at other brokers |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
 //! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
 //! | `survey` | one request to several members |
@@ -69,6 +69,7 @@ pub mod record;
 pub mod selector;
 pub mod sessions;
 pub mod sinks;
+pub mod sources;
 pub mod status;
 mod survey;
 pub mod sys_topics;
@@ -124,6 +125,7 @@ pub use self::reader::{Consistency, ReadError};
 use self::readiness::{Readiness, WhileCopying};
 use self::sessions::Inspector;
 use self::sinks::Sinks;
+use self::sources::Sources;
 use self::status::Status;
 pub use self::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
 use self::writer::Writer;
@@ -203,6 +205,8 @@ parts! {
     scheduler: Arc<Scheduler>,
     /// The sinks.
     sinks: Arc<Sinks>,
+    /// The sources.
+    sources: Sources,
     /// The keep rules.
     keeps: Keeps,
     /// MQTT clients.
@@ -280,6 +284,7 @@ impl Service {
             documents: Arc::new(Documents::new(layers)),
             scheduler: Arc::new(Scheduler::new(layers, &drain)),
             sinks: Arc::new(Sinks::new(layers, settings.retention)),
+            sources: Sources::new(layers),
             keeps: Keeps::new(layers),
             clients: Clients::new(layers, &views, settings.write_timeout),
             connections: Connections::new(layers),
@@ -339,6 +344,7 @@ impl Service {
             Arc::clone(&parts.sinks).keep_watching(Arc::clone(&parts.groups)),
         );
         tasks.spawn("alarm of keep rules", parts.keeps.clone().keep_watching());
+        tasks.spawn("alarms of sources", parts.sources.clone().keep_watching());
         tasks.spawn("views", Arc::clone(&parts.views).run());
     }
 

@@ -53,6 +53,7 @@ impl Service {
         self.views().gather(families);
         self.scheduler().gather(families);
         self.sinks().gather(families);
+        self.sources().gather(families);
         self.keeps().gather(families);
         families.add([
             gauge("banyan_state_layer", seen.layer_bytes, "Changes in memory that are not in a checkpoint yet.").bytes(),

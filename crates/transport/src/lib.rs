@@ -9,3 +9,5 @@
 pub mod http;
 pub mod mqtt;
 mod request;
+
+pub use self::request::record_bytes_max;

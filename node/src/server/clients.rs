@@ -82,6 +82,9 @@ pub(super) fn serve_clients(
     };
     let sinks = sinks::run(service.clone(), sink_targets.clone());
     chores.spawn("sinks", blocking::spawn_aside(sinks).map(drop));
+    let record_bytes_max = banyan_transport::record_bytes_max(settings.packet_bytes_max) as usize;
+    let sources = banyan_outbound::sources::run(service.clone(), sink_targets.clone(), record_bytes_max);
+    chores.spawn("sources", blocking::spawn_aside(sources).map(drop));
     let http_settings = HttpSettings {
         sink_targets,
         packet_bytes_max: settings.packet_bytes_max,

@@ -20,6 +20,7 @@ mod http;
 mod in_process;
 mod keeps;
 mod large_checkpoint;
+mod links;
 mod listeners;
 mod log_files;
 mod membership;

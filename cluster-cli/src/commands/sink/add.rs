@@ -1,22 +1,19 @@
 //! The options of `banyanctl sink add`.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::num::NonZeroU16;
+use std::num::{NonZeroU16, NonZeroU32};
 use std::path::{Path, PathBuf};
 
-use banyan_api::record::encode_base64;
+use banyan_api::link::LinkSettings;
 use banyan_api::sink::{Sink, SinkMode, SinkSettings};
-use banyan_runtime::files::{pem, secret};
+use banyan_runtime::files::secret;
 use clap::Args;
 use ureq::http::Method;
 
 use crate::client::{Call, Client, is_exposed};
+use crate::commands::link::{LinkOptions, read, read_authorities, warn_if_exposed};
 use crate::error::CliError;
 use crate::{ask, complain};
-
-/// Leaves room for the other settings in the largest body that a node accepts.
-const CA_BYTES_MAX: usize = 48 * 1024;
 
 /// Arguments of `sink add`.
 #[derive(Debug, Args)]
@@ -26,7 +23,7 @@ pub(crate) struct Add {
     /// Up to 16 topic filters
     #[arg(required = true, value_name = "FILTER")]
     filters: Vec<String>,
-    /// A webhook, or a URL of libpq such as postgres://USER@HOST/DATABASE; add ?sslmode=disable for a server without TLS
+    /// A webhook, a broker as mqtt[s]://HOST[:PORT], or a URL of libpq such as postgres://USER@HOST/DATABASE; add ?sslmode=disable for a PostgreSQL without TLS
     #[arg(long, value_name = "URL")]
     to: String,
     /// For PostgreSQL: the table, which is created if it is missing
@@ -41,7 +38,7 @@ pub(crate) struct Add {
     /// For a webhook: file with a bearer token
     #[arg(long, value_name = "FILE", group = "credential")]
     token_file: Option<PathBuf>,
-    /// For PostgreSQL: file with the password of the user
+    /// For PostgreSQL or a broker: file with the password of the user
     #[arg(long, value_name = "FILE", group = "credential")]
     password_file: Option<PathBuf>,
     /// Remove the secret, token or password that the sink has; otherwise it stays
@@ -68,14 +65,24 @@ pub(crate) struct Add {
     /// Send at most this many items at a time [default: 500]
     #[arg(long, value_name = "COUNT")]
     batch_items: Option<NonZeroU16>,
+    /// For a broker: send at most this many messages per second
+    #[arg(long, value_name = "COUNT")]
+    rate: Option<NonZeroU32>,
     /// Do not try the target first
     #[arg(long)]
     no_try: bool,
+    #[command(flatten)]
+    link: LinkOptions,
 }
 
 impl Add {
     pub(super) fn send(&self, client: &Client) -> Result<Sink, CliError> {
+        let link = LinkSettings {
+            rate: self.rate,
+            ..self.link.settings()?
+        };
         let settings = SinkSettings {
+            mqtt: (link != LinkSettings::default()).then_some(link),
             filters: self.filters.clone(),
             to: self.to.clone(),
             table: self.table.clone(),
@@ -99,6 +106,7 @@ impl Add {
         if settings.token.is_some() && is_exposed(&settings.to) {
             complain(&"warning: the sink sends its token unencrypted; use https://, or --secret-file");
         }
+        warn_if_exposed(&settings.to, settings.password.as_deref());
         client.fetch(&Call {
             method: Method::PUT,
             path: &super::path(&self.name, ""),
@@ -129,35 +137,5 @@ impl Add {
             }
         }
         Ok(headers)
-    }
-}
-
-/// The certificates in `file` as PEM, without a key that it may contain.
-fn read_authorities(file: &Path) -> Result<String, CliError> {
-    let certificates = pem::read(file).and_then(|bytes| pem::certificates(&bytes));
-    let certificates = certificates.map_err(|error| CliError::Usage(format!("{}: {error}", file.display())))?;
-    let blocks = certificates.iter().map(|der| {
-        format!(
-            "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
-            encode_base64(der)
-        )
-    });
-    match blocks.collect::<String>() {
-        text if text.len() <= CA_BYTES_MAX => Ok(text),
-        _ => Err(CliError::Usage(format!(
-            "{}: it has {} certificates, more than {CA_BYTES_MAX} bytes; give only the CA of this server",
-            file.display(),
-            certificates.len()
-        ))),
-    }
-}
-
-/// An empty file is refused, because an empty credential stands for none.
-fn read(file: Option<&Path>, parse: fn(&Path) -> io::Result<String>) -> Result<Option<String>, CliError> {
-    let Some(file) = file else { return Ok(None) };
-    match parse(file) {
-        Ok(text) if text.is_empty() => Err(CliError::Usage(format!("{}: the file is empty", file.display()))),
-        Ok(text) => Ok(Some(text)),
-        Err(error) => Err(CliError::Usage(format!("{}: {error}", file.display()))),
     }
 }

@@ -1,4 +1,4 @@
-//! `banyanctl sink`: webhooks and tables to which the cluster sends messages.
+//! `banyanctl sink`: webhooks, tables and brokers to which the cluster sends messages.
 
 mod add;
 mod print;

@@ -4,6 +4,7 @@ use banyan_api::job::JobState;
 use banyan_api::sink::{GapReason, RefusedItem, Sink, SinkList, SinkMode};
 
 use crate::commands::counts::dropped;
+use crate::commands::link;
 use crate::error::CliError;
 use crate::output::{self, Output, count_text, duration, or_dash, printable, shorten};
 
@@ -72,6 +73,7 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
         ("sends", Some(format!("{sends} of {}", settings.filters.join(" ")))),
         ("to", Some(settings.to.clone())),
         ("table", settings.table.clone()),
+        ("with", settings.mqtt.as_ref().and_then(link::summary)),
         (
             "headers",
             (!settings.headers.is_empty())

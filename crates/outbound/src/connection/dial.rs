@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use banyan_runtime::blocking;
 use banyan_runtime::net::BoxStream;
-use banyan_runtime::net::tls::remotes::{self, Trust};
+use banyan_runtime::net::tls::remotes::{self, Identity, Trust};
 use banyan_service::Service;
 use banyan_settings::Remotes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -31,7 +31,12 @@ pub(crate) struct Tls {
 
 impl Tls {
     pub(crate) fn new(trust: Trust, host: &str) -> Result<Self, ConnectError> {
-        let connector = blocking::read(true, || remotes::connector(trust));
+        Self::with_identity(trust, None, host)
+    }
+
+    /// With a client certificate, if `identity` is one.
+    pub(crate) fn with_identity(trust: Trust, identity: Option<Identity>, host: &str) -> Result<Self, ConnectError> {
+        let connector = blocking::read(true, || remotes::connector(trust, identity));
         Ok(Self {
             connector: connector.map_err(|error| ConnectError::Tls(error.to_string()))?,
             name: ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?,

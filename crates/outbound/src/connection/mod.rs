@@ -11,7 +11,7 @@ pub(crate) mod dial;
 mod proxy;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use axum::body::Body;
@@ -50,8 +50,24 @@ pub(crate) struct Connector {
 pub(crate) enum Ca<'a> {
     System,
     File(&'a Path),
-    /// The setting `ca` of a sink.
+    /// The setting `ca` of a sink or a source.
     Pem(&'a str),
+}
+
+/// The servers to which sinks and sources may connect.
+#[derive(Debug, Clone, Default)]
+pub struct Permitted {
+    /// The setting `sync_remotes`.
+    pub remotes: Remotes,
+    /// The setting `sync_ca`.
+    pub ca: Option<PathBuf>,
+}
+
+impl Permitted {
+    /// The authorities of a sink or source: its `own`, or else those of the node.
+    pub(crate) fn authorities<'a>(&'a self, own: Option<&'a str>) -> Ca<'a> {
+        own.map_or(Ca::of(self.ca.as_deref()), Ca::Pem)
+    }
 }
 
 /// Why no connection was opened. The caller names the settings that help.

@@ -1,4 +1,5 @@
-//! Sinks: the cluster sends the messages of some filters, or their latest values, to a webhook or a PostgreSQL table.
+//! Sinks: the cluster sends the messages of some filters, or their latest values, to a webhook, a PostgreSQL table or
+//! another broker.
 //!
 //! | file | responsibility |
 //! |---|---|
@@ -8,6 +9,7 @@
 //! | `unlogged` | events of QoS 0 that bypass the log |
 //! | `target` | the choice of the target from the settings, and its errors |
 //! | `webhook` | signed requests |
+//! | `broker` | publishing, and the acknowledgements that confirm a batch |
 //! | `postgres` | the connection, the statements, and the values of rows |
 //!
 //! No response of a target may cause a panic: the lints deny unwrapping and indexing here.
@@ -16,6 +18,7 @@
     deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
 )]
 
+mod broker;
 mod postgres;
 mod runner;
 mod stuck;
@@ -23,32 +26,13 @@ mod target;
 mod unlogged;
 mod webhook;
 
-use std::path::PathBuf;
-
 use banyan_core::keyspace::sync::Sink;
 use banyan_service::Service;
-use banyan_settings::Remotes;
 
 pub use self::postgres::PostgresUrl;
 pub use self::target::Target;
-use crate::connection::Ca;
+pub use crate::connection::Permitted;
 use crate::supervisor::supervise;
-
-/// The servers to which sinks may connect.
-#[derive(Debug, Clone, Default)]
-pub struct Permitted {
-    /// The setting `sync_remotes`.
-    pub remotes: Remotes,
-    /// The setting `sync_ca`.
-    pub ca: Option<PathBuf>,
-}
-
-impl Permitted {
-    /// The authorities of a sink: its `own`, or else those of the node.
-    fn authorities<'a>(&'a self, own: Option<&'a str>) -> Ca<'a> {
-        own.map_or(Ca::of(self.ca.as_deref()), Ca::Pem)
-    }
-}
 
 /// Runs the sinks of this node until it is dropped. If two nodes run a sink for a moment, a table accepts each batch once, and a webhook
 /// gets repetitions.

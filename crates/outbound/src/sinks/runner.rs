@@ -31,7 +31,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 const LINGER: Duration = Duration::from_millis(20);
 /// Interval at which a sink without items moves its place past the changes of other topics.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which it compares its place with that of its table, which may have been restored.
+/// Interval at which it compares its place with that of its table, which may have been restored, or pings its broker.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) type Result<T> = std::result::Result<T, TargetError>;
@@ -152,7 +152,7 @@ impl Runner<'_> {
         if planted(Bug::Unconfirmed) {
             self.reporter.with(|report| report.place = batch.next);
         }
-        let is_probe_due = self.target.as_ref().is_some_and(Target::has_cursor) && Instant::now() >= self.probe_at;
+        let is_probe_due = self.target.as_ref().is_some_and(Target::is_probed) && Instant::now() >= self.probe_at;
         if !batch.items.is_empty() || is_probe_due {
             let begun = Instant::now();
             let sent = self.send(self.place().confirmed, &batch.items).await;
@@ -283,11 +283,8 @@ impl Runner<'_> {
             let secret = blocking::read(true, || snapshot.sink_secret(self.name)).map_err(TargetError::new)?;
             let secrets = Secrets::decode(secret.as_deref(), self.definition);
             let target = Target::new(self.service, self.permitted, self.name, self.definition, secrets);
-            self.target = Some(
-                target
-                    .map_err(TargetError::new)?
-                    .with_mark(self.reporter.with(|report| report.table)),
-            );
+            let target = target.map_err(TargetError::new)?;
+            self.target = Some(self.reporter.with(|report| target.after(report)));
         }
         Ok(())
     }
@@ -361,7 +358,16 @@ impl Runner<'_> {
             .target
             .as_mut()
             .ok_or_else(|| TargetError::new("the sink has no target"))?;
-        let sent = target.send(previous, items).await?;
+        let sent = target.send(previous, items).await;
+        let refused_through = target.refused_through();
+        if self
+            .reporter
+            .with(|report| std::mem::replace(&mut report.refused_through, refused_through))
+            != refused_through
+        {
+            self.reporter.store().await;
+        }
+        let sent = sent?;
         if sent == Sent::Confirmed {
             self.backoff.reset();
             self.probe_at = Instant::now() + PROBE_INTERVAL;

@@ -1,13 +1,15 @@
-//! The target of a sink, of either kind.
+//! The target of a sink, of any kind.
 
 use std::time::Duration;
 
 use banyan_api::sink::SinkCredential;
+use banyan_api::url::BrokerUrl;
 use banyan_runtime::net::tls::remotes::Trust;
 use banyan_service::Service;
-use banyan_service::sinks::{Content, Definition, Item, ItemKey, Secrets, TableMark};
+use banyan_service::sinks::{Content, Definition, Item, ItemKey, Report, Secrets, TableMark};
 
 use super::Permitted;
+use super::broker::Broker;
 use super::postgres::{PostgresUrl, Table};
 use super::webhook::Webhook;
 use crate::connection::{Ca, ConnectError, excerpt};
@@ -56,9 +58,10 @@ pub(super) enum Sent {
 enum Kind {
     Webhook(Box<Webhook>),
     Table(Box<Table>),
+    Broker(Box<Broker>),
 }
 
-/// A webhook or a table. It connects when it is used.
+/// A webhook, a table or a broker. It connects when it is used.
 pub struct Target {
     kind: Kind,
     /// Removed from errors, which may quote the request.
@@ -86,7 +89,15 @@ impl Target {
             return Err(error);
         }
         let credential = definition.credential.zip(secrets.credential.as_deref());
+        let is_broker = BrokerUrl::is_meant(&definition.settings.to);
         let kind = match (PostgresUrl::is_meant(&definition.settings.to), credential) {
+            (_, None | Some((SinkCredential::Password, _))) if is_broker => {
+                Kind::Broker(Broker::new(service, permitted, name, definition, secrets.clone())?.into())
+            }
+            _ if is_broker => return Err("a broker takes a password, not a secret or token".to_owned()),
+            _ if definition.settings.mqtt.is_some() => {
+                return Err("mqtt: these options need a URL that begins with mqtt:// or mqtts://".to_owned());
+            }
             (true, None | Some((SinkCredential::Password, _))) => {
                 let password = credential.map(|(_, password)| password);
                 Kind::Table(Table::new(service, permitted, name, definition, password)?.into())
@@ -111,19 +122,34 @@ impl Target {
         matches!(self.kind, Kind::Table(_))
     }
 
-    /// The same target, whose table was last seen with `mark`.
-    pub(super) fn with_mark(mut self, mark: Option<TableMark>) -> Self {
-        if let Kind::Table(table) = &mut self.kind {
-            table.mark = mark;
+    /// Whether it needs an empty batch now and then: to compare its cursor, or to keep its connection alive.
+    pub(super) const fn is_probed(&self) -> bool {
+        matches!(self.kind, Kind::Table(_) | Kind::Broker(_))
+    }
+
+    /// The same target, with what `report` has stored about it.
+    pub(super) fn after(mut self, report: &Report) -> Self {
+        match &mut self.kind {
+            Kind::Table(table) => table.mark = report.table,
+            Kind::Broker(broker) => broker.refused_through = report.refused_through,
+            Kind::Webhook(_) => {}
         }
         self
+    }
+
+    /// See [`Report::refused_through`].
+    pub(super) fn refused_through(&self) -> Option<ItemKey> {
+        match &self.kind {
+            Kind::Broker(broker) => broker.refused_through,
+            Kind::Table(_) | Kind::Webhook(_) => None,
+        }
     }
 
     /// The table as it was last seen, and whether others have emptied or replaced it since the last call.
     pub(super) fn take_mark(&mut self) -> (Option<TableMark>, bool) {
         match &mut self.kind {
             Kind::Table(table) => (table.mark, std::mem::take(&mut table.has_lost_rows)),
-            Kind::Webhook(_) => (None, false),
+            Kind::Webhook(_) | Kind::Broker(_) => (None, false),
         }
     }
 
@@ -132,6 +158,9 @@ impl Target {
         let transfer = Duration::from_secs((items.iter().map(Item::bytes).sum::<usize>() / RATE_MIN) as u64);
         let time = match items.last().map(|item| &item.content) {
             Some(Content::Complete) if self.has_cursor() => SWEEP_TIME,
+            _ if let Kind::Broker(broker) = &self.kind => {
+                ANSWER_TIME + transfer + broker.spacing() * items.len() as u32
+            }
             _ => ANSWER_TIME + transfer,
         };
         self.send_within(time, previous, items).await
@@ -142,6 +171,7 @@ impl Target {
             match &mut self.kind {
                 Kind::Webhook(webhook) => webhook.send(items).await.map(|()| Sent::Confirmed),
                 Kind::Table(table) => table.send(previous, items).await,
+                Kind::Broker(broker) => broker.send(previous, items).await.map(|()| Sent::Confirmed),
             }
         };
         let sent = tokio::time::timeout(time, Box::pin(sending)).await.unwrap_or_else(|_| {

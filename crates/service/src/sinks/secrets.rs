@@ -10,20 +10,23 @@ use super::Definition;
 /// Shorter values of headers are not hidden in errors, where they would match other text.
 const HIDDEN_BYTES_MIN: usize = 8;
 
-/// The secret of a sink's row: JSON if its definition names headers, and otherwise the credential alone.
+/// The secret of a sink's row: JSON if its definition names headers or a client certificate, and otherwise the credential alone.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Secrets {
     /// Of the kind [`Definition::credential`].
     pub credential: Option<String>,
     /// The values of a webhook's headers, by their names.
     pub headers: BTreeMap<String, String>,
+    /// The private key of the client certificate for a broker, as PEM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
 }
 
 impl Secrets {
     /// Reads the secret that is `stored` with `definition`.
     #[must_use]
     pub fn decode(stored: Option<&[u8]>, definition: &Definition) -> Self {
-        match definition.settings.headers.is_empty() {
+        match definition.settings.headers.is_empty() && !definition.has_certificate() {
             true => Self {
                 credential: stored.map(|text| String::from_utf8_lossy(text).into_owned()),
                 ..Self::default()
@@ -35,7 +38,7 @@ impl Secrets {
     /// The stored form; empty if there are none.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        match self.headers.is_empty() {
+        match self.headers.is_empty() && self.key.is_none() {
             true => self.credential.clone().unwrap_or_default().into(),
             false => serde_json::to_vec(self).expect("JSON supports the type").into(),
         }
@@ -45,6 +48,7 @@ impl Secrets {
     #[must_use]
     pub fn are_complete(&self, definition: &Definition) -> bool {
         (definition.credential.is_none() || self.credential.is_some())
+            && definition.has_certificate() == self.key.is_some()
             && definition.settings.headers.keys().eq(self.headers.keys())
     }
 

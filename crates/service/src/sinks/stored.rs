@@ -62,6 +62,9 @@ pub struct Report {
     /// successor finds the same events in a batch that the table has already.
     #[serde(default)]
     pub expiry_time_us: u64,
+    /// For another Banyan: the last item of the last batch in which it has refused one. Up to there, messages have no number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_through: Option<ItemKey>,
 }
 
 /// The facts about a table by which a sink detects that others have emptied or replaced it.
@@ -92,6 +95,15 @@ impl Definition {
     pub fn of(sink: &Sink) -> Result<Self, String> {
         serde_json::from_slice(&sink.definition)
             .map_err(|error| format!("the stored settings are unreadable ({error}); upgrade all nodes"))
+    }
+
+    /// Whether it shows a client certificate to a broker.
+    #[must_use]
+    pub fn has_certificate(&self) -> bool {
+        self.settings
+            .mqtt
+            .as_ref()
+            .is_some_and(|link| link.certificate.is_some())
     }
 
     /// The most items of a batch.

@@ -18,7 +18,8 @@
 //! | `cluster` | the cluster and its nodes |
 //! | `views` | definitions of views, their rows and feeds |
 //! | `couch`, `sync` | databases over the CouchDB protocol; their settings, conflicts and jobs |
-//! | `sinks` | webhooks and tables that receive messages |
+//! | `sinks` | webhooks, tables and brokers that receive messages |
+//! | `sources`, `links` | subscriptions at other brokers; the checks that they share with sinks |
 //! | `letters` | dead letters of sinks and groups |
 //! | `security` | users, roles and tokens |
 //!
@@ -41,12 +42,14 @@ mod feeds;
 mod history;
 mod layers;
 mod letters;
+mod links;
 mod openapi;
 mod respond;
 mod routes;
 mod security;
 mod sessions;
 mod sinks;
+mod sources;
 mod sync;
 mod topics;
 mod views;
@@ -107,7 +110,7 @@ pub struct HttpSettings {
     pub trusted_proxies: Arc<[Network]>,
     /// The page at `/console/`; `None` disables it.
     pub console: Option<Console>,
-    /// The servers that the target of a new sink may be.
+    /// The servers to which a new sink or source may connect.
     pub sink_targets: Permitted,
 }
 

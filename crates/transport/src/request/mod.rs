@@ -63,7 +63,8 @@ pub(crate) struct Requester {
 }
 
 /// Largest size of topic, metadata and payload that can be delivered as one packet, bytes.
-pub(crate) const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
+#[must_use]
+pub const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
     packet_bytes_max.saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX)
 }
 

@@ -101,6 +101,12 @@ const REQUESTS: &[Request] = &[
     to("POST", "/v1/transactions")
         .with(r#"{"else":[{"delete":{"topic":"{topic}"}}]}"#)
         .note("that writes"),
+    to("GET", "/v1/sources"),
+    to("GET", "/v1/sources/{name}").at("/v1/sources/s"),
+    to("PUT", "/v1/sources/{name}").at("/v1/sources/s").with("{}"),
+    to("DELETE", "/v1/sources/{name}").at("/v1/sources/s"),
+    to("POST", "/v1/sources/{name}/pause").at("/v1/sources/s/pause"),
+    to("POST", "/v1/sources/{name}/run").at("/v1/sources/s/run"),
     to("GET", "/v1/keeps"),
     to("GET", "/v1/keeps/{name}").at("/v1/keeps/k"),
     to("PUT", "/v1/keeps/{name}")

@@ -16,7 +16,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{
-    CertificateDer, ServerName, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, UnixTime,
+    CertificateDer, PrivateKeyDer, ServerName, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, UnixTime,
 };
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
@@ -37,6 +37,9 @@ pub struct Authorities {
     certificates: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
 }
+
+/// A certificate with its chain, and its private key.
+pub type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 /// The servers that a connection accepts.
 #[derive(Debug, Clone)]
@@ -108,11 +111,11 @@ impl Authorities {
     }
 }
 
-/// Blocks.
+/// `identity` is a client certificate with its key. Blocks.
 ///
 /// # Errors
-/// The authorities of the system cannot be read.
-pub fn connector(trust: Trust) -> Result<TlsConnector, TlsError> {
+/// The authorities of the system cannot be read, or the key is not that of the certificate.
+pub fn connector(trust: Trust, identity: Option<Identity>) -> Result<TlsConnector, TlsError> {
     let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
     let builder = builder.map_err(TlsError::System)?;
     let builder = match trust {
@@ -122,7 +125,11 @@ pub fn connector(trust: Trust) -> Result<TlsConnector, TlsError> {
             algorithms: provider().signature_verification_algorithms,
         })),
     };
-    Ok(Arc::new(builder.with_no_client_auth()).into())
+    let config = match identity {
+        Some((chain, key)) => builder.with_client_auth_cert(chain, key).map_err(TlsError::System)?,
+        None => builder.with_no_client_auth(),
+    };
+    Ok(Arc::new(config).into())
 }
 
 /// The cause of a failed handshake, and whether other authorities could remedy it. Otherwise the text has the remedy.

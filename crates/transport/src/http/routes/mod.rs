@@ -2,7 +2,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `security`, `cluster`, `groups` | the parts of the table |
+//! | `reads`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `sources`, `security`, `cluster`, `groups` | the parts of the table |
 //! | `input` | refuses or names the input that a route does not take |
 //! | `parameters` | parameters and headers that several routes have |
 
@@ -15,6 +15,7 @@ mod parameters;
 mod reads;
 mod security;
 mod sinks;
+mod sources;
 mod sync;
 mod views;
 mod writes;
@@ -204,7 +205,7 @@ impl Checks {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 14] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 15] {
     [
         ("reads", reads::topics()),
         ("feeds", reads::feeds()),
@@ -216,6 +217,7 @@ pub(super) fn table() -> [(&'static str, Vec<Route>); 14] {
         ("views", views::routes()),
         ("sync", sync::routes()),
         ("sinks", sinks::routes()),
+        ("sources", sources::routes()),
         ("security", security::routes()),
         ("sessions", cluster::sessions()),
         ("cluster", cluster::members()),

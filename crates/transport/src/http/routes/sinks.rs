@@ -21,14 +21,15 @@ pub(super) fn routes() -> Vec<Route> {
     let list = call("list_sinks", "List the sinks")
         .with(CONSISTENCY)
         .returns::<SinkList>();
-    let put = change("put_sink", "Send messages to a webhook or a PostgreSQL table")
-        .explained(
-            "The node first sends the target an empty batch. A sink that is replaced keeps its waiting messages.",
-        )
-        .with(&[query("try", Flag, "`false` sets the sink without trying its target.")])
-        .body::<SinkSettings>(r#"{"filters": ["plant/+/alarm"], "to": "https://app.example/hook", "paused": true}"#)
-        .responds(201, "Created.", &[("application/json", schema::<Sink>)])
-        .fails(&[InvalidFilter, TargetFailed, UpgradeIncomplete]);
+    let put = change(
+        "put_sink",
+        "Send messages to a webhook, a PostgreSQL table or another broker",
+    )
+    .explained("The node first sends the target an empty batch. A sink that is replaced keeps its waiting messages.")
+    .with(&[query("try", Flag, "`false` sets the sink without trying its target.")])
+    .body::<SinkSettings>(r#"{"filters": ["plant/+/alarm"], "to": "https://app.example/hook", "paused": true}"#)
+    .responds(201, "Created.", &[("application/json", schema::<Sink>)])
+    .fails(&[InvalidFilter, TargetFailed, UpgradeIncomplete]);
     let run = change("run_sink", "Continue a sink now, and acknowledge its gap").with(&[query(
         "from_start",
         Flag,

@@ -1,9 +1,10 @@
 //! Checks the body of `PUT /v1/sinks/{name}`, and combines it with the former settings.
 
 use banyan_api::sink::{SinkCredential, SinkMode, SinkSettings};
+use banyan_api::url::BrokerUrl;
 use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::feature::{ADDRESSES_SINKS, Need};
+use banyan_core::feature::{ADDRESSES_SINKS, HAS_LINKS, Need};
 use banyan_core::limits::{SINK_FILTERS_MAX, SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
@@ -15,6 +16,7 @@ use banyan_service::sinks::{BATCH_ITEMS_MAX, Definition, Secrets};
 use super::{refused, too_many};
 use crate::http::access::Caller;
 use crate::http::extract::json;
+use crate::http::links::{refuse_key_in, take_key};
 use crate::http::respond::problem::Failure;
 use crate::request::message::refuse_reserved;
 
@@ -56,7 +58,16 @@ impl Proposal {
         let stored = stored.map_err(|error| Failure::unavailable(&error.to_string()))?;
         let (credential, secrets) = take_secrets(&mut settings, &former, Secrets::decode(stored.as_deref(), &former))?;
         let is_state = settings.mode == SinkMode::State;
-        let selection = |one: &SinkSettings| (one.filters.clone(), one.to.clone(), one.table.clone());
+        let selection = |one: &SinkSettings| {
+            let link = one.mqtt.clone().unwrap_or_default();
+            (
+                one.filters.clone(),
+                one.to.clone(),
+                one.table.clone(),
+                link.strip,
+                link.prefix,
+            )
+        };
         let starts_over = is_state && selection(&former.settings) != selection(&settings);
         let definition = Definition {
             settings,
@@ -105,6 +116,9 @@ impl Proposal {
 }
 
 fn need_of(settings: &SinkSettings) -> Need {
+    if BrokerUrl::is_meant(&settings.to) {
+        return Need::of(HAS_LINKS, "a sink to a broker");
+    }
     let options = [
         (settings.send_late, "send_late"),
         (settings.dead_letters.is_some(), "dead_letters"),
@@ -133,11 +147,7 @@ fn check_options(http: &Caller, name: &str, settings: &SinkSettings) -> Result<(
     if settings.headers.len() > HEADERS_MAX {
         return Err(Failure::body(format!("headers: write at most {HEADERS_MAX}.")));
     }
-    if settings.ca.as_ref().is_some_and(|pem| pem.contains("PRIVATE KEY")) {
-        return Err(Failure::body(
-            "ca: it is shown to others, so remove the private key from it.",
-        ));
-    }
+    refuse_key_in("ca", settings.ca.as_ref())?;
     if settings.send_late && settings.mode == SinkMode::State {
         return Err(Failure::body(
             "send_late: a late write is never the state of its topic; omit it, or use the mode messages.",
@@ -202,7 +212,19 @@ fn take_secrets(
         Ok((name.clone(), value))
     });
     let headers = headers.collect::<Result<_, Failure>>()?;
-    Ok((kind, Secrets { credential, headers }))
+    let key = settings
+        .mqtt
+        .as_mut()
+        .map(|link| take_key(link, former.settings.mqtt.as_ref(), stored.key));
+    let key = key.transpose()?.flatten();
+    Ok((
+        kind,
+        Secrets {
+            credential,
+            headers,
+            key,
+        },
+    ))
 }
 
 fn take_credential(settings: &mut SinkSettings) -> Result<Option<(SinkCredential, String)>, Failure> {

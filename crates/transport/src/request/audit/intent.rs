@@ -7,11 +7,13 @@ use banyan_core::command::{
     ChangeGroup, ChangeJob, ChangeSync, JobChange, Operation, PolicyScope, SecurityChange, Step, SyncChange, ViewChange,
 };
 use banyan_core::dead_letter::LetterOwner;
+use banyan_core::keep::TopicTemplate;
 use banyan_core::security::{Bounds, Tenancy};
 use banyan_core::state::{Outcome, StepResult};
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::TopicFilter;
 use banyan_service::sinks::Definition;
+use banyan_service::sources;
 
 use super::End;
 
@@ -112,7 +114,7 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
                 "keep rule {} set: skip {}, to {}, as {:?}, expiry_s {}",
                 set.name,
                 list(&rule.skip),
-                or_none(rule.to.as_ref().map(|to| to.as_str())),
+                or_none(rule.to.as_ref().map(TopicTemplate::as_str)),
                 rule.form,
                 or_none(rule.expiry_s)
             ))
@@ -170,6 +172,7 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
                 format!("{} dead letters of {kind} {name} sent again", retry.topics.len()),
             )
         }
+        Operation::ChangeSource(source) => return Vec::from_iter(of_source(&source.0).map(setting)),
         Operation::ChangeSink(sink) => return Vec::from_iter(of_sink(&sink.job).map(setting)),
         Operation::Sync(sync) => return Vec::from_iter(of_sync(sync).map(setting)),
         _ => return Vec::new(),
@@ -240,6 +243,24 @@ fn of_sink(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
             )
         }
         JobChange::Delete => format!("sink {name} deleted"),
+        JobChange::Assign(_) | JobChange::Report(..) => return None,
+    })
+}
+
+fn of_source(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
+    Some(match change {
+        JobChange::Put { definition, .. } => {
+            let sources::Definition { settings, .. } = serde_json::from_slice(definition).unwrap_or_default();
+            format!(
+                "source {name} set: filters {}, from {}, strip {}, prefix {}, paused {}",
+                list(&settings.filters),
+                settings.from,
+                or_none(settings.mqtt.strip),
+                or_none(settings.mqtt.prefix),
+                settings.paused
+            )
+        }
+        JobChange::Delete => format!("source {name} deleted"),
         JobChange::Assign(_) | JobChange::Report(..) => return None,
     })
 }

@@ -1,0 +1,138 @@
+//! The options and files that `sink add` and `source add` share.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use banyan_api::link::{LinkSettings, MqttVersion};
+use banyan_api::record::encode_base64;
+use banyan_api::url::BrokerUrl;
+use banyan_runtime::files::pem;
+use clap::Args;
+use rustls::pki_types::PrivateKeyDer;
+
+use crate::complain;
+use crate::error::CliError;
+
+const HEADING: &str = "For an MQTT broker";
+/// Leaves room for the other settings in the largest body that a node accepts.
+const CA_BYTES_MAX: usize = 48 * 1024;
+
+/// How to connect to another broker, and how to rename topics.
+#[derive(Debug, Args)]
+pub(crate) struct LinkOptions {
+    /// The user name at the broker
+    #[arg(long, value_name = "NAME", help_heading = HEADING)]
+    user: Option<String>,
+    /// The client identifier there [default: a random one that stays]
+    #[arg(long, value_name = "ID", help_heading = HEADING)]
+    client_id: Option<String>,
+    /// 5 or 3.1.1 [default: 5 if the broker supports it]
+    #[arg(long, value_name = "VERSION", value_parser = version, help_heading = HEADING)]
+    mqtt_version: Option<MqttVersion>,
+    /// Remove these first levels from each topic
+    #[arg(long, value_name = "LEVELS", help_heading = HEADING)]
+    strip: Option<String>,
+    /// Then put these levels before each topic
+    #[arg(long, value_name = "LEVELS", help_heading = HEADING)]
+    prefix: Option<String>,
+    /// Pass values on as events, without the retain flag
+    #[arg(long, help_heading = HEADING)]
+    clear_retain: bool,
+    /// File with the client certificate for the broker, in PEM
+    #[arg(long, value_name = "FILE", help_heading = HEADING)]
+    cert_file: Option<PathBuf>,
+    /// File with its private key, in PEM; it is never shown again
+    #[arg(long, value_name = "FILE", requires = "cert_file", help_heading = HEADING)]
+    key_file: Option<PathBuf>,
+}
+
+pub(super) fn version(text: &str) -> Result<MqttVersion, &'static str> {
+    match text {
+        "5" | "5.0" => Ok(MqttVersion::V5),
+        "3.1.1" | "311" => Ok(MqttVersion::V3),
+        _ => Err("write 5 or 3.1.1"),
+    }
+}
+
+impl LinkOptions {
+    pub(super) fn settings(&self) -> Result<LinkSettings, CliError> {
+        Ok(LinkSettings {
+            user: self.user.clone(),
+            client_id: self.client_id.clone(),
+            version: self.mqtt_version,
+            strip: self.strip.clone(),
+            prefix: self.prefix.clone(),
+            clear_retain: self.clear_retain,
+            rate: None,
+            certificate: self.cert_file.as_deref().map(read_authorities).transpose()?,
+            key: self.key_file.as_deref().map(read_key).transpose()?,
+        })
+    }
+}
+
+/// The settings of a link as one line; `None` if all have their defaults.
+pub(super) fn summary(link: &LinkSettings) -> Option<String> {
+    let parts = [
+        link.user.as_ref().map(|user| format!("user {user}")),
+        link.certificate.as_ref().map(|_| "a client certificate".to_owned()),
+        link.version.map(|version| format!("MQTT {version}")),
+        link.strip.as_ref().map(|strip| format!("strip {strip}")),
+        link.prefix.as_ref().map(|prefix| format!("prefix {prefix}")),
+        link.clear_retain.then(|| "without retain".to_owned()),
+        link.rate.map(|rate| format!("{rate} messages per second")),
+    ];
+    Some(Vec::from_iter(parts.into_iter().flatten()).join(", ")).filter(|text| !text.is_empty())
+}
+
+/// Warns if the network can read the `password` for the broker at `url`.
+pub(super) fn warn_if_exposed(url: &str, password: Option<&str>) {
+    let is_exposed = |url: BrokerUrl| !url.has_tls && !url.is_local();
+    if password.is_some_and(|password| !password.is_empty()) && BrokerUrl::parse(url).is_ok_and(is_exposed) {
+        complain(&"warning: the link sends its password unencrypted; use mqtts://");
+    }
+}
+
+/// The private key in `file` as PEM.
+pub(super) fn read_key(file: &Path) -> Result<String, CliError> {
+    let key = pem::read(file).and_then(|bytes| pem::private_key(&bytes));
+    let key = key.map_err(|error| CliError::Usage(format!("{}: {error}", file.display())))?;
+    let label = match key {
+        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+        _ => "PRIVATE KEY",
+    };
+    Ok(format!(
+        "-----BEGIN {label}-----\n{}\n-----END {label}-----\n",
+        encode_base64(key.secret_der())
+    ))
+}
+
+/// The certificates in `file` as PEM, without a key that it may contain.
+pub(super) fn read_authorities(file: &Path) -> Result<String, CliError> {
+    let certificates = pem::read(file).and_then(|bytes| pem::certificates(&bytes));
+    let certificates = certificates.map_err(|error| CliError::Usage(format!("{}: {error}", file.display())))?;
+    let blocks = certificates.iter().map(|der| {
+        format!(
+            "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+            encode_base64(der)
+        )
+    });
+    match blocks.collect::<String>() {
+        text if text.len() <= CA_BYTES_MAX => Ok(text),
+        _ => Err(CliError::Usage(format!(
+            "{}: it has {} certificates, more than {CA_BYTES_MAX} bytes; give only the CA of this server",
+            file.display(),
+            certificates.len()
+        ))),
+    }
+}
+
+/// An empty file is refused, because an empty credential stands for none.
+pub(super) fn read(file: Option<&Path>, parse: fn(&Path) -> io::Result<String>) -> Result<Option<String>, CliError> {
+    let Some(file) = file else { return Ok(None) };
+    match parse(file) {
+        Ok(text) if text.is_empty() => Err(CliError::Usage(format!("{}: the file is empty", file.display()))),
+        Ok(text) => Ok(Some(text)),
+        Err(error) => Err(CliError::Usage(format!("{}: {error}", file.display()))),
+    }
+}

@@ -1,0 +1,91 @@
+//! `/v1/sources`: subscriptions of the cluster at other MQTT brokers.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::job::JobState;
+use crate::link::{LinkSettings, MqttVersion};
+
+/// Body of `PUT /v1/sources/{name}`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SourceSettings {
+    /// 1 to 16 topic filters, as the other broker has its topics.
+    pub filters: Vec<String>,
+    /// `mqtt://HOST[:PORT]` or `mqtts://HOST[:PORT]`.
+    pub from: String,
+    /// User, version, topics and client certificate.
+    #[serde(default)]
+    pub mqtt: LinkSettings,
+    /// The CA certificates that the source trusts, or the broker's own, as PEM. The default is `sync_ca`, or else those of the system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+    /// Whether the source is paused. Its messages wait at the other broker.
+    #[serde(default)]
+    pub paused: bool,
+    /// It is never shown again. If it is omitted, the former one stays as long as `from` does; an empty one removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub password: Option<String>,
+}
+
+/// A source.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Source {
+    /// Its name. Its messages have the publisher `$source/NAME`.
+    pub name: String,
+    /// Its settings, without password and key.
+    #[serde(flatten)]
+    pub settings: SourceSettings,
+    /// Whether it was given a password.
+    pub with_password: bool,
+    /// The client identifier of its session.
+    pub client_id: String,
+    /// The node that runs it.
+    pub node: Option<u64>,
+    /// The number of messages that it has written.
+    pub received: u64,
+    /// Its progress, at most a second old while that node runs.
+    #[serde(flatten)]
+    pub progress: SourceProgress,
+}
+
+/// The progress of a source.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SourceProgress {
+    /// Its state; never `done`.
+    pub state: JobState,
+    /// The version of its connection; `null` until the broker has confirmed the subscriptions, and after an error.
+    pub connected: Option<MqttVersion>,
+    /// Why it is waiting.
+    pub error: Option<String>,
+    /// Since when it fails, microseconds since the Unix epoch.
+    pub failing_since: Option<u64>,
+    /// When it tries again, microseconds since the Unix epoch.
+    pub next_try_at: Option<u64>,
+    /// The messages that were lost since the source was last told to run.
+    pub gap: Option<SourceGap>,
+    /// The number of messages that it has acknowledged although they could not be written.
+    pub dropped: u64,
+    /// The number of messages that it has left out because they came from this cluster.
+    pub echoes: u64,
+}
+
+/// A time in which messages of the other broker may be missing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SourceGap {
+    /// When the first loss was detected, microseconds since the Unix epoch.
+    pub first_at: u64,
+    /// When the last was.
+    pub last_at: u64,
+    /// The cause of the last.
+    pub reason: String,
+}
+
+/// Answer to `GET /v1/sources`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SourceList {
+    /// The time of the cluster, microseconds since the Unix epoch.
+    pub now: u64,
+    /// The sources, by name.
+    pub items: Vec<Source>,
+}

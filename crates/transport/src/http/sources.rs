@@ -1,0 +1,271 @@
+//! `/v1/sources`: lists, sets, controls and removes sources.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::IntoResponse;
+use banyan_api::problem::ProblemKind;
+use banyan_api::source::{self as api, SourceList, SourceSettings};
+use banyan_core::command::{ChangeJob, ChangeSource, JobChange, OperationKind};
+use banyan_core::keyspace::sync::Source;
+use banyan_core::limits::{SINK_FILTERS_MAX, SOURCES_MAX};
+use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
+use banyan_core::topic::TopicFilter;
+use banyan_outbound::sources::{Upstream, random_client_id};
+use banyan_runtime::blocking;
+use banyan_service::Consistency;
+use banyan_service::sinks::Secrets;
+use banyan_service::sources::{Definition, command, describe};
+
+use crate::http::access::Caller;
+use crate::http::extract::target::{JOB_NAME, RequestTarget};
+use crate::http::extract::{body, consistency, json};
+use crate::http::links::{refuse_key_in, take_key};
+use crate::http::respond::problem::{Answer, Failure};
+use crate::request::require_level;
+
+/// Largest body, bytes.
+const BODY_BYTES_MAX: usize = 60 * 1024;
+/// A tried source is answered once it has subscribed, so that its caller can publish at once; but after so many of these intervals at most.
+const START_WAIT: (u32, Duration) = (200, Duration::from_millis(25));
+
+pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
+    let snapshot = consistency::snapshot(&http, &target).await?;
+    let items = snapshot
+        .definitions()
+        .sources
+        .iter()
+        .map(|(name, source)| shown(&http, name, source))
+        .collect();
+    let now = http.service.log_time_us();
+    Ok(Json(SourceList { now, items }).into_response())
+}
+
+pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
+    show(
+        &http,
+        &consistency::snapshot(&http, &target).await?,
+        &target.name(&JOB_NAME)?,
+    )
+}
+
+pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
+    let (is_tried, name) = (target.query()?.flag("try", true)?, &target.name(&JOB_NAME)?);
+    let settings = json::parse_up_to(&body::read_object(&http, &headers, body).await?, BODY_BYTES_MAX)?;
+    require_level(&http.service, OperationKind::ChangeSource.need()).await?;
+    let snapshot = latest(&http).await?;
+    let source = snapshot.definitions().sources.get(name);
+    let former = source.map(|source| stored(&snapshot, name, source)).transpose()?;
+    let session = |definition: &Definition| (definition.settings.from.clone(), definition.client_id.clone());
+    let former_session = former.as_ref().map(|(definition, _)| session(definition));
+    let (definition, secrets) = combine(&http, settings, former)?;
+    let upstream = Upstream::new(
+        &http.service,
+        &http.settings.sink_targets,
+        name,
+        &definition,
+        secrets.clone(),
+    );
+    let (upstream, is_paused) = (
+        upstream.map_err(|advice| Failure::body(format!("{advice}.")))?,
+        definition.settings.paused,
+    );
+    if is_tried && !is_paused {
+        let failed = |error| {
+            Failure::new(
+                ProblemKind::BrokerFailed,
+                format!("Node {} has tried it: {error}.", http.service.node_id()),
+            )
+        };
+        Box::pin(upstream.try_once()).await.map_err(failed)?;
+    }
+    let change = JobChange::Put {
+        definition: definition.encode(),
+        secret: Some(serde_json::to_vec(&secrets).unwrap_or_default().into()),
+        is_paused,
+        starts_over: former_session != Some(session(&definition)),
+    };
+    let revision = source.map_or(0, |source| source.revision);
+    commit(
+        &http,
+        ChangeSource(ChangeJob {
+            name: name.clone(),
+            revision,
+            change,
+        }),
+    )
+    .await?;
+    if is_tried && !is_paused {
+        await_start(&http, name).await;
+    }
+    let status = source.map_or(StatusCode::CREATED, |_| StatusCode::OK);
+    Ok((status, show(&http, &http.service.reader().local(), name)?).into_response())
+}
+
+/// Answers with the source as it was, and with an error if its session is left at the broker.
+pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
+    let (name, snapshot) = (&target.name(&JOB_NAME)?, latest(&http).await?);
+    let source = find(&snapshot, name)?;
+    commit(&http, command(name, source, JobChange::Delete)).await?;
+    let upstream = stored(&snapshot, name, source).ok().and_then(|(definition, secrets)| {
+        Upstream::new(&http.service, &http.settings.sink_targets, name, &definition, secrets).ok()
+    });
+    let mut answer = shown(&http, name, source);
+    // Without a node, it has never run in this cluster. After a restore, the session may be that of the original.
+    let has_ended = match upstream.filter(|_| source.node_id != 0) {
+        Some(upstream) => upstream.end_session().await,
+        None => false,
+    };
+    answer.progress.error = (!has_ended).then(|| {
+        format!(
+            "the broker may keep the session of {} until it expires",
+            answer.client_id
+        )
+    });
+    Ok(Json(answer).into_response())
+}
+
+pub(crate) async fn pause(http: Caller, target: RequestTarget) -> Answer {
+    restart(&http, &target, true).await
+}
+
+pub(crate) async fn run(http: Caller, target: RequestTarget) -> Answer {
+    restart(&http, &target, false).await
+}
+
+async fn restart(http: &Caller, target: &RequestTarget, is_paused: bool) -> Answer {
+    let (name, snapshot) = (&target.name(&JOB_NAME)?, latest(http).await?);
+    let source = find(&snapshot, name)?;
+    let (mut definition, _) = stored(&snapshot, name, source)?;
+    (definition.settings.paused, definition.runs) = (is_paused, definition.runs + u64::from(!is_paused));
+    let put = JobChange::Put {
+        definition: definition.encode(),
+        secret: None,
+        is_paused,
+        starts_over: false,
+    };
+    commit(http, command(name, source, put)).await?;
+    show(http, &http.service.reader().local(), name)
+}
+
+/// Takes the secrets out of `settings`. Those that it omits, and the client identifier, are those of the `former` source.
+fn combine(
+    http: &Caller,
+    mut settings: SourceSettings,
+    former: Option<(Definition, Secrets)>,
+) -> Result<(Definition, Secrets), Failure> {
+    if !(1..=SINK_FILTERS_MAX).contains(&settings.filters.len()) {
+        return Err(Failure::body(format!("filters: write 1 to {SINK_FILTERS_MAX}.")));
+    }
+    refuse_key_in("ca", settings.ca.as_ref())?;
+    let (former, stored) = former.unwrap_or_default();
+    let credential = match settings.password.take() {
+        Some(password) => Some(password).filter(|password| !password.is_empty()),
+        // A password never goes to another server than the one it was given for.
+        None if former.has_password && former.settings.from != settings.from => {
+            return Err(Failure::body(
+                "Give the password again with a new URL; an empty one stands for none.",
+            ));
+        }
+        None if former.has_password && stored.credential.is_none() => {
+            return Err(Failure::body(
+                "The password is not in backups. Give it again; an empty one stands for none.",
+            ));
+        }
+        None => stored.credential,
+    };
+    let key = take_key(&mut settings.mqtt, Some(&former.settings.mqtt), stored.key)?;
+    let random_id = Some(former.client_id).filter(|id| !id.is_empty() && former.settings.mqtt.client_id.is_none());
+    let definition = Definition {
+        client_id: settings
+            .mqtt
+            .client_id
+            .clone()
+            .or(random_id)
+            .unwrap_or_else(|| random_client_id(&http.service)),
+        settings,
+        has_password: credential.is_some(),
+        runs: former.runs,
+    };
+    Ok((
+        definition,
+        Secrets {
+            credential,
+            key,
+            ..Secrets::default()
+        },
+    ))
+}
+
+fn stored(snapshot: &StateSnapshot, name: &str, source: &Source) -> Result<(Definition, Secrets), Failure> {
+    let definition = Definition::of(source).map_err(|error| Failure::unavailable(&error))?;
+    let secret = blocking::read(true, || snapshot.source_secret(name));
+    let secret = secret.map_err(|error| Failure::unavailable(&error.to_string()))?;
+    Ok((
+        definition,
+        serde_json::from_slice(&secret.unwrap_or_default()).unwrap_or_default(),
+    ))
+}
+
+async fn await_start(http: &Caller, name: &str) {
+    for _ in 0..START_WAIT.0 {
+        let progress = http
+            .service
+            .sources()
+            .all()
+            .get(name)
+            .map(|source| describe(name, source).progress);
+        if progress.is_none_or(|progress| progress.connected.is_some() || progress.error.is_some()) {
+            return;
+        }
+        tokio::time::sleep(START_WAIT.1).await;
+    }
+}
+
+async fn commit(http: &Caller, change: ChangeSource) -> Result<(), Failure> {
+    match http.write(change).await? {
+        Outcome::Synced => Ok(()),
+        Outcome::SyncRefused(SyncRefusal::TooManyJobs) => Err(Failure::new(
+            ProblemKind::UnsafeChange,
+            format!("A cluster can have {SOURCES_MAX} sources. Remove one, or give one several filters."),
+        )),
+        Outcome::SyncRefused(_) => Err(Failure::unavailable(
+            "Another request has changed the source. Try again.",
+        )),
+        other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+async fn latest(http: &Caller) -> Result<StateSnapshot, Failure> {
+    Ok(http.service.reader().read(Consistency::Linearizable).await?)
+}
+
+fn find<'a>(snapshot: &'a StateSnapshot, name: &str) -> Result<&'a Source, Failure> {
+    snapshot.definitions().sources.get(name).ok_or_else(|| {
+        Failure::new(
+            ProblemKind::SourceNotFound,
+            format!("No source has the name {name}. GET /v1/sources lists them."),
+        )
+    })
+}
+
+fn show(http: &Caller, snapshot: &StateSnapshot, name: &str) -> Answer {
+    Ok(Json(shown(http, name, find(snapshot, name)?)).into_response())
+}
+
+/// The reason of a gap may name any topic.
+fn shown(http: &Caller, name: &str, source: &Source) -> api::Source {
+    let mut described = describe(name, source);
+    let reads_all = TopicFilter::parse("#").is_ok_and(|all| http.access.among(&all).is_none());
+    if let Some(gap) = described
+        .progress
+        .gap
+        .as_mut()
+        .filter(|gap| !reads_all && gap.reason.contains('`'))
+    {
+        "a message that you may not read was dropped".clone_into(&mut gap.reason);
+    }
+    described
+}
