@@ -29,6 +29,7 @@ pub(super) async fn run(endpoints: &Endpoints, index: usize) {
         machine: Machine::new(spec.model, spec.default_target),
         // The first device stays online, because `about` suggests editing its configuration.
         next_outage: (turn > 0).then(|| outage_after(turn)),
+        sets_retain: index % 3 != 2,
     };
     loop {
         match device.run_until_outage(&client).await {
@@ -52,6 +53,8 @@ struct Device {
     spec: &'static DeviceSpec,
     machine: Machine,
     next_outage: Option<Instant>,
+    /// Without retain, the keep rule `readings` stores its state.
+    sets_retain: bool,
 }
 
 impl Device {
@@ -68,7 +71,10 @@ impl Device {
 
         while self.next_outage.is_none_or(|outage| Instant::now() < outage) {
             self.machine.step();
-            let state = packets::value(spec.topic("state"), self.machine.state());
+            let state = Publish {
+                retain: self.sets_retain,
+                ..packets::value(spec.topic("state"), self.machine.state())
+            };
             connection.publish(state).await?;
             let next_report = Instant::now() + Duration::from_secs_f64(random_between(1.0, 3.0));
             while let Some(message) = connection.receive(next_report).await? {

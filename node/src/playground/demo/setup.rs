@@ -1,4 +1,5 @@
-//! Prepares the cluster over HTTP: the topic `about`, the view, the history, presence, and a user if the rules apply.
+//! Prepares the cluster over HTTP: the topic `about`, the view, the history, the keep rule, presence, and a user if the rules
+//! apply.
 
 use std::io;
 use std::time::Duration;
@@ -22,6 +23,7 @@ const ABOUT: &str = "Change target_flow in sites/lisbon/pump-1/config, and watch
 const VIEW: &str = r#"{"filter":"sites/+/+/state","key":["topic[1]","topic[2]"],"value":"$.power_kw"}"#;
 /// 32 MiB hold some hours of the fleet. Other topics stay free for the user's own histories.
 const HISTORY: &str = r#"{"filter":"sites/#","keep_s":86400,"keep_bytes":33554432}"#;
+const KEEP: &str = r#"{"filter":"sites/+/+/state"}"#;
 const PRESENCE: &str = r#"{"topic":"presence/%c"}"#;
 
 /// Preserves the user's edits across a restart.
@@ -35,6 +37,14 @@ pub(super) async fn prepare(plan: &PlaygroundPlan) -> io::Result<Option<String>>
     let if_absent = format!("{}{IF_ABSENT}", login.as_deref().unwrap_or_default());
     put(plan, "/v1/topics/about", &if_absent, TEXT, ABOUT).await?;
     put(plan, "/v1/views/power", &if_absent, JSON, VIEW).await?;
+    put(
+        plan,
+        "/v1/keeps/readings?confirm=true",
+        login.as_deref().unwrap_or_default(),
+        JSON,
+        KEEP,
+    )
+    .await?;
     // The disk may be too small, or a history of the user may overlap.
     if let Err(error) = put(plan, "/v1/histories/sites", &if_absent, JSON, HISTORY).await {
         say(&format!("the demo runs without its history: {error}"));
