@@ -46,7 +46,7 @@ pub(crate) struct LinkOptions {
     key_file: Option<PathBuf>,
 }
 
-pub(super) fn version(text: &str) -> Result<MqttVersion, &'static str> {
+fn version(text: &str) -> Result<MqttVersion, &'static str> {
     match text {
         "5" | "5.0" => Ok(MqttVersion::V5),
         "3.1.1" | "311" => Ok(MqttVersion::V3),

@@ -1,4 +1,4 @@
-//! Creates the users and roles of a plan. It is safe to repeat, and changes only users that have nothing but imported roles.
+//! Creates the users, roles and links of a plan. It is safe to repeat, and changes only users that have nothing but imported roles.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +33,17 @@ pub(super) fn apply(plan: &Plan, client: &Client, output: &mut Output<'_>) -> Re
     }
     let mut notes = Differences::default();
     let imported = put_users(plan, client, &mut notes)?;
+    let mut link_count = 0;
+    for link in &plan.links {
+        match link.put(client) {
+            Ok(()) => link_count += 1,
+            Err(error) => notes.add(
+                format_args!("{} {}", link.kind, link.name),
+                format_args!("not imported: {error}"),
+                None,
+            ),
+        }
+    }
     if !plan.roles.contains_key(EVERYONE) && roles.iter().any(|role| role.name == EVERYONE && !role.rules.is_empty()) {
         notes.add("role everyone", "its rules apply to the imported users too", None);
     }
@@ -47,8 +58,11 @@ pub(super) fn apply(plan: &Plan, client: &Client, output: &mut Output<'_>) -> Re
     if !output.is_json() {
         output.line("")?;
         output.line(&format!("{} imported", counted(imported as u64, "user")))?;
+        if !plan.links.is_empty() {
+            output.line(&format!("{} imported", counted(link_count as u64, "link")))?;
+        }
     }
-    (imported == plan.users.len())
+    ((imported, link_count) == (plan.users.len(), plan.links.len()))
         .then_some(())
         .ok_or(CliError::Reported(1))
 }

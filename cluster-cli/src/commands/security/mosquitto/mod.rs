@@ -1,4 +1,4 @@
-//! `banyanctl import mosquitto`: takes over users, passwords and rights.
+//! `banyanctl import mosquitto`: takes over users, passwords, rights and bridges.
 //!
 //! Invariant: no user may do more than at Mosquitto. A right that cannot be expressed is left out, and reported.
 //!
@@ -10,11 +10,13 @@
 //! | `files`, `dynamic` | accounts from the password and ACL files, or from dynamic security |
 //! | `acl` | from lists in which the first match decides to rules |
 //! | `roles` | few roles for many users |
+//! | `bridges` | sinks and sources for its `connection` sections |
 //! | `differences` | everything that has no counterpart |
 //! | `plan`, `apply` | the users and roles to create, and their creation |
 
 mod acl;
 mod apply;
+mod bridges;
 mod config;
 mod differences;
 mod dynamic;

@@ -1,4 +1,4 @@
-//! The users, roles and settings that stand for a Mosquitto.
+//! The users, roles, links and settings that stand for a Mosquitto.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,6 +9,7 @@ use banyan_security::is_reserved_name;
 use serde_json::json;
 
 use super::acl::{Acls, Translation};
+use super::bridges::{self, Link};
 use super::config::{self, Config, Line, Options};
 use super::differences::Differences;
 use super::files::{self, AclFile};
@@ -16,6 +17,7 @@ use super::plugins::{ACL_FILE, DYNAMIC_FILE, PASSWORD_FILE};
 use super::roles::{self, Account, Roles};
 use super::settings::{self, Settings};
 use super::{Mosquitto, dynamic};
+use crate::commands::link;
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
 
@@ -25,6 +27,7 @@ pub(super) struct Plan {
     pub(super) settings: Settings,
     pub(super) roles: Roles,
     pub(super) users: BTreeMap<String, UserSettings>,
+    pub(super) links: Vec<Link>,
     pub(super) differences: Differences,
 }
 
@@ -86,6 +89,7 @@ impl Plan {
             settings,
             roles,
             users,
+            links: bridges::translate(&config, &mut accounts.differences),
             differences: accounts.differences,
         })
     }
@@ -96,6 +100,7 @@ impl Plan {
             settings,
             roles,
             users,
+            links,
             differences,
         } = self;
         if output.is_json() {
@@ -108,7 +113,7 @@ impl Plan {
                     },
                 )
             }));
-            return output.json(&json!({ "files": files, "settings": settings, "roles": roles, "users": users, "differences": differences }));
+            return output.json(&json!({ "files": files, "settings": settings, "roles": roles, "users": users, "links": links, "differences": differences }));
         }
         let mut lines = Vec::from_iter(files.iter().map(|file| format!("Read {file}")));
         lines.push(format!(
@@ -128,6 +133,16 @@ impl Plan {
             });
             lines.extend(rules.iter().map(|rule| format!("    {rule}")));
         }
+        if !links.is_empty() {
+            lines.extend([String::new(), format!("{}:", counted(links.len() as u64, "link"))]);
+        }
+        lines.extend(links.iter().map(|one| {
+            let (way, filters) = (if one.kind == "sink" { "to" } else { "from" }, one.filters.join(" "));
+            let options = link::summary(&one.mqtt)
+                .map(|text| format!(" ({text})"))
+                .unwrap_or_default();
+            format!("  {} {}: {filters} {way} {}{options}", one.kind, one.name, one.url)
+        }));
         lines.extend([String::new(), "Settings for each node:".to_owned()]);
         lines.extend(settings.iter().map(|(name, value)| format!("  {name} = {value}")));
         lines.extend([

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::bridges::is_of_bridge;
 use super::config::{Config, Line, Options, SOURCES, first_word};
 use super::differences::Differences;
 
@@ -70,6 +71,7 @@ pub(super) fn translate(config: &Config, admits_anonymous: bool, differences: &m
             }
         } else if !SOURCES.contains(&name)
             && !TRANSLATED.contains(&name)
+            && !is_of_bridge(name)
             && !LOCAL.iter().any(|begin| name.starts_with(begin))
         {
             differences.add(line, advice(name), None);
@@ -168,7 +170,6 @@ fn number(line: &Line) -> Option<u64> {
 
 fn advice(option: &str) -> &'static str {
     match option {
-        "connection" => "a node starts no bridge; let the other broker start it, or use a sync job",
         "crlfile" => "revoked certificates are accepted; disable their users, or use `banyanctl issuer set --deny`",
         "capath" => "put these certificates into one file, and name it as tls_client_ca",
         "max_queued_messages" | "max_queued_bytes" => "sessions share message_keep_bytes instead",
