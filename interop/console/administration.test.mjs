@@ -10,6 +10,7 @@ import { rootCertificates } from 'node:tls'
 import mqtt from 'mqtt'
 
 import { becomes, range } from '../support/check.mjs'
+import { startCluster, untilUpgraded } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { closePages, dialog, enter, fullyLoaded, go, openPage, press, row, see } from './support/browser.mjs'
 import { makeConflict, startNodes, write } from './support/data.mjs'
@@ -81,6 +82,36 @@ test('a group gets a policy, and its oldest message is skipped', async () => {
   await press(dialog(page), 'Delete')
   await page.getByRole('heading', { name: 'Policies' }).waitFor({ state: 'detached' })
   hung.end(true)
+})
+
+test('an empty tree offers a keep rule, and a source brings the kept value to another cluster', async () => {
+  const [site] = await startCluster('site', 1)
+  await untilUpgraded([site])
+  const device = await connect({ port: site.ports.mqtt })
+  await device.subscribeAsync('tele/plug/cmnd')
+  await device.publishAsync('tele/plug/SENSOR', '1')
+  const page = await openPage(site.url)
+  await see(page, 'Messages arrive, but none is stored')
+  await page.getByRole('link', { name: 'Set a keep rule' }).click()
+  await press(page, 'Keep them…')
+  await enter(dialog(page), { Name: 'readings' }, 'Save')
+  await see(page, /tele\/plug\/cmnd/)
+  await press(page, 'Set the rule')
+  await see(page, 'Saved the rule readings.')
+  await device.publishAsync('tele/plug/SENSOR', '2')
+  await device.endAsync()
+
+  const centre = await open('sources')
+  const url = `mqtt://127.0.0.1:${site.ports.mqtt}`
+  await create(centre, 'sources', 'source', { Name: 'site', URL: url, 'Topic filters': 'tele/#', 'Prefix to add': 'site' })
+  await becomes(async () => (await node.get('topics/site/tele/plug/SENSOR?view=record')).payload, '2')
+  await see(centre, '1 message')
+  await press(centre, 'Delete…')
+  await press(dialog(centre), 'Delete')
+  await see(centre, 'No sources')
+  await api('DELETE', 'topics/site/tele/plug/SENSOR')
+  await closePages()
+  await site.kill()
 })
 
 test('a sink is added, stopped by a refused item, paused and deleted', async () => {

@@ -108,6 +108,14 @@ test('search, watch, sessions and groups', async () => {
   await visit(page, 'sinks', 'sinks', 'No sinks', 'New sink')
 })
 
+test('keep rules and a source', async () => {
+  await api('PUT', 'sources/ttn?try=false', { filters: ['v3/#'], from: nodes[0].url.replace('http', 'mqtt'), paused: true })
+  const page = await openPage(address)
+  await visit(page, 'keep', 'keep', 'readings', 'New rule')
+  await visit(page, 'sources', 'sources', 'v3/#', 'Edit')
+  await api('DELETE', 'sources/ttn')
+})
+
 test('a sink with a dead letter, a dropped message and a failing item', async () => {
   const settings = { filters: ['alarms/#'], to: `${nodes[0].url}/absent`, batch_items: 50, headers: { 'x-tenant': 'lisbon' } }
   await api('PUT', 'sinks/alerts?try=false', settings)

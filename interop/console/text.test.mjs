@@ -26,6 +26,12 @@ await call('PUT', `${node.url}/v1/sinks/hook`, {
   dead_letters: HOSTILE,
   paused: true,
 })
+await call('PUT', `${node.url}/v1/sources/there?try=false`, {
+  filters: [HOSTILE],
+  from: `mqtt://127.0.0.1:${node.ports.mqtt}`,
+  paused: true,
+})
+await call('PUT', `${node.url}/v1/keeps/rule`, { filter: HOSTILE, events: true })
 await call('PUT', `${node.url}/v1/groups/${ENCODED}/policy`, { dead_letters: HOSTILE })
 await publish()
 await makeConflict(node, HOSTILE, [{ a: HOSTILE }, { b: HOSTILE }])
@@ -50,7 +56,9 @@ test('no screen turns text into elements', async () => {
     'sessions',
     `sessions/${ENCODED}`,
     'groups',
+    'keep',
     'sinks',
+    'sources',
     'views/rows',
     'views/fails?show=errors',
     'sync/conflicts',

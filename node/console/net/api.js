@@ -9,7 +9,7 @@ const ANSWER_TIMEOUT_MS = 60_000
 /** The shortest pause of a poll, however often the page writes; ms. */
 const POLL_GAP_MS = 500
 /** The reads that take `consistency`. */
-const READS_OF_STATE = /^\/v1\/(topics|children|changes|history|histories|views|sync|sinks|sessions|groups)/
+const READS_OF_STATE = /^\/v1\/(topics|children|changes|history|histories|views|keeps|sync|sinks|sources|sessions|groups)/
 /** The writes that take `Idempotency-Key`. */
 const KEYED_WRITES = /^\/v1\/(topics|publish|transactions)/
 

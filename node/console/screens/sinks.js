@@ -1,4 +1,4 @@
-// Sinks: the webhooks and tables to which the cluster sends messages.
+// Sinks: the webhooks, tables and brokers to which the cluster sends messages.
 
 import { get, Problem, send } from '../net/api.js'
 import { ask, confirm } from '../ui/dialog.js'
@@ -8,11 +8,12 @@ import * as format from '../ui/format.js'
 import { heading, live } from '../ui/page.js'
 import { badge, button, empty, facts, notify, WRITES } from '../ui/widgets.js'
 import { countFacts, LETTERS_FIELD } from './counts.js'
+import { describeLink, linkFields, linkOf } from './links.js'
 
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
 const TONES = /** @type {const} */ ({ running: 'good', waiting: 'warn', paused: 'plain', done: 'plain' })
 const MODES = { messages: 'Every message', state: 'The latest values' }
-const CREDENTIALS = { secret: 'Key of signatures', token: 'Bearer token', password: 'Password of PostgreSQL' }
+const CREDENTIALS = { secret: 'Key of signatures', token: 'Bearer token', password: 'Password' }
 /** The size of a batch unless a sink has its own. */
 const BATCH_ITEMS = 500
 
@@ -25,7 +26,10 @@ export function open(root, _, signal) {
       : h('div', 'card', empty('No sinks', 'A sink keeps its messages while its target is down.'))
   })
   const create = button('New sink', () => edit(), { ...ADMIN, class: 'primary' })
-  root.append(heading('Sinks', 'Each sends the messages of some topics to a webhook or a PostgreSQL table.', create), list)
+  root.append(
+    heading('Sinks', 'Each sends the messages of some topics to a webhook, a PostgreSQL table or another broker.', create),
+    list,
+  )
 }
 
 /** @type {(sink: Api['Sink'], now: number) => HTMLElement} */
@@ -64,8 +68,9 @@ function describe(sink, now) {
 }
 
 /** @param {Api['Sink']} sink */
-const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters }) =>
+const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters, mqtt }) =>
   [
+    describeLink(mqtt),
     single && 'one item in each request',
     batch_items && `batches of up to ${format.counted(batch_items, 'item')}`,
     send_late && 'sends late writes',
@@ -167,7 +172,7 @@ function edit(sink) {
       hint: 'One in each line.',
     }),
     beside(
-      field('URL', 'to', sink?.to, { required: true, hint: 'A webhook, or postgres://USER@HOST/DATABASE' }),
+      field('URL', 'to', sink?.to, { required: true, hint: 'A webhook, postgres://USER@HOST/DATABASE or mqtts://HOST' }),
       field('Table', 'table', sink?.table, { hint: 'For PostgreSQL. It is created if it is missing.' }),
     ),
     beside(
@@ -180,6 +185,17 @@ function edit(sink) {
     ),
     checkbox('Make a dead letter of an item that the target refuses', 'skip_refused', sink?.skip_refused),
     h('details', { open: Boolean(hasMore) }, h('summary', '', 'Batches, headers and more'), h('div', 'stack', more)),
+    h(
+      'details',
+      { open: Boolean(sink?.mqtt) },
+      h('summary', '', 'For an MQTT broker'),
+      h(
+        'div',
+        'stack',
+        linkFields(sink?.mqtt),
+        field('Messages per second', 'rate', sink?.mqtt?.rate, { type: 'number', min: 1, placeholder: 'no limit' }),
+      ),
+    ),
   ]
   /** @param {import('../ui/form.js').Values} values */
   async function action(values) {
@@ -203,9 +219,10 @@ function edit(sink) {
       single: Boolean(values.single) || undefined,
       headers: headersOf(values.headers),
       ca: values.ca.trim() ? values.ca : undefined,
+      mqtt: linkOf(values),
     })
-    // Whatever the list shows, PostgreSQL takes only a password.
-    const body = { ...settings, [to.startsWith('postgres') ? 'password' : kind]: credential || undefined }
+    // Whatever the list shows, PostgreSQL and brokers take only a password.
+    const body = { ...settings, [/^(postgres|mqtt)/.test(to) ? 'password' : kind]: credential || undefined }
     await send('put', '/v1/sinks/{name}', { name }, { body })
     notify('good', `Saved the sink ${name}.`)
   }

@@ -1,6 +1,6 @@
 // Topics: the live tree beside the selected record.
 
-import { hasStatus, poll } from '../net/api.js'
+import { get, hasStatus, poll } from '../net/api.js'
 import { link, on } from '../net/link.js'
 import { h, render } from '../ui/dom.js'
 import { href } from '../ui/format.js'
@@ -216,13 +216,32 @@ class TopicsScreen {
   /** @type {(source: 'rows' | 'values', error?: unknown) => void} */
   #report(source, error) {
     this.#errors[source] = error
+    if (source === 'rows' && !error && tree.root.window && !this.#grid.rows.length) findUnkept()
     const problem = failure(this.#errors.rows ?? this.#errors.values)
     render(this.#state, problem ?? (tree.root.window ? !this.#grid.rows.length && firstSteps() : loading()))
   }
 }
 
+/** @type {string[]} The subtrees in which messages arrive without being stored. The next report shows them. */
+let unkept = []
+
+function findUnkept() {
+  get('/v1/unkept', {}).then(
+    ({ filters }) => (unkept = filters),
+    () => (unkept = []),
+  )
+}
+
 function firstSteps() {
   const { curl, mqtt } = commands()
+  if (unkept.length) {
+    const offer = h('a', { href: href('keep') }, 'Set a keep rule')
+    return empty(
+      'Messages arrive, but none is stored',
+      ['Those of ', h('span', 'mono', unkept.join(', ')), ' have no retain flag.'],
+      [offer, ' to store them.'],
+    )
+  }
   return empty(
     link.me?.mode === 'enforce' ? 'No topics that you may read' : 'No topics yet',
     'Paste one of these lines into a terminal. The topic appears here within seconds.',
