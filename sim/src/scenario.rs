@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::faults::plan::{Class, ClientSet, Healing, Plan};
-use crate::mesh::{CLUSTERS, MeshPlan};
+use crate::mesh::{CLUSTERS, MeshPlan, Topology};
 
 /// A named scenario.
 pub struct Scenario {
@@ -126,6 +126,11 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "mesh",
         about: "three clusters sync a database by jobs and roaming clients, with crashes, partitions and wrong clocks",
         turn: mesh,
+    },
+    Scenario {
+        name: "links",
+        about: "two sites and a centre keep messages by rules, and exchange them over MQTT links, with the faults of a mesh",
+        turn: links,
     },
     Scenario {
         name: "founding",
@@ -286,6 +291,14 @@ pub(crate) fn mesh(plan: &mut Plan) {
     plan.tick = Duration::from_millis(5);
     plan.knobs.heartbeat_ms = 200;
     plan.minutes = 0.3;
+}
+
+fn links(plan: &mut Plan) {
+    mesh(plan);
+    plan.clients = ClientSet::Mesh(MeshPlan {
+        topology: Topology::Links,
+        restored: None,
+    });
 }
 
 /// The scenario of that name.

@@ -116,6 +116,9 @@ pub const REQUIRED_OF_MESH: &[&str] = &[
     MESH_RESTORES,
 ];
 
+/// The same for the scenario `links`.
+pub const REQUIRED_OF_LINKS: &[&str] = &[LEADER_CHANGES, LINKS_KEPT, LINKS_CARRIED, LINKS_ECHOES];
+
 /// The same for the scenario `founding`.
 pub const REQUIRED_OF_FOUNDING: &[&str] = &[
     FOUNDINGS,
@@ -228,6 +231,13 @@ pub const MESH_LIMITED_ROWS: &str = "mesh limited rows";
 pub const MESH_TRANSFERS: &str = "mesh job transfers";
 /// Clusters that were replaced by their backup.
 pub const MESH_RESTORES: &str = "mesh restores";
+
+/// Acknowledged messages that a rule has kept.
+pub const LINKS_KEPT: &str = "kept messages";
+/// Messages that sources have written.
+pub const LINKS_CARRIED: &str = "source messages";
+/// Messages that sources have recognized as those of their own cluster.
+pub const LINKS_ECHOES: &str = "source echoes";
 
 /// Lists as of an earlier moment.
 const HISTORY_LISTS: &str = "history lists";
@@ -545,6 +555,8 @@ impl Coverage {
             REQUIRED_OF_HISTORY
         } else if self.get(MESH_OFFLINE_EDITS) > 0 {
             REQUIRED_OF_MESH
+        } else if self.get(LINKS_KEPT) > 0 {
+            REQUIRED_OF_LINKS
         } else if self.get(LISTED_FOUNDINGS) + self.get(LISTED_ADOPTIONS) > 0 {
             REQUIRED_OF_LISTED
         } else if self.get(FOUNDING_READS) > 0 {

@@ -70,6 +70,8 @@
 //! | I-83 | the record is the winner, and only a newer value replaces a value | the mesh |
 //! | I-84 | a resumed feed ends with the database's leaves; no checkpoint survives a restore | the mesh |
 //! | I-85 | links fall silent, and carry a revision once | the mesh |
+//! | I-90 | a kept message reaches sessions, and is the value of its topic | the mesh |
+//! | I-91 | clusters with MQTT links have the same messages, each once and in order | the mesh |
 //! | membership | nodes at the same log index have the same membership | every moment |
 //! | goals | the membership reaches the desired one after healing | the end of the [run](crate::run) |
 //! | refused | refused requests have no effect | history |

@@ -1,4 +1,4 @@
-//! The clients and checks of the scenario `mesh`: several clusters that share one database. They use HTTP only.
+//! The clients and checks of several clusters. In the scenario `mesh` they share one database, and the clients use HTTP only.
 //!
 //! | file | concept |
 //! |---|---|
@@ -13,6 +13,7 @@
 //! | `contents` | the database of one cluster at the end |
 //! | `ending` | waits for equal clusters and silent links |
 //! | `checks` | compares the contents with each other and with the ledger |
+//! | `links` | the scenario `links`, in which MQTT links take the place of the database |
 
 mod checks;
 #[cfg(test)]
@@ -22,6 +23,7 @@ mod contents;
 mod ending;
 mod follower;
 mod ledger;
+mod links;
 mod operator;
 mod roamer;
 mod topics;
@@ -59,6 +61,8 @@ pub enum Topology {
     Chain,
     /// None: only roamers carry revisions, and values stay unrevised for long.
     Islands,
+    /// None, and there is no database: sinks and sources link two sites with a centre.
+    Links,
 }
 
 /// The variant of the mesh that a seed runs.
@@ -89,7 +93,7 @@ impl MeshPlan {
         match self.topology {
             Topology::Triangle => Some((cluster + 1) % CLUSTERS),
             Topology::Chain => Some(cluster + 1).filter(|partner| *partner < CLUSTERS),
-            Topology::Islands => None,
+            Topology::Islands | Topology::Links => None,
         }
     }
 }
@@ -145,6 +149,9 @@ impl Mesh {
     }
 
     async fn run(&self) -> Result<(), Violation> {
+        if self.plan.topology == Topology::Links {
+            return links::run(self).await;
+        }
         join_all(self.clients("operator").map(operator::set_up)).await;
         let limited = operator::add_limited_reader(Client::new(self, "reader", 0)).await;
         join_all(self.clients("linker").map(operator::link)).await;

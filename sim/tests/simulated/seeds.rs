@@ -11,7 +11,8 @@ use banyan_sim::invariants::coverage::{
     BANK_TRANSFERS, Coverage, LEADER_CHANGES, LISTED_GROWTHS, LISTED_RECOVERIES, LISTED_REPLACEMENTS, LISTED_SHRINKS,
     MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS, ORIGIN_RESENDS, REFUSED_CLONES,
     REFUSED_CORRUPTIONS, REFUSED_READS, REFUSED_ROLLBACKS, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING,
-    REQUIRED_OF_HISTORY, SNAPSHOT_INSTALLS, SPLIT_BATCHES, VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
+    REQUIRED_OF_HISTORY, REQUIRED_OF_LINKS, SNAPSHOT_INSTALLS, SPLIT_BATCHES, VIEW_CHANGE_OVERS, VIEW_COPIES,
+    VIEW_PAIRS, VIEW_QUERIES,
 };
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
@@ -165,6 +166,12 @@ fn a_mesh_converges_and_repeats_itself() {
         &[MESH_CONFLICTS, MESH_RESUMED_SYNCS, MESH_RESTORES, MESH_TRANSFERS],
     );
     simulate(&["meta", "--scenario", "mesh", "--minutes", "0.1", "--seeds", "0..1"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn links_carry_each_kept_message_once() {
+    cover_scenario("links", 0..1, REQUIRED_OF_LINKS);
 }
 
 /// `.ci/nightly planted-bugs` searches for all of them.

@@ -447,6 +447,11 @@ pub(crate) fn http_address(id: u64) -> String {
     format!("{}:{HTTP_PORT}", host(id))
 }
 
+/// The address of a node's MQTT listener.
+pub(crate) fn mqtt_address(id: u64) -> String {
+    format!("{}:{MQTT_PORT}", host(id))
+}
+
 fn node_settings(id: u64, ids: &[u64], knobs: &Knobs) -> Settings {
     let members = ids.iter().map(|id| InitialMember {
         node_id: *id,
