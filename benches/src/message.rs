@@ -103,6 +103,8 @@ pub(crate) struct Message {
     packet_id_at: usize,
     /// Whether payloads are JSON; they must have at least [`DOCUMENT_BYTES_MIN`] bytes then.
     pub(crate) is_document: bool,
+    /// Whether the retain flag is cleared.
+    pub(crate) is_event: bool,
 }
 
 impl Message {
@@ -140,6 +142,7 @@ impl Message {
             ),
             packet_id_at,
             is_document: false,
+            is_event: false,
         }
     }
 
@@ -147,6 +150,7 @@ impl Message {
     pub(crate) fn write(&self, topic: u32, packet_id: u16, serial: u64, out: &mut BytesMut) {
         let packet = self.packet.write(topic, serial, out);
         packet[self.packet_id_at..self.packet_id_at + 2].copy_from_slice(&packet_id.to_be_bytes());
+        packet[0] ^= u8::from(self.is_event);
         if self.is_document {
             write_document(topic, serial, &mut packet[self.packet.payload_at..]);
         }

@@ -40,6 +40,9 @@ pub(crate) struct Options {
     /// Send JSON documents with the members site, name, value, on, tags and note.
     #[arg(long)]
     pub(crate) documents: bool,
+    /// Do not set the retain flag.
+    #[arg(long)]
+    pub(crate) events: bool,
     /// Seconds to measure.
     #[arg(long, default_value_t = 10.0)]
     pub(crate) seconds: f64,
@@ -116,6 +119,7 @@ pub(crate) async fn run(options: Options) -> Result<Report, String> {
     };
     let mut target = Mqtt::new(version, &options.prefix, naming, options.payload as usize);
     target.message.is_document = options.documents;
+    target.message.is_event = options.events;
     let interrupted = async {
         let _interrupted = tokio::signal::ctrl_c().await;
     };
