@@ -121,6 +121,9 @@ def main():
             fetch(f"http://{NODES[0]}/v1/sync/jobs/link", json.dumps(job).encode(), "PUT")
             sink = {"filters": ["unused"], "to": f"http://{NODES[1]}/unused"}
             fetch(f"http://{NODES[0]}/v1/sinks/idle?try=false", json.dumps(sink).encode(), "PUT")
+            source = {"filters": ["unused"], "from": "mqtt://127.0.0.1:1", "paused": True}
+            fetch(f"http://{NODES[0]}/v1/sources/idle?try=false", json.dumps(source).encode(), "PUT")
+            fetch(f"http://{NODES[0]}/v1/keeps/idle", b'{"filter": "unused"}', "PUT")
             (directory / "rules.yml").write_text((OPS / "prometheus/rules.yml").read_text())
             config = (OPS / "prometheus/prometheus.yml").read_text()
             config = config.replace("15s", "1s").replace(
