@@ -1,8 +1,7 @@
 //! Publishes batches to another broker. Its acknowledgements confirm a batch.
 //!
 //! Another Banyan gets each value with its timestamp, and each message with a rising number, so that a repetition has no second
-//! effect. It takes a lower number for a repetition, even if it has refused that message. So after a refusal, the messages of that
-//! batch are sent without their numbers.
+//! effect. A number that has been refused or overtaken cannot be used again, so the rest of that batch is sent without numbers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,6 +30,10 @@ use crate::link::{Endpoint, Incoming, Session, SessionKind, client_id_of, explai
 
 /// The messages in flight with 3.1.1, where a broker cannot state its limit. AWS IoT accepts no more.
 const V3_WINDOW: u16 = 100;
+
+/// Another Banyan remembers the outcomes of a writer's last 32 numbers. Among this many writers, each has far fewer in one batch. Only
+/// one batch is ever repeated, so a number without an outcome has never taken effect.
+const WRITER_COUNT: u64 = 64;
 
 pub(super) struct Broker {
     service: Service,
@@ -326,11 +329,12 @@ impl Broker {
     fn number_of(&self, key: ItemKey) -> String {
         let number = ((key.revision & 0x7FFF_FFFF) << 32 | u64::from(key.ordinal)) + 1;
         let writer = format!(
-            "{}{}-{}-{}",
+            "{}{}-{}-{}-{}",
             self.sink_id,
             self.service.cluster_id(),
             key.pass,
-            key.revision >> 31
+            key.revision >> 31,
+            xxh3_64(&number.to_be_bytes()) % WRITER_COUNT
         );
         format!("{:016x}:{number}", xxh3_64(writer.as_bytes()))
     }
@@ -338,9 +342,11 @@ impl Broker {
 
 fn refusal_of(ack: &Ack, is_banyan: bool) -> Option<TargetError> {
     let text = ack.reason_string.as_deref();
-    let is_repetition = is_banyan && text.is_some_and(|text| text.starts_with("sequence-"));
+    let is_answer = |start| is_banyan && text.is_some_and(|text| text.starts_with(start));
     let (advice, blame) = match ack.reason {
-        reason if !reason.is_failure() || is_repetition => return None,
+        // A repetition differs from its original in the remaining time of its expiry.
+        reason if !reason.is_failure() || is_answer("sequence-reused") => return None,
+        _ if is_answer("sequence-overtaken") => ("it is sent again", Blame::Connection),
         // Any other message would be refused too.
         ReasonCode::QuotaExceeded => ("make room there, or lower --rate", Blame::Connection),
         _ => ("make it accept the message, or skip that", Blame::Content),

@@ -172,6 +172,10 @@ impl Runner<'_> {
         }
         self.confirm(batch);
         self.clear_error();
+        // A successor must not repeat more than one batch to a broker.
+        if self.target.as_ref().is_some_and(Target::is_broker) && !batch.items.is_empty() {
+            self.store_report().await;
+        }
         Ok(self.refill_table(batch) || batch.has_more)
     }
 
@@ -194,11 +198,15 @@ impl Runner<'_> {
             return self.continue_at(stored).await.map(|()| true);
         }
         self.reporter.with(|report| report.expiry_time_us = now_us);
+        self.store_report().await;
+        self.has_advanced_expiry = true;
+        Ok(true)
+    }
+
+    async fn store_report(&mut self) {
         while !self.reporter.store().await {
             sleep(REPORT_INTERVAL).await;
         }
-        self.has_advanced_expiry = true;
-        Ok(true)
     }
 
     /// Begins a new pass if the table has lost its rows, unless `batch` has begun one. Returns whether it does.

@@ -137,6 +137,10 @@ impl Target {
         self
     }
 
+    pub(super) const fn is_broker(&self) -> bool {
+        matches!(self.kind, Kind::Broker(_))
+    }
+
     /// See [`Report::refused_through`].
     pub(super) fn refused_through(&self) -> Option<ItemKey> {
         match &self.kind {

@@ -150,3 +150,30 @@ fn another_node_continues_both_links() {
     expect_numbers(&mut remote, "up", COUNT);
     expect_numbers(&mut local, "down", COUNT);
 }
+
+#[test]
+fn a_refusal_whose_answer_is_lost_is_not_taken_for_a_repetition() {
+    const COUNT: usize = 400;
+    let (site, centre) = (Node::start(), Node::start());
+    let (link, is_losing) = losing_acknowledgements(centre.mqtt());
+    ok(&centre, "quota set up/full --topics 1");
+    centre.client("other").write("up/full/other", "1");
+    let mut subscriber = centre.client("subscriber");
+    subscriber.follow("up/events");
+    ok(&site, &format!("sink add out up/# --to {link}"));
+    ok(&site, "sink pause out");
+    let events = (0..COUNT).map(|number| event("up/events", number.to_string()));
+    publish_all(
+        &mut site.client("device"),
+        [state("up/full/own", "1")].into_iter().chain(events),
+    );
+    is_losing.store(true, Ordering::Relaxed);
+    ok(&site, "sink run out");
+    once(&site, "/v1/sinks/out", |sink: &Value| sink["error"].is_string());
+    subscriber.expect("up/events", "0");
+
+    ok(&centre, "delete up/full/other");
+    is_losing.store(false, Ordering::Relaxed);
+    ok(&site, "sink run out");
+    assert_eq!(record(&centre, "up/full/own")["payload"], "1");
+}
