@@ -55,14 +55,14 @@ impl Events {
     }
 
     /// Whether an event of QoS 0 of `topic` must be proposed instead of published. Without a leader, only one that is kept waits
-    /// for the log.
+    /// for the log. While the disks are full, it is only delivered.
     #[must_use]
     pub fn needs_log(&self, topic: &TopicName) -> bool {
         let is_kept = self
             .replica
             .keep_rules()
             .is_some_and(|rules| rules.matching(topic).next().is_some());
-        is_kept
+        is_kept && self.alarms.refusal().is_none()
             || self.replica.has_defined_consumers()
                 && self.replica.leadership().leader.is_some()
                 && self.replica.snapshot().logs_event(topic)

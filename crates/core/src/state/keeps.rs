@@ -119,9 +119,12 @@ impl State {
         let original = has_copies.then(|| original_of(&operation)).flatten();
         let (operation, kept) = match (in_place, operation) {
             (Some(rule), Operation::Event(event)) => self.in_place(rule, event)?,
-            (Some(_), Operation::Put(put)) => (
+            (Some(rule), Operation::Put(put)) => (
                 Put {
                     qos: put.qos.max(1),
+                    expiry_s: put.expiry_s.or(rule
+                        .expiry_s
+                        .filter(|_| !put.never_expires && rule.form != KeptAs::Event)),
                     ..put
                 }
                 .into(),

@@ -131,9 +131,11 @@ impl Endpoint {
     pub(crate) async fn connect(&self, kind: SessionKind) -> Result<Session, String> {
         let (v5, v3) = ((ProtocolVersion::V5, false), (ProtocolVersion::V3, false));
         // Only a client that calls itself a bridge gets the retain flag of new messages with 3.1.1. Not all brokers accept that.
+        // Some close the connection, as a restarting one does, so it is tried twice.
         let bridge = (kind == SessionKind::Persistent).then_some((ProtocolVersion::V3, true));
-        let of_v3 = bridge
+        let of_v3 = [bridge; 2]
             .into_iter()
+            .flatten()
             .chain([v3])
             .filter(|_| self.settings.version != Some(MqttVersion::V5));
         let attempts = Some(v5)
@@ -142,8 +144,9 @@ impl Endpoint {
             .chain(of_v3);
         for (version, is_bridge) in attempts {
             let stream = self.open().await.map_err(explain)?;
+            let former = self.own_connection(version).await;
             match Session::greet(stream, self.connect_packet(kind, version, is_bridge)).await {
-                Greeting::Accepted(session) => return self.refuse_own_cluster(*session).await,
+                Greeting::Accepted(session) => return self.refuse_own_cluster(*session, former).await,
                 Greeting::Refused(ack) if ack.reason == ReasonCode::UnsupportedProtocolVersion => {}
                 Greeting::Failed(_) if is_bridge => {}
                 Greeting::Refused(ack) => {
@@ -205,18 +208,20 @@ impl Endpoint {
         }
     }
 
-    /// With 3.1.1 the broker does not name itself, but this cluster would have the session of the link's random identifier.
-    async fn refuse_own_cluster(&self, session: Session) -> Result<Session, String> {
+    /// With 3.1.1: the fence of the connection that has the link's identifier in this cluster. Without a quorum there is no new one.
+    async fn own_connection(&self, version: ProtocolVersion) -> Option<u64> {
+        if version == ProtocolVersion::V5 {
+            return None;
+        }
+        let state = self.service.reader().read(Consistency::Linearizable).await.ok()?;
+        Some(state.session(self.client_id.as_bytes())?.connection.as_ref()?.fence)
+    }
+
+    /// With 3.1.1 the broker does not name itself, but this cluster would have another connection than the `former` one.
+    async fn refuse_own_cluster(&self, session: Session, former: Option<u64>) -> Result<Session, String> {
         let is_own = match session.peer {
             Some(peer) => peer == self.service.cluster_id(),
-            None if self.settings.client_id.is_some() => false,
-            None => {
-                let state = self.service.reader().read(Consistency::Linearizable).await;
-                state
-                    .map_err(|error| format!("this cluster: {error}"))?
-                    .session(self.client_id.as_bytes())
-                    .is_some()
-            }
+            None => self.own_connection(session.version).await > former,
         };
         match is_own {
             true => Err("the broker is this cluster; to copy messages within it, set a keep rule with --to".to_owned()),

@@ -42,6 +42,8 @@ pub(super) struct Converter<'a> {
     pub(super) publisher: Bytes,
     /// The subscriptions. A broker must not write other topics of this cluster.
     pub(super) filters: &'a [TopicFilter],
+    /// Whether no subscription is shared. A group also passes on earlier messages, which another member has left.
+    pub(super) is_in_order: bool,
     pub(super) record_bytes_max: usize,
 }
 
@@ -74,7 +76,9 @@ impl Converter<'_> {
         let is_value = publish.retain && !self.endpoint.settings.clear_retain;
         let time_us = time_us.filter(|_| is_value);
         // An event of QoS 0 may pass those that wait for an acknowledgement.
-        let position = of_peer("banyan-cursor").and_then(control::parse_cursor);
+        let position = of_peer("banyan-cursor")
+            .filter(|_| self.is_in_order)
+            .and_then(control::parse_cursor);
         let position = position.filter(|_| is_value || !publish.retain && publish.qos > QoS::AtMostOnce);
         let (mut metadata, time_us) = match self.peer {
             Some(peer) => {

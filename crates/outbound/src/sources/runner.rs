@@ -130,6 +130,7 @@ impl Runner {
             peer: session.peer,
             publisher: [PUBLISHER_PREFIX, &self.name].concat().into(),
             filters: &filters,
+            is_in_order: !self.report.filters.iter().any(|filter| filter.starts_with("$share/")),
             record_bytes_max: self.record_bytes_max,
         };
         let keep_alive_s = session.ack.server_keep_alive_s.filter(|seconds| *seconds > 0);

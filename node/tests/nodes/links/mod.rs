@@ -211,6 +211,10 @@ fn mistakes_and_circles_are_refused() {
             "this cluster",
         ),
         (format!("source add s a/# --from {own}"), "this cluster"),
+        (
+            format!("source add s a/# --from {own} --mqtt-version 3.1.1 --client-id x"),
+            "this cluster",
+        ),
         (format!("source add s $SYS/# --from {other}"), "add a prefix"),
         (
             "source add s a/# --from mqtt://ann:secret@127.0.0.1:1".to_owned(),

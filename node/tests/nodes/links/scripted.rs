@@ -137,7 +137,7 @@ fn a_source_passes_over_messages_that_cannot_be_written() {
         }
         broker.stream.write_all(&[0x20, 2, 0, 1]).unwrap();
     };
-    assert_eq!(attempts.len(), 3, "{attempts:?}");
+    assert_eq!(attempts.len(), 4, "{attempts:?}");
     assert!(attempts.iter().all(|(.., clean_start)| !clean_start));
     broker.send(&Packet::ConnAck(Box::default()));
     let Packet::Subscribe(subscribe) = broker.next() else {
