@@ -19,7 +19,7 @@ const MICROSECONDS_PER_SECOND: u64 = 1_000_000;
 /// Smallest number that is read as milliseconds.
 const MILLISECONDS_FROM: u128 = 100_000_000_000;
 /// Smallest number that is read as microseconds.
-const MICROSECONDS_FROM: u128 = 1_000 * MILLISECONDS_FROM;
+pub const MICROSECONDS_FROM: u128 = 1_000 * MILLISECONDS_FROM;
 /// Smallest number that is read as nanoseconds.
 const NANOSECONDS_FROM: u128 = 1_000 * MICROSECONDS_FROM;
 /// Smallest number that is too large for every unit.

@@ -4,6 +4,9 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
+use banyan_api::timestamp::parse_date;
+use banyan_core::timestamp::{MICROSECONDS_FROM, parse_timestamp_us};
+
 use super::regexp::Regexp;
 use crate::path::{SingularPath, descend};
 use crate::{Document, Value};
@@ -56,7 +59,7 @@ impl Expression {
             Self::Not(part) => !part.is_met(document),
             Self::Exists(path) => path.select(document).is_some(),
             Self::Compare(left, operator, right) => {
-                let (one, other) = (left.value(document), right.value(document));
+                let (one, other) = (left.value_beside(right, document), right.value_beside(left, document));
                 if let Some(Value::Number(number)) = one.as_deref()
                     && number.abs() >= ROUNDED_MIN
                     && one == other
@@ -75,6 +78,24 @@ impl Expression {
 }
 
 impl Operand {
+    /// The value for a comparison with `other`. Beside `timestamp` it is a time in any form, and becomes microseconds.
+    fn value_beside<'a>(&'a self, other: &Self, document: &'a Document<'_>) -> Option<Cow<'a, Value>> {
+        let value = self.value(document)?;
+        let is_timestamp = |operand: &Self| matches!(operand, Self::Path(SingularPath::Timestamp));
+        if !is_timestamp(other) || is_timestamp(self) {
+            return Some(value);
+        }
+        let time_us = match (&*value, self) {
+            (Value::String(text), _) => parse_time_us(text),
+            // Such a timestamp is a counter, which a client compares with another one that it has read.
+            _ if u128::from(document.fields.timestamp_us) < MICROSECONDS_FROM => None,
+            (_, Self::Number(_, text)) if !text.contains(['e', 'E']) => parse_time_us(text),
+            (Value::Number(number), _) => parse_time_us(&number.to_string()),
+            _ => None,
+        };
+        Some(time_us.map_or(value, |time_us| Cow::Owned(Value::Number(time_us as f64))))
+    }
+
     /// The digits of a number that is written as an integer.
     fn digits<'a>(&'a self, document: &'a Document<'_>) -> Option<&'a str> {
         let text: &str = match self {
@@ -127,6 +148,10 @@ impl Operator {
             Self::GreaterOrEqual => less(right, left) || equal(left, right),
         }
     }
+}
+
+fn parse_time_us(text: &str) -> Option<u64> {
+    parse_timestamp_us(text).ok()?.or_else(|| parse_date(text))
 }
 
 fn less(left: Option<&Value>, right: Option<&Value>) -> bool {

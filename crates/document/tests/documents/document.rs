@@ -208,3 +208,27 @@ fn conditions_compare_long_integers_exactly() {
         );
     }
 }
+
+#[test]
+fn timestamp_is_compared_with_times_in_any_form() {
+    let holds = |condition: &str, timestamp_us| {
+        let condition = Condition::parse(condition).unwrap();
+        condition.is_met_by(Fields { timestamp_us, ..FIELDS }, br#"{"due":1700000001}"#)
+    };
+    for time in [
+        "1700000000.000001",
+        "1700000000000.001",
+        "1700000000000001",
+        "1700000000000001999",
+        "'1700000000.000001'",
+        "'2023-11-14T23:13:20.000001+01:00'",
+    ] {
+        assert!(holds(&format!("timestamp == {time}"), FIELDS.timestamp_us), "{time}");
+        assert!(holds(&format!("{time} < timestamp"), FIELDS.timestamp_us + 1), "{time}");
+    }
+    assert!(holds("timestamp < $.due && timestamp < 1.8e9", FIELDS.timestamp_us));
+    assert!(
+        holds("timestamp == 5000000 && timestamp == timestamp", 5_000_000),
+        "a counter"
+    );
+}
