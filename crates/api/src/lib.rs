@@ -9,6 +9,7 @@
 //! | [`record`] | a record as JSON, and the three forms of its payload |
 //! | [`list`] | a page of records, and the lines of a streamed list |
 //! | [`children`] | the next level below a topic |
+//! | [`object`] | subtrees as documents, and queries of them |
 //! | [`mod@write`] | answers to writes and deletes |
 //! | [`defaults`] | the default expiry of subtrees |
 //! | [`keep`] | rules that turn messages into values |
@@ -52,6 +53,7 @@ pub mod keep;
 pub mod link;
 pub mod list;
 pub mod messages;
+pub mod object;
 pub mod past;
 pub mod presence;
 pub mod problem;

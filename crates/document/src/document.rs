@@ -48,7 +48,7 @@ pub enum Unreadable {
 
 /// Whether `content_type` names a binary format, in which a short value may be valid UTF-8 by chance. `application/octet-stream` names
 /// none: HTTP clients send it for any body.
-fn is_binary(content_type: &str) -> bool {
+pub(crate) fn is_binary(content_type: &str) -> bool {
     const FORMATS: [&str; 14] = [
         "avro",
         "bson",
@@ -98,10 +98,7 @@ impl<'a> Document<'a> {
             }
             Err(_) => Value::String(text.to_owned()),
         };
-        Ok(Self {
-            text,
-            ..Self::new(fields, payload)
-        })
+        Ok(Self::with_text(fields, payload, text))
     }
 
     /// A document whose payload is parsed already.
@@ -111,6 +108,14 @@ impl<'a> Document<'a> {
             payload,
             text: "",
             spelled: OnceLock::new(),
+        }
+    }
+
+    /// As [`new`](Self::new), with the `text` of the payload.
+    pub(crate) fn with_text(fields: Fields<'a>, payload: Value, text: &'a str) -> Self {
+        Self {
+            text,
+            ..Self::new(fields, payload)
         }
     }
 

@@ -10,6 +10,8 @@
 //! | `scanner` | the tokens of RFC 9535, and syntax errors |
 //! | `path` | selects values from a document |
 //! | `condition` | logical expressions over paths |
+//! | `object` | a subtree as one value |
+//! | [`query`] | the objects that meet a condition, ordered or counted |
 #![cfg_attr(
     not(test),
     deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
@@ -18,12 +20,15 @@
 mod condition;
 mod document;
 pub mod key;
+mod object;
 mod path;
+pub mod query;
 mod scanner;
 mod value;
 
-pub use condition::Condition;
+pub use condition::{Condition, Parameters};
 pub use document::{Document, Fields, Unreadable};
+pub use object::Part;
 pub use path::Path;
 pub use scanner::SyntaxError;
 pub use value::{Value, number};

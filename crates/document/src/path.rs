@@ -68,6 +68,11 @@ impl Path {
         self.after_wildcard.is_some()
     }
 
+    /// `None` if it has a wildcard.
+    pub(crate) fn into_singular(self) -> Option<SingularPath> {
+        self.after_wildcard.is_none().then_some(self.start)
+    }
+
     /// The selected values, in the order of the document. A wildcard visits elements of arrays and values of objects.
     pub fn select<'a>(&self, document: &'a Document<'_>) -> Vec<Cow<'a, Value>> {
         let start = self.start.select(document);

@@ -1,14 +1,18 @@
 //! A parsed condition and its evaluation (RFC 9535 §2.3.5.2). `None` stands for an absent value.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::collections::HashMap;
+use std::mem::discriminant;
 
 use banyan_api::timestamp::parse_date;
 use banyan_core::timestamp::{MICROSECONDS_FROM, parse_timestamp_us};
 
+use super::Parameters;
 use super::regexp::Regexp;
-use crate::path::{SingularPath, descend};
+use crate::object::Object;
+use crate::path::{Selector, SingularPath, descend};
 use crate::{Document, Value};
 
 /// From here on, several integers have the same double.
@@ -29,6 +33,19 @@ pub(super) enum Operand {
     Number(Value, Box<str>),
     Path(SingularPath),
     Length(Box<Operand>),
+    /// `:NAME`.
+    Parameter(Box<str>),
+    /// `age(PATH)`.
+    Age(Vec<Selector>),
+}
+
+/// The input of one evaluation.
+pub(super) struct Scope<'a> {
+    pub document: &'a Document<'a>,
+    /// For a query: the object that `document` is, the parameters, and the time in microseconds.
+    pub query: Option<(Object<'a>, &'a Parameters, u64)>,
+    /// Whether a comparison has met two types, of which neither is `null`.
+    pub has_mismatch: Cell<bool>,
 }
 
 #[derive(Clone, Copy)]
@@ -52,18 +69,25 @@ impl Expression {
         }
     }
 
-    pub fn is_met(&self, document: &Document<'_>) -> bool {
+    pub fn is_met(&self, scope: &Scope<'_>) -> bool {
         match self {
-            Self::Any(parts) => parts.iter().any(|part| part.is_met(document)),
-            Self::All(parts) => parts.iter().all(|part| part.is_met(document)),
-            Self::Not(part) => !part.is_met(document),
-            Self::Exists(path) => path.select(document).is_some(),
+            Self::Any(parts) => parts.iter().any(|part| part.is_met(scope)),
+            Self::All(parts) => parts.iter().all(|part| part.is_met(scope)),
+            Self::Not(part) => !part.is_met(scope),
+            Self::Exists(path) => path.select(scope.document).is_some(),
             Self::Compare(left, operator, right) => {
-                let (one, other) = (left.value_beside(right, document), right.value_beside(left, document));
+                let (left, right) = (left.bound(scope), right.bound(scope));
+                let (one, other) = (left.value_beside(right, scope), right.value_beside(left, scope));
+                if let (Some(one), Some(other)) = (one.as_deref(), other.as_deref())
+                    && discriminant(one) != discriminant(other)
+                    && ![one, other].contains(&&Value::Null)
+                {
+                    scope.has_mismatch.set(true);
+                }
                 if let Some(Value::Number(number)) = one.as_deref()
                     && number.abs() >= ROUNDED_MIN
                     && one == other
-                    && let (Some(left), Some(right)) = (left.digits(document), right.digits(document))
+                    && let (Some(left), Some(right)) = (left.digits(scope), right.digits(scope))
                 {
                     let order = (left.len(), left).cmp(&(right.len(), right));
                     return operator.accepts(if *number < 0.0 { order.reverse() } else { order });
@@ -71,16 +95,24 @@ impl Expression {
                 operator.holds(one.as_deref(), other.as_deref())
             }
             Self::Matches(subject, regexp) => {
-                matches!(subject.value(document).as_deref(), Some(Value::String(text)) if regexp.is_match(text))
+                matches!(subject.value(scope).as_deref(), Some(Value::String(text)) if regexp.is_match(text))
             }
         }
     }
 }
 
 impl Operand {
+    /// The literal of a parameter, and any other operand itself.
+    fn bound<'a>(&'a self, scope: &Scope<'a>) -> &'a Self {
+        match (self, scope.query) {
+            (Self::Parameter(name), Some((_, parameters, _))) => parameters.0.get(name).unwrap_or(self),
+            _ => self,
+        }
+    }
+
     /// The value for a comparison with `other`. Beside `timestamp` it is a time in any form, and becomes microseconds.
-    fn value_beside<'a>(&'a self, other: &Self, document: &'a Document<'_>) -> Option<Cow<'a, Value>> {
-        let value = self.value(document)?;
+    fn value_beside<'a>(&'a self, other: &Self, scope: &'a Scope<'_>) -> Option<Cow<'a, Value>> {
+        let value = self.value(scope)?;
         let is_timestamp = |operand: &Self| matches!(operand, Self::Path(SingularPath::Timestamp));
         if !is_timestamp(other) || is_timestamp(self) {
             return Some(value);
@@ -88,7 +120,7 @@ impl Operand {
         let time_us = match (&*value, self) {
             (Value::String(text), _) => parse_time_us(text),
             // Such a timestamp is a counter, which a client compares with another one that it has read.
-            _ if u128::from(document.fields.timestamp_us) < MICROSECONDS_FROM => None,
+            _ if u128::from(scope.document.fields.timestamp_us) < MICROSECONDS_FROM => None,
             (_, Self::Number(_, text)) if !text.contains(['e', 'E']) => parse_time_us(text),
             (Value::Number(number), _) => parse_time_us(&number.to_string()),
             _ => None,
@@ -97,10 +129,10 @@ impl Operand {
     }
 
     /// The digits of a number that is written as an integer.
-    fn digits<'a>(&'a self, document: &'a Document<'_>) -> Option<&'a str> {
+    fn digits<'a>(&'a self, scope: &'a Scope<'_>) -> Option<&'a str> {
         let text: &str = match self {
             Self::Number(_, text) => text,
-            Self::Path(SingularPath::Payload(selectors)) => match descend(document.spelled()?, selectors)? {
+            Self::Path(SingularPath::Payload(selectors)) => match descend(scope.document.spelled()?, selectors)? {
                 Value::String(text) => text,
                 _ => return None,
             },
@@ -109,12 +141,18 @@ impl Operand {
         Some(text.trim_start_matches('-')).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))
     }
 
-    fn value<'a>(&'a self, document: &'a Document<'_>) -> Option<Cow<'a, Value>> {
-        match self {
+    fn value<'a>(&'a self, scope: &'a Scope<'_>) -> Option<Cow<'a, Value>> {
+        match self.bound(scope) {
             Self::Literal(value) | Self::Number(value, _) => Some(Cow::Borrowed(value)),
-            Self::Path(path) => path.select(document),
+            Self::Parameter(_) => None,
+            Self::Age(selectors) => {
+                let (object, _, now_us) = scope.query?;
+                let newest_us = descend(&scope.document.payload, selectors).and(object.newest_us(selectors))?;
+                Some(Cow::Owned(Value::Number(now_us.saturating_sub(newest_us) as f64 / 1e6)))
+            }
+            Self::Path(path) => path.select(scope.document),
             Self::Length(argument) => {
-                let length = match argument.value(document)?.as_ref() {
+                let length = match argument.value(scope)?.as_ref() {
                     Value::String(text) => text.chars().count(),
                     Value::Array(elements) => elements.len(),
                     Value::Object(members) => members.len(),

@@ -7,17 +7,23 @@
 //! |---|---|
 //! | `parse` | the grammar and its limits |
 //! | `expression` | the parsed form and its evaluation |
+//! | `parameters` | the values of `:NAME` |
 //! | `regexp` | regular expressions (RFC 9485) |
 
 mod expression;
+mod parameters;
 mod parse;
 mod regexp;
 
+use std::cell::Cell;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
-use expression::Expression;
+use expression::{Expression, Scope};
+pub use parameters::Parameters;
+use parse::Parsed;
 
+use crate::object::{Members, Object};
 use crate::{Document, Fields, SyntaxError};
 
 const LARGE_PAYLOAD_BYTES: usize = 16 * 1024;
@@ -26,7 +32,7 @@ const LARGE_PAYLOAD_BYTES: usize = 16 * 1024;
 #[derive(Clone)]
 pub struct Condition {
     text: Arc<str>,
-    expression: Arc<Expression>,
+    parsed: Arc<Parsed>,
 }
 
 impl Condition {
@@ -35,11 +41,41 @@ impl Condition {
     /// # Errors
     /// The text is malformed or exceeds a limit. Unlike in RFC 9535, a regular expression must be a valid string literal.
     pub fn parse(text: &str) -> Result<Self, SyntaxError> {
-        let expression = Arc::new(parse::parse(text)?);
+        Self::parse_of_query(text)?.for_records()
+    }
+
+    /// As [`parse`](Self::parse), and also accepts parameters and `age()`.
+    ///
+    /// # Errors
+    /// As `parse`.
+    pub fn parse_of_query(text: &str) -> Result<Self, SyntaxError> {
         Ok(Self {
+            parsed: Arc::new(parse::parse(text)?),
             text: text.into(),
-            expression,
         })
+    }
+
+    /// This condition, if a record suffices to evaluate it.
+    ///
+    /// # Errors
+    /// It has a parameter or `age()`.
+    pub fn for_records(self) -> Result<Self, SyntaxError> {
+        self.parsed.needs.outside_queries.clone().map_or(Ok(self), Err)
+    }
+
+    /// Whether its result depends on the clock.
+    pub fn has_age(&self) -> bool {
+        self.parsed.needs.has_age
+    }
+
+    /// The name of a parameter that it uses, and that `parameters` lack.
+    pub fn missing_in(&self, parameters: &Parameters) -> Option<&str> {
+        let mut names = self.parsed.needs.parameters.iter();
+        names.find(|name| !parameters.0.contains_key(*name)).map(|name| &**name)
+    }
+
+    pub(crate) fn members(&self) -> &Members {
+        &self.parsed.needs.members
     }
 
     /// Whether parsing `text` may compile a regular expression. Otherwise it takes microseconds.
@@ -49,12 +85,12 @@ impl Condition {
 
     /// Approximate memory of the condition, which its clones share.
     pub fn bytes(&self) -> usize {
-        size_of::<Expression>() * self.text.len().div_ceil(4) + self.expression.regexp_bytes()
+        size_of::<Expression>() * self.text.len().div_ceil(4) + self.parsed.expression.regexp_bytes()
     }
 
     /// Whether a clone of it exists.
     pub fn has_clones(&self) -> bool {
-        Arc::strong_count(&self.expression) > 1
+        Arc::strong_count(&self.parsed) > 1
     }
 
     /// The text as it was written.
@@ -67,7 +103,22 @@ impl Condition {
     /// A path alone tests for presence, also of `false` and `null`. An absent value equals only another absent value, and
     /// `!=` negates `==`. Only two numbers or two strings can be less than each other (§2.3.5.2.2).
     pub fn is_met(&self, document: &Document<'_>) -> bool {
-        self.expression.is_met(document)
+        self.evaluate(document, None).0
+    }
+
+    /// Whether the condition is met, and whether a comparison has met another type. `query` is as in [`Scope`].
+    pub(crate) fn evaluate(
+        &self,
+        document: &Document<'_>,
+        query: Option<(Object<'_>, &Parameters, u64)>,
+    ) -> (bool, bool) {
+        let has_mismatch = Cell::new(false);
+        let scope = Scope {
+            document,
+            query,
+            has_mismatch,
+        };
+        (self.parsed.expression.is_met(&scope), scope.has_mismatch.get())
     }
 
     /// Whether `payload` is a document that meets the condition. A large payload waits until no other one is being tested.

@@ -4,11 +4,12 @@
 //! any     = all *("||" all)
 //! all     = basic *("&&" basic)
 //! basic   = ["!"] ("(" any ")" / path / ("match(" / "search(") operand "," string ")") / operand operator operand
-//! operand = string / number / "true" / "false" / "null" / path / "length(" operand ")"
+//! operand = string / number / "true" / "false" / "null" / path / "length(" operand ")" / "age(" path ")" / ":" name
 //! ```
 
 use super::expression::{Expression, Operand, Operator};
 use super::regexp::{Extent, Regexp};
+use crate::object::Members;
 use crate::path::{SingularPath, skip_wildcard};
 use crate::scanner::Scanner;
 use crate::{SyntaxError, Value};
@@ -32,13 +33,29 @@ const OPERATORS: [(&str, Operator); 6] = [
     (">", Operator::Greater),
 ];
 
-pub(super) fn parse(text: &str) -> Result<Expression, SyntaxError> {
+/// A parsed condition, and what it needs besides a record.
+pub(super) struct Parsed {
+    pub expression: Expression,
+    pub needs: Needs,
+}
+
+#[derive(Default)]
+pub(super) struct Needs {
+    pub members: Members,
+    pub parameters: Vec<Box<str>>,
+    pub has_age: bool,
+    /// The error of this condition outside a query.
+    pub outside_queries: Option<SyntaxError>,
+}
+
+pub(super) fn parse(text: &str) -> Result<Parsed, SyntaxError> {
     let mut parser = Parser {
         scanner: Scanner::new(text)?,
         depth: Budget::new(DEPTH_MAX, "levels of parentheses"),
         paths: Budget::new(PATH_COUNT_MAX, "paths"),
         regexps: Budget::new(REGEXP_COUNT_MAX, "regular expressions"),
         path_comparisons: Budget::new(PATH_COMPARISON_COUNT_MAX, "comparisons of two paths"),
+        needs: Needs::default(),
     };
     let expression = parser.any()?;
     parser.scanner.skip_blanks();
@@ -47,7 +64,8 @@ pub(super) fn parse(text: &str) -> Result<Expression, SyntaxError> {
             .scanner
             .unexpected("comparisons such as `$.a == 1`, joined by `&&` or `||`"));
     }
-    Ok(expression)
+    let needs = parser.needs;
+    Ok(Parsed { expression, needs })
 }
 
 struct Parser<'a> {
@@ -56,6 +74,7 @@ struct Parser<'a> {
     paths: Budget,
     regexps: Budget,
     path_comparisons: Budget,
+    needs: Needs,
 }
 
 impl Parser<'_> {
@@ -136,12 +155,22 @@ impl Parser<'_> {
         let literal = match (self.scanner.name(), self.scanner.peek()) {
             ("", Some('\'' | '"')) => Value::String(self.scanner.string()?),
             ("", Some('-' | '0'..='9')) => return self.number(),
+            ("", Some(':')) => return self.parameter(),
             ("", next) if next != Some('$') => return Err(start.unexpected("a path such as `$.name`, or a value")),
             ("true", _) => Value::Bool(true),
             ("false", _) => Value::Bool(false),
             ("null", _) => Value::Null,
             ("length", _) if self.scanner.accept("(") => {
                 return Ok(Operand::Length(Box::new(self.enclosed(Self::operand)?)));
+            }
+            ("age", _) if self.scanner.accept("(") => {
+                self.require_query(start, "`age()`");
+                self.needs.has_age = true;
+                self.scanner.skip_blanks();
+                return match self.enclosed(Self::path)? {
+                    SingularPath::Payload(selectors) => Ok(Operand::Age(selectors)),
+                    _ => Err(start.error("`age()` takes a path into the object: write `age($)` or `age($.state)`")),
+                };
             }
             (name, Some('(')) => {
                 let remedy = "write `length()` as a value, `match()` or `search()` as a test";
@@ -163,7 +192,29 @@ impl Parser<'_> {
                 .scanner
                 .error("a condition cannot contain a wildcard: write a name or an index"));
         }
+        self.needs.members.add(&path);
         Ok(path)
+    }
+
+    fn parameter(&mut self) -> Result<Operand, SyntaxError> {
+        self.require_query(self.scanner, "a parameter");
+        self.scanner.accept(":");
+        match self.scanner.name() {
+            "" => Err(self.scanner.unexpected("the name of a parameter, as in `:limit`")),
+            name => {
+                self.needs.parameters.push(name.into());
+                Ok(Operand::Parameter(name.into()))
+            }
+        }
+    }
+
+    fn require_query(&mut self, position: Scanner<'_>, construct: &str) {
+        let error = || {
+            position.error(format!(
+                "{construct} is not available here: write it in a query of objects"
+            ))
+        };
+        self.needs.outside_queries.get_or_insert_with(error);
     }
 
     /// Numbers have the grammar of JSON.

@@ -4,6 +4,7 @@ mod conditions;
 mod document;
 mod key;
 mod paths;
+mod queries;
 mod suite;
 
 use std::borrow::Cow;

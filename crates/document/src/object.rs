@@ -1,0 +1,148 @@
+//! Objects: a subtree as one JSON value, nested by the levels of its topics.
+//!
+//! A topic without children is its payload. One with children is a JSON object of those, with its own payload in `.value`.
+
+use std::collections::BTreeSet;
+
+use banyan_api::record::encode_base64;
+
+use crate::document::is_binary;
+use crate::path::{Selector, SingularPath};
+use crate::scanner::BLANKS;
+use crate::{Fields, Value};
+
+const OWN_VALUE: &str = ".value";
+/// The only member of the object that stands for a binary payload.
+const BINARY: &str = ".base64";
+
+/// One topic of an object.
+#[derive(Debug, Clone, Copy)]
+pub struct Part<'a> {
+    /// The fields of its record.
+    pub fields: Fields<'a>,
+    /// Its payload.
+    pub payload: &'a [u8],
+}
+
+/// The topics at and beneath a root.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Object<'a> {
+    /// The length of the root, with which each topic begins.
+    pub root_bytes: usize,
+    /// Invariant: not empty, and in key order, so each topic is followed by its descendants.
+    pub parts: &'a [Part<'a>],
+}
+
+/// The members of an object's first level that some paths read.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Members {
+    is_all: bool,
+    names: BTreeSet<String>,
+}
+
+impl Members {
+    pub const ALL: Self = Self {
+        is_all: true,
+        names: BTreeSet::new(),
+    };
+
+    pub fn add(&mut self, path: &SingularPath) {
+        if let SingularPath::Payload(selectors) = path {
+            match selectors.first() {
+                Some(Selector::Name(name)) => self.add_name(name),
+                Some(Selector::Index(_)) | None => self.is_all = true,
+            }
+        }
+    }
+
+    pub fn add_name(&mut self, name: &str) {
+        self.names.insert(name.to_owned());
+    }
+
+    fn contain(&self, name: &str) -> bool {
+        self.is_all || self.names.contains(name)
+    }
+}
+
+impl<'a> Object<'a> {
+    /// The object with only the `wanted` children. Appends it to `text` too, where numbers keep their digits.
+    pub fn fold(self, wanted: &Members, text: &mut String) -> Value {
+        if let Some(leaf) = self.leaf() {
+            return leaf.fold(text);
+        }
+        let mut members = Vec::new();
+        text.push('{');
+        for (name, child) in self.members().filter(|(name, _)| wanted.contain(name)) {
+            text.push_str(if members.is_empty() { "" } else { "," });
+            push_quoted(name, text);
+            text.push(':');
+            members.push((name.to_owned(), child.fold(&Members::ALL, text)));
+        }
+        text.push('}');
+        Value::Object(members)
+    }
+
+    /// The latest timestamp of the topics at or beneath the path, or that of the topic into whose value the path leads.
+    pub fn newest_us(self, selectors: &[Selector]) -> Option<u64> {
+        match selectors.split_first() {
+            Some((Selector::Name(wanted), rest)) if self.leaf().is_none() => {
+                self.members().find(|(name, _)| name == wanted)?.1.newest_us(rest)
+            }
+            _ => self.newest().map(|part| part.fields.timestamp_us),
+        }
+    }
+
+    /// The part with the latest timestamp.
+    pub fn newest(self) -> Option<&'a Part<'a>> {
+        self.parts.iter().max_by_key(|part| part.fields.timestamp_us)
+    }
+
+    fn leaf(self) -> Option<&'a Part<'a>> {
+        match self.parts {
+            [own] if own.fields.topic.len() == self.root_bytes => Some(own),
+            _ => None,
+        }
+    }
+
+    fn members(self) -> impl Iterator<Item = (&'a str, Self)> {
+        // `None` for the root itself.
+        let level = move |part: &Part<'a>| part.fields.topic.get(self.root_bytes + 1..)?.split('/').next();
+        let groups = self.parts.chunk_by(move |one, other| level(one) == level(other));
+        groups.filter_map(move |parts| {
+            let (name, root_bytes) = match level(parts.first()?) {
+                Some(name) => (name, self.root_bytes + 1 + name.len()),
+                None if self.parts.iter().any(|part| level(part) == Some(OWN_VALUE)) => return None,
+                None => (OWN_VALUE, self.root_bytes),
+            };
+            Some((name, Self { root_bytes, parts }))
+        })
+    }
+}
+
+impl Part<'_> {
+    /// Text that is not JSON becomes a string.
+    fn fold(&self, text: &mut String) -> Value {
+        let readable = str::from_utf8(self.payload).ok();
+        let Some(payload) = readable.filter(|_| !self.fields.content_type.is_some_and(is_binary)) else {
+            let value = Value::Object(vec![(BINARY.to_owned(), Value::String(encode_base64(self.payload)))]);
+            text.push_str(&value.to_string());
+            return value;
+        };
+        let json = payload.strip_prefix('\u{feff}').unwrap_or(payload);
+        if let Ok(value) = Value::parse(json) {
+            // Line ends occur only between tokens, and would break the lines of a stream.
+            text.extend(json.trim_matches(BLANKS).split(['\n', '\r']));
+            return value;
+        }
+        push_quoted(json, text);
+        Value::String(json.to_owned())
+    }
+}
+
+pub(crate) fn push_quoted(string: &str, text: &mut String) {
+    if string.bytes().any(|byte| byte < b' ' || byte == b'"' || byte == b'\\') {
+        text.push_str(&serde_json::to_string(string).unwrap_or_default());
+    } else {
+        text.extend(["\"", string, "\""]);
+    }
+}
