@@ -92,8 +92,14 @@ impl<'a> Output<'a> {
     /// Prints a table.
     #[expect(clippy::needless_pass_by_value, reason = "callers collect the rows for this call")]
     pub(crate) fn table<const N: usize>(&mut self, header: [&str; N], rows: Vec<[String; N]>) -> Result<(), CliError> {
+        self.table_of(&header, &rows)
+    }
+
+    /// Prints a table whose columns depend on its data. Each row is as long as `header`.
+    pub(crate) fn table_of(&mut self, header: &[&str], rows: &[impl AsRef<[String]>]) -> Result<(), CliError> {
+        let rows = Vec::from_iter(rows.iter().map(AsRef::as_ref));
         let is_shown = |column: &usize| header[*column] != TENANT || rows.iter().any(|row| row[*column] != "-");
-        let columns = Vec::from_iter((0..N).filter(is_shown));
+        let columns = Vec::from_iter((0..header.len()).filter(is_shown));
         let mut table = Table::new();
         table
             .load_preset(presets::NOTHING)

@@ -27,6 +27,7 @@ mod patch;
 mod plural;
 mod presence;
 mod put;
+mod query;
 mod quota;
 mod recover;
 mod security;
@@ -82,6 +83,8 @@ pub(crate) enum Command {
     List(list::List),
     /// List the next level below a topic, with the number of topics beneath each
     Children(children::Children),
+    /// Find, order or count subtrees, such as devices, by their values
+    Query(Box<query::Query>),
     /// Send a transaction; exit code 1 if its conditions do not hold
     Txn(txn::Txn),
     /// Keep and show earlier values, and undo changes
@@ -192,6 +195,7 @@ impl Command {
             Self::Patch(patch) => patch.run(client, output),
             Self::List(list) => list.run(client, output),
             Self::Children(children) => children.run(client, output),
+            Self::Query(query) => query.run(client, output),
             Self::Txn(txn) => txn.run(client, output),
             Self::History(history) => history.run(client, output),
             Self::View(view) => view.run(client, output),

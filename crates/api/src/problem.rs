@@ -154,6 +154,8 @@ problem_kinds! {
     TimestampAhead = "timestamp-ahead", 422, "The timestamp is too far ahead";
     /// The idempotency key was sent with another request in the last ten minutes.
     KeyReused = "key-reused", 422, "The idempotency key belongs to another request";
+    /// An object, the result or the time of a query exceeds its limit.
+    QueryTooLarge = "query-too-large", 422, "The query exceeds a limit";
     /// The node has tried the broker of a source without success. Nothing was changed.
     BrokerFailed = "broker-failed", 422, "The broker of the source does not work";
     /// The node has tried the target of a sink without success. Nothing was changed.

@@ -56,8 +56,17 @@ impl Conditions {
     /// # Errors
     /// See [`ConditionError`].
     pub async fn parse(&self, text: &str, client: &impl PartyMember) -> Result<Condition, ConditionError> {
+        let condition = self.parse_of_query(text, client).await?;
+        condition.for_records().map_err(ConditionError::Invalid)
+    }
+
+    /// The same for the condition of a query of objects.
+    ///
+    /// # Errors
+    /// See [`ConditionError`].
+    pub async fn parse_of_query(&self, text: &str, client: &impl PartyMember) -> Result<Condition, ConditionError> {
         if !Condition::may_compile(text) {
-            return Condition::parse(text).map_err(ConditionError::Invalid);
+            return Condition::parse_of_query(text).map_err(ConditionError::Invalid);
         }
         let known = || self.compiled.lock().by_text.get(text).cloned();
         if let Some(condition) = known() {
@@ -72,7 +81,7 @@ impl Conditions {
         blocking::run(move || {
             // Held by the thread, which continues if the client disconnects.
             let _turn = turn;
-            let condition = Condition::parse(&text).map_err(ConditionError::Invalid)?;
+            let condition = Condition::parse_of_query(&text).map_err(ConditionError::Invalid)?;
             compiled.lock().insert(text, condition)
         })
         .await

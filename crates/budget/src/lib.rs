@@ -50,6 +50,8 @@ pub struct Budgets {
     pub pages: Turns,
     /// The same for feeds and subscriptions, so that they do not wait for long searches.
     pub feeds: Turns,
+    /// For queries of objects that take longer than a page, and hold their results meanwhile.
+    pub queries: Slots,
     /// Parses `where`.
     pub conditions: Conditions,
     reads: Turns,
@@ -65,6 +67,7 @@ impl Default for Budgets {
             parameters: Budget::new(BYTES_MAX),
             pages: Turns::new(turns),
             feeds: Turns::new(turns),
+            queries: Slots::new(2 * turns),
             conditions: Conditions::default(),
             reads: Turns::new(1),
             stalled_log: LogLimit::default(),

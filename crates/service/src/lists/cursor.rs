@@ -127,6 +127,11 @@ impl Cursor {
         &self.position.listing
     }
 
+    /// Whether it continues after a whole branch of so many levels.
+    pub(super) fn is_after_branch(&self, levels: u16) -> bool {
+        self.position.branch_levels == levels
+    }
+
     fn read(text: &str) -> Option<(Self, Option<String>)> {
         let bytes = banyan_api::record::decode_base64url(text)?;
         let (body, checksum) = bytes.split_last_chunk::<4>()?;

@@ -11,6 +11,7 @@
 //! | `remote` | pages requested by and from other nodes |
 //! | `search` | topics whose name or value contains a text, or that meet a condition |
 //! | `children` | the next level below a topic |
+//! | `objects` | queries of subtrees |
 //! | `node_topics` | topics beneath `$SYS`, which are not part of the state |
 //! | this one | [`List`] |
 //!
@@ -23,6 +24,7 @@
 mod children;
 mod cursor;
 mod node_topics;
+mod objects;
 mod page;
 mod remote;
 mod search;
@@ -44,6 +46,7 @@ use banyan_security::{Access, Readable};
 pub use self::children::{Child, Children};
 use self::cursor::{ANY_NODE, ListPosition};
 pub use self::cursor::{Cursor, Listing};
+pub use self::objects::{QueryError, Roots};
 use self::page::LocalPages;
 pub use self::page::{PAGE_BYTES_MAX, Page, Row, row_bytes};
 pub(crate) use self::remote::PAGE;

@@ -1,4 +1,4 @@
-//! Query parameters: percent-decoded once, each name at most once except for the filters of a feed.
+//! Query parameters: percent-decoded once, each name at most once except for the one that a route repeats.
 //! Unknown names are refused, so that a misspelt `fliter=` does not list everything.
 //!
 //! A `+` is a space, as in HTML forms, with one exception: a whole level `+` of `filter` is MQTT's wildcard, since
@@ -25,8 +25,8 @@ use serde_json::{Map, Value};
 
 use super::failure::Failure;
 
-/// Largest number of filters of a feed.
-const FILTERS_MAX: usize = 32;
+/// How often a repeatable parameter may be given.
+const REPETITIONS_MAX: usize = 32;
 
 /// Longest text to search for, bytes.
 const NEEDLE_BYTES_MAX: usize = 256;
@@ -38,12 +38,7 @@ pub(crate) struct Query(Vec<(String, String)>);
 impl Query {
     /// Parses the part of the URI after `?`.
     pub(crate) fn parse(raw: Option<&str>, allowed: &[&str]) -> Result<Self, Failure> {
-        Self::parse_up_to(raw, allowed, 1)
-    }
-
-    /// As [`parse`](Self::parse), but `filter` may be repeated.
-    pub(crate) fn parse_with_filters(raw: Option<&str>, allowed: &[&str]) -> Result<Self, Failure> {
-        Self::parse_up_to(raw, allowed, FILTERS_MAX)
+        Self::parse_repeating(raw, allowed, None)
     }
 
     /// Accepts any names, as CouchDB does. There the topic filter has the name `topic`.
@@ -52,7 +47,12 @@ impl Query {
         pairs.collect::<Result<_, _>>().map(Self)
     }
 
-    fn parse_up_to(raw: Option<&str>, allowed: &[&str], filters_max: usize) -> Result<Self, Failure> {
+    /// As [`parse`](Self::parse), and accepts the name `repeated` several times.
+    pub(crate) fn parse_repeating(
+        raw: Option<&str>,
+        allowed: &[&str],
+        repeated: Option<&str>,
+    ) -> Result<Self, Failure> {
         let mut pairs: Vec<(String, String)> = Vec::new();
         for (name, value) in split(raw) {
             if !allowed.contains(&name) {
@@ -67,7 +67,7 @@ impl Query {
                     format_args!("unknown parameter. Known: {known}."),
                 ));
             }
-            let count_max = if name == "filter" { filters_max } else { 1 };
+            let count_max = if Some(name) == repeated { REPETITIONS_MAX } else { 1 };
             if pairs.iter().filter(|(other, _)| other == name).count() == count_max {
                 return Err(match count_max {
                     1 => Failure::parameter(name, "given twice; give it once."),
@@ -233,9 +233,14 @@ impl Query {
 
     /// The distinct values of `filter`, sorted, so that their order has no effect on cursors.
     pub(crate) fn filters(&self) -> Result<Vec<TopicFilter>, Failure> {
-        let given = self.0.iter().filter(|(name, _)| name == "filter");
-        let filters: Result<BTreeSet<_>, _> = given.map(|(_, text)| TopicFilter::parse(text)).collect();
+        let filters: Result<BTreeSet<_>, _> = self.all("filter").map(TopicFilter::parse).collect();
         Ok(filters?.into_iter().collect())
+    }
+
+    /// The values of a repeatable parameter.
+    pub(crate) fn all(&self, name: &str) -> impl Iterator<Item = &str> {
+        let given = self.0.iter().filter(move |(other, _)| other == name);
+        given.map(|(_, value)| value.as_str())
     }
 
     /// The parameter `filter`.

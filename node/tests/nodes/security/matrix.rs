@@ -126,6 +126,8 @@ const REQUESTS: &[Request] = &[
     to("DELETE", "/v1/defaults/{*topic}").at("/v1/defaults/plant"),
     to("GET", "/v1/children").at("/v1/children?topic=plant"),
     to("GET", "/v1/children/{*topic}").at("/v1/children/plant"),
+    to("GET", "/v1/objects").at("/v1/objects?filter=plant/%2B"),
+    to("GET", "/v1/objects/{*topic}").at("/v1/objects/plant"),
     to("PUT", "/v1/histories/{name}")
         .at("/v1/histories/all?force=true")
         .with(r##"{"filter":"#"}"##),

@@ -59,6 +59,7 @@ mod login_service;
 mod matrix;
 mod mistakes;
 mod neighbours;
+mod objects;
 mod passwords;
 mod program;
 mod rebinding;

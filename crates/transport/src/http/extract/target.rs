@@ -26,8 +26,8 @@ pub(in crate::http) struct TargetSyntax {
     takes_rest: bool,
     /// The names of the query parameters.
     parameters: Vec<&'static str>,
-    /// Whether the parameter `filter` may be repeated.
-    repeats_filter: bool,
+    /// The one that may be repeated.
+    repeated: Option<&'static str>,
 }
 
 impl TargetSyntax {
@@ -38,13 +38,13 @@ impl TargetSyntax {
             prefix,
             takes_rest: placeholder.starts_with('*'),
             parameters: Vec::new(),
-            repeats_filter: false,
+            repeated: None,
         }
     }
 
     pub(in crate::http) fn set_parameters(&mut self, description: &Description) {
         self.parameters = description.names_in("query");
-        self.repeats_filter = description.repeats("filter");
+        self.repeated = self.parameters.iter().copied().find(|name| description.repeats(name));
     }
 
     pub(in crate::http) fn has_parameters(&self) -> bool {
@@ -57,10 +57,7 @@ impl TargetSyntax {
     }
 
     fn query_among(&self, uri: &Uri, allowed: &[&str]) -> Result<Query, Failure> {
-        match self.repeats_filter {
-            true => Query::parse_with_filters(uri.query(), allowed),
-            false => Query::parse(uri.query(), allowed),
-        }
+        Query::parse_repeating(uri.query(), allowed, self.repeated)
     }
 }
 

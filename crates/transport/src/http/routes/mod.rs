@@ -2,7 +2,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `sources`, `security`, `cluster`, `groups` | the parts of the table |
+//! | `reads`, `objects`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `sources`, `security`, `cluster`, `groups` | the parts of the table |
 //! | `input` | refuses or names the input that a route does not take |
 //! | `parameters` | parameters and headers that several routes have |
 
@@ -11,6 +11,7 @@ mod groups;
 mod history;
 mod input;
 mod keeps;
+mod objects;
 mod parameters;
 mod reads;
 mod security;
@@ -205,9 +206,10 @@ impl Checks {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 15] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 16] {
     [
         ("reads", reads::topics()),
+        ("objects", objects::routes()),
         ("feeds", reads::feeds()),
         ("writes", writes::topics()),
         ("defaults", writes::defaults()),

@@ -43,7 +43,7 @@ const PAYLOADS: &[Parameter] = &[
     JSON,
 ];
 
-const AS_OF: &[Parameter] = &[
+pub(super) const AS_OF: &[Parameter] = &[
     query(
         "as_of",
         Number,

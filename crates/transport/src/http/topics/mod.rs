@@ -7,6 +7,7 @@
 //! | `list` | lists by filter, prefix and range; counting |
 //! | `ndjson` | lists as a stream in constant memory |
 //! | `children` | the next level below a topic |
+//! | `objects` | subtrees as documents, and queries of them |
 //! | `moment` | `as_of` and `as_of_time` of these reads |
 //! | `delete_filter` | delete by filter |
 //! | `node_topics` | topics beneath `$SYS` |
@@ -24,6 +25,7 @@ pub(super) mod list;
 mod moment;
 pub(super) mod ndjson;
 pub(super) mod node_topics;
+pub(super) mod objects;
 pub(super) mod patch;
 pub(super) mod publish;
 pub(super) mod quotas;

@@ -8,7 +8,7 @@ use banyan_core::topic::{TopicFilterError, TopicNameError};
 use banyan_outbound::spool::SpoolError;
 use banyan_service::ReadError;
 use banyan_service::documents::ReviseError;
-use banyan_service::lists::ListError;
+use banyan_service::lists::{ListError, QueryError};
 use banyan_service::past::{PageError, horizon};
 
 use super::{Failure, sentence};
@@ -79,6 +79,21 @@ impl From<ListError> for Failure {
                 "The node that holds this cursor returned an invalid response.",
             ),
             ListError::Storage(error) => error.into(),
+        }
+    }
+}
+
+impl From<QueryError> for Failure {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::List(error) => error.into(),
+            QueryError::Busy(_) => Self::new(
+                ProblemKind::TooManyRequests,
+                "This node is busy with other queries. Send fewer at a time, try again soon, or use another node.",
+            ),
+            QueryError::Result(_) | QueryError::Object(_) | QueryError::Time => {
+                Self::new(ProblemKind::QueryTooLarge, format!("It has no result: {error}."))
+            }
         }
     }
 }

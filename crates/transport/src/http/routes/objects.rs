@@ -1,0 +1,59 @@
+//! The routes that read subtrees as documents.
+
+use banyan_api::list::LIMIT_MAX;
+use banyan_api::object::{ObjectAt, ObjectPage};
+use banyan_api::problem::ProblemKind::*;
+use banyan_api::schema::TopicFilter;
+
+use super::parameters::*;
+use super::reads::AS_OF;
+use super::{GET, Route, route};
+use crate::http::access::Needs::ByHandler;
+use crate::http::openapi::Values::{Between, Flag, Like, OneOf, Text};
+use crate::http::openapi::{Description, Parameter, call, query, schema};
+use crate::http::topics::objects;
+
+const SELECT: Parameter = query(
+    "select",
+    Like(schema::<Vec<String>>),
+    "Up to 32 paths such as `$.state.battery`. Only these are returned, in the shape of the object.",
+)
+.repeatable();
+
+#[rustfmt::skip] // one line a row
+const QUESTION: &[Parameter] = &[
+    query("filter", Like(schema::<TopicFilter>), "The roots of the objects: an MQTT topic filter without `#`.").required(),
+    query("where", Text, "A condition such as `$.state.battery < :limit && age($.state) > 3600`."),
+    query("params", Text, "A JSON object with the value of each `:name` in the condition."),
+    query("order_by", Text, "A path. Objects that lack it come last. By default, objects are ordered by topic."),
+    query("order", OneOf(&["asc", "desc"]), "With `order_by`; ascending by default."),
+    query("limit", Between(1, LIMIT_MAX as u64), "The most objects; 1,000 by default."),
+    query("count", Flag, "Only counts the objects."),
+    query("group_by", Text, "A path. Counts the objects for each of its values."),
+    query("total", Text, "A path. Adds the sum, minimum and maximum of its numbers to each group."),
+    query("cursor", Text, "The `next` of the previous page. Repeat the other parameters beside it."),
+];
+
+pub(super) fn routes() -> Vec<Route> {
+    let reading = |description: Description| {
+        description
+            .with(&[SELECT])
+            .with(CONSISTENCY)
+            .with(AS_OF)
+            .sets(&[STALENESS])
+            .fails(&[QueryTooLarge, NoHistory, HistoryTooOld])
+    };
+    let find = call("query_objects", "Find, order or count subtrees by their values")
+        .explained("The result is that of one revision, and has only the topics that the caller may read.")
+        .with(QUESTION)
+        .returns::<ObjectPage>()
+        .fails(&[InvalidFilter, InvalidCursor, CursorExpired]);
+    let get = call("get_object", "Read a subtree as one JSON document")
+        .with(&[TOPIC])
+        .returns::<ObjectAt>()
+        .fails(&[InvalidTopic, TopicNotFound]);
+    vec![
+        route(GET, "/v1/objects", ByHandler, objects::find).is(reading(find)),
+        route(GET, "/v1/objects/{*topic}", ByHandler, objects::get).is(reading(get)),
+    ]
+}

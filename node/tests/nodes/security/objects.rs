@@ -1,0 +1,311 @@
+//! Objects and their queries, mostly as a customer with narrow rights.
+
+use std::collections::BTreeMap;
+
+use banyan_api::url::encode;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use serde_json::{Value, json};
+
+use super::{ADMIN, Answer, By, Node, add_token, add_user, ask, get, put, secured};
+
+/// A node with a fleet, and the token of a user who may read that of Berlin, except its secrets.
+fn fleet() -> (Node, String) {
+    let node = secured();
+    put(&node, ADMIN, "/v1/histories/fleet", &json!({ "filter": "fleet/#" })).ok();
+    for (device, battery, is_online, desired) in [
+        ("berlin/v1", json!(15), false, 1),
+        ("berlin/v2", json!(80), true, 2),
+        ("berlin/v3", json!(5), false, 1),
+        ("berlin/v4", json!("7"), false, 1),
+        ("paris/v5", json!(1), false, 2),
+    ] {
+        for (name, value) in [
+            ("state", json!({ "battery": battery, "interval": 1 })),
+            ("presence", json!({ "online": is_online })),
+            ("desired", json!({ "interval": desired })),
+            ("secret", json!(1)),
+        ] {
+            publish(&node, &[(format!("fleet/{device}/{name}"), value)]);
+        }
+    }
+    let rules = ["state", "presence", "desired"].map(|name| format!("allow read fleet/berlin/+/{name}"));
+    add_user(&node, "ann", &rules.each_ref().map(String::as_str));
+    let token = token_of(&node, "ann");
+    (node, token)
+}
+
+fn token_of(node: &Node, user: &str) -> String {
+    add_token(node, user, json!({ "rules": ["allow read #"] })).1
+}
+
+fn publish(node: &Node, values: &[(String, Value)]) {
+    for chunk in values.chunks(250) {
+        let messages = chunk
+            .iter()
+            .map(|(topic, json)| json!({ "topic": topic, "json": json, "retain": true }));
+        ask(node, ADMIN, "POST", "/v1/publish", &[], &messages.collect()).ok();
+    }
+}
+
+fn query(node: &Node, by: By<'_>, parameters: &[(&str, &str)]) -> Answer {
+    let pairs = Vec::from_iter(
+        parameters
+            .iter()
+            .map(|(name, value)| format!("{name}={}", encode(value))),
+    );
+    get(node, by, &format!("/v1/objects?{}", pairs.join("&")))
+}
+
+#[track_caller]
+fn body(answer: &Answer) -> Value {
+    assert_eq!(answer.status, 200, "{answer:?}");
+    answer.json()
+}
+
+fn roots(page: &Value) -> Vec<&str> {
+    Vec::from_iter(
+        page["items"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|item| item["topic"].as_str().unwrap()),
+    )
+}
+
+#[test]
+fn a_customer_asks_about_its_own_devices() {
+    let (node, token) = fleet();
+    let ann = By::Token(&token);
+    let object = body(&get(&node, ann, "/v1/objects/fleet/berlin/v2"));
+    let whole = json!({ "desired": { "interval": 2 }, "presence": { "online": true }, "state": { "battery": 80, "interval": 1 } });
+    assert_eq!((&object["topic"], &object["json"]), (&json!("fleet/berlin/v2"), &whole));
+    get(&node, ann, "/v1/objects/fleet/berlin/v9").problem(404);
+    get(&node, ann, "/v1/objects/fleet/paris/v5").problem(404);
+
+    let find = |parameters: &[_]| body(&query(&node, ann, &[&[("filter", "fleet/+/+")], parameters].concat()));
+    let low = find(&[
+        ("where", "$.state.battery < :limit && $.presence.online == false"),
+        ("params", r#"{"limit":20}"#),
+        ("order_by", "$.state.battery"),
+        ("select", "$.state.battery"),
+        ("select", "$.secret"),
+    ]);
+    assert_eq!(
+        (roots(&low), &low["mismatched"]),
+        (vec!["fleet/berlin/v3", "fleet/berlin/v1"], &json!(1))
+    );
+    assert_eq!(low["items"][0]["json"], json!({ "state": { "battery": 5 } }));
+    assert_eq!(
+        roots(&find(&[("where", "$.desired.interval != $.state.interval")])),
+        ["fleet/berlin/v2"]
+    );
+    assert_eq!(find(&[("count", "true")])["count"], 4);
+    assert_eq!(
+        find(&[("count", "true"), ("where", "$.secret || age($.secret) >= 0")])["count"],
+        0
+    );
+    assert_eq!(
+        find(&[("group_by", "topic[1]"), ("total", "$.state.battery")])["groups"],
+        json!([{ "key": "berlin", "count": 4, "sum": 100, "min": 5, "max": 80 }])
+    );
+
+    let now_s = node.service().log_time_us() / 1_000_000;
+    let old = json!([{ "topic": "fleet/berlin/v0/state", "json": {}, "retain": true, "timestamp": now_s - 7_200 }]);
+    ask(&node, ADMIN, "POST", "/v1/publish", &[], &old).ok();
+    for silent in ["age($.state) > 3600", &format!("timestamp < {}", now_s - 3_600)] {
+        assert_eq!(
+            roots(&body(&query(&node, ann, &[("filter", "fleet/+/+"), ("where", silent)]))),
+            ["fleet/berlin/v0"]
+        );
+    }
+    let then = low["revision"].to_string();
+    let earlier = query(
+        &node,
+        ann,
+        &[("filter", "fleet/+/+"), ("count", "true"), ("as_of", &then)],
+    );
+    assert_eq!(body(&earlier)["count"], 4);
+}
+
+#[test]
+fn the_command_prints_columns_groups_and_warnings() {
+    let (node, token) = fleet();
+    let run = |line: &str| {
+        let endpoint = format!("http://{}", node.server().http_addresses()[0]);
+        let line = format!("--token {token} query fleet/+/+ {line}");
+        let ran = banyan_testing::banyanctl::run_with_input(&endpoint, line.split(' '), "");
+        ran.show(&line);
+        assert_eq!(ran.code, 0);
+        ran
+    };
+    let low = run(
+        "--where $.state.battery<:max --param max=20 --order-by $.state.battery --reverse --select $.state.battery --select $.presence",
+    );
+    assert_eq!(
+        low.stdout,
+        "TOPIC            $.state.battery  $.presence.online\n\
+         fleet/berlin/v1  15               false\n\
+         fleet/berlin/v3  5                false\n"
+    );
+    assert!(low.stderr.contains("in 1 object, a value has another type"));
+    assert_eq!(run("--count").stdout, "4\n");
+    assert_eq!(
+        run("--group-by $.presence.online").stdout,
+        "KEY    COUNT\nfalse  3\ntrue   1\n"
+    );
+}
+
+#[test]
+fn mistakes_and_limits_are_explained() {
+    let (node, _) = fleet();
+    let large = Vec::from_iter((0..3).map(|index| (format!("large/one/{index}"), json!("x".repeat(400_000)))));
+    large.chunks(1).for_each(|value| publish(&node, value));
+    let of_list = body(&get(&node, ADMIN, "/v1/topics?filter=fleet/%2B/%2B/%23&limit=1"))["next"].clone();
+    for (filter, more, status, advice) in [
+        ("fleet/#", &[][..], 400, "without `#`"),
+        (
+            "fleet/+/+",
+            &[("where", "$.a < :limit")],
+            400,
+            "add a value for `limit`",
+        ),
+        ("fleet/+/+", &[("params", r#"{"a":[1]}"#)], 400, "a string, a number"),
+        ("fleet/+/+", &[("select", "battery")], 400, "$.battery"),
+        ("fleet/+/+", &[("order_by", "$.a[*]")], 400, "without a wildcard"),
+        ("fleet/+/+", &[("order", "desc")], 400, "add order_by"),
+        (
+            "fleet/+/+",
+            &[("count", "true"), ("limit", "1")],
+            400,
+            "cannot be combined",
+        ),
+        (
+            "fleet/+/+",
+            &[("where", "age($) > 1"), ("as_of", "1")],
+            400,
+            "as_of_time",
+        ),
+        (
+            "fleet/+/+",
+            &[("cursor", of_list.as_str().unwrap())],
+            400,
+            "another query",
+        ),
+        ("large/+", &[], 422, "`large/one` has more than 1 MiB"),
+    ] {
+        let detail = query(&node, ADMIN, &[&[("filter", filter)], more].concat())
+            .problem(status)
+            .1;
+        assert!(detail.contains(advice), "{detail}");
+    }
+    let outside = get(&node, ADMIN, &format!("/v1/topics?where={}", encode("age($) > 1")));
+    assert!(outside.problem(400).1.contains("query of objects"));
+}
+
+#[test]
+fn long_queries_need_a_slot_and_short_ones_do_not() {
+    let (node, token) = fleet();
+    publish(
+        &node,
+        &Vec::from_iter((0..3_000).map(|index| (format!("many/{index}/a"), json!("x".repeat(1_000))))),
+    );
+    let count = |by, filter| query(&node, by, &[("filter", filter), ("count", "true")]);
+    add_user(&node, "bob", &["allow read many/#"]);
+    let bobs = token_of(&node, "bob");
+    assert_eq!(body(&count(By::Token(&bobs), "many/+"))["count"], 3_000);
+    let slots = &node.service().budgets().queries;
+    let parties = (0..100)
+        .flat_map(|party| [party; 40])
+        .map(banyan_runtime::party::Party::Client);
+    let taken = Vec::from_iter(parties.filter_map(|party| slots.try_take(&party)));
+    assert!(
+        count(By::Token(&bobs), "many/+")
+            .problem(429)
+            .1
+            .contains("fewer at a time")
+    );
+    assert_eq!(body(&count(By::Token(&token), "fleet/+/+"))["count"], 4);
+    drop(taken);
+    assert_eq!(body(&count(By::Token(&bobs), "many/+"))["count"], 3_000);
+}
+
+/// A plain fold of `values` by the second level of their topics. Those are leaves.
+fn folded(values: &Value) -> BTreeMap<String, Value> {
+    let mut objects = BTreeMap::new();
+    for item in values["items"].as_array().unwrap() {
+        let levels = Vec::from_iter(item["topic"].as_str().unwrap().split('/'));
+        let object = objects.entry(levels[..2].join("/")).or_insert(Value::Null);
+        let place = levels[2..].iter().fold(object, |value, level| &mut value[level]);
+        *place = serde_json::from_str(item["payload"].as_str().unwrap()).unwrap();
+    }
+    objects
+}
+
+#[test]
+fn any_query_equals_a_fold_filter_and_sort_of_the_list() {
+    const LEAVES: [&str; 4] = ["a", "b/x", "b/y", "c"];
+    let (node, mut random) = (secured(), StdRng::seed_from_u64(85));
+    // More topics than one chunk has, so objects span two.
+    let topics = (0..900).flat_map(|device| LEAVES.map(|leaf| format!("d/{device:03}/{leaf}")));
+    let values = topics.filter_map(|topic| {
+        random
+            .random_bool(0.8)
+            .then(|| (topic, json!(random.random_range(0..9))))
+    });
+    publish(&node, &Vec::from_iter(values));
+    for user in 0..6 {
+        let some = LEAVES
+            .iter()
+            .filter(|_| random.random_bool(0.7))
+            .map(|leaf| format!("allow read d/+/{leaf}"));
+        let rules = Vec::from_iter(some.chain([format!("allow read d/00{user}/#")]));
+        add_user(
+            &node,
+            &format!("u{user}"),
+            &Vec::from_iter(rules.iter().map(String::as_str)),
+        );
+        let token = token_of(&node, &format!("u{user}"));
+        let objects = folded(&body(&get(
+            &node,
+            By::Token(&token),
+            "/v1/topics?filter=d/%23&limit=10000&json=false",
+        )));
+        for _ in 0..8 {
+            let [tested, ordered] = [(); 2].map(|()| *LEAVES.choose(&mut random).unwrap());
+            let (bound, limit, is_descending) = (
+                random.random_range(0..9),
+                random.random_range(100..400),
+                random.random(),
+            );
+            let at = |object: &Value, leaf: &str| object.pointer(&format!("/{leaf}")).and_then(Value::as_i64);
+            let matches = objects
+                .iter()
+                .filter(|(_, object)| at(object, tested).is_none_or(|value| value >= bound));
+            let mut expected = Vec::from_iter(matches.map(|(topic, json)| json!({ "topic": topic, "json": json })));
+
+            let path = |leaf: &str| format!("$.{}", leaf.replace('/', "."));
+            let (condition, limit_text) = (format!("!({} < {bound})", path(tested)), limit.to_string());
+            let common = [("filter", "d/+"), ("where", condition.as_str()), ("limit", &limit_text)];
+            let ask = |more: &[(&str, &str)]| body(&query(&node, By::Token(&token), &[&common[..], more].concat()));
+            let mut pages = vec![ask(&[])];
+            while let Some(cursor) = pages.last().unwrap()["next"].as_str() {
+                pages.push(ask(&[("cursor", cursor)]));
+            }
+            let items = pages.iter().flat_map(|page| page["items"].as_array().unwrap());
+            assert!(items.eq(&expected), "{rules:?} {condition}");
+
+            let first = ask(&[
+                ("order_by", &path(ordered)),
+                ("order", if is_descending { "desc" } else { "asc" }),
+            ]);
+            assert_eq!(first["count"], expected.len());
+            expected.sort_by_key(|item| {
+                at(&item["json"], ordered).map_or(99, |value| if is_descending { -value } else { value })
+            });
+            expected.truncate(limit);
+            assert_eq!(first["items"], json!(expected), "{rules:?} {condition} {ordered}");
+        }
+    }
+}
