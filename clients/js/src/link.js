@@ -22,6 +22,12 @@ const REDIRECTED = [0x9c, 0x9d]
 
 export const randomName = () => crypto.getRandomValues(new Uint32Array(4)).join('-')
 
+/**
+ * An identifier for a connection whose program has chosen none. With this ending, it has no presence.
+ * @param {string} kind
+ */
+export const unnamedClientId = (kind) => `${kind}-${randomName()}-banyan-unnamed`
+
 /** @extends {Emitter<{ state: DatabaseState, message: IPublishPacket, disconnect: Disconnect }>} */
 export class Link extends Emitter {
   /** @type {DatabaseState} */
@@ -40,7 +46,7 @@ export class Link extends Emitter {
   #options
   #worker
   #addresses
-  #clientId = `live-${randomName()}`
+  #clientId = unnamedClientId('live')
   /** Counts attempts to connect, and the signs of life of ended connections. */
   #activity = 0
   /**

@@ -6,7 +6,7 @@
 
 import { within } from './deadline.js'
 import { check, IMPLEMENTATION_SPECIFIC, refusalOf, Refused } from './errors.js'
-import { Link, randomName } from './link.js'
+import { Link, unnamedClientId } from './link.js'
 import { takeOptions } from './options.js'
 import { annotation, ATTEMPT, ATTEMPTS_MAX, countOf, draftOf, KEY, PROBLEM, servedOf } from './records.js'
 import { Emitter } from './signals.js'
@@ -105,7 +105,7 @@ export class Service extends Emitter {
     this.#concurrency = concurrency
     this.#retry = retry
     this.#isRedelivered = Boolean(group || session)
-    const mqtt = { ...parts.options.mqtt, will: undefined, clientId: session ?? `serve-${randomName()}` }
+    const mqtt = { ...parts.options.mqtt, will: undefined, clientId: session ?? unnamedClientId('serve') }
     const worker = {
       receiveMaximum: Math.max(UNACKNOWLEDGED_MIN, 2 * concurrency),
       sessionExpiryInterval: session ? FOR_EVER_S : 0,

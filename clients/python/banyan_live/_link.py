@@ -109,7 +109,8 @@ class Link:
         self.messages = Signal[Received]()
         self.disconnects = Signal[Disconnect]()
         self._options, self._worker = options, worker
-        self._client_id = options.get("client_id") or f"live-{secrets.token_hex(12)}"
+        # With this ending, a connection has no presence.
+        self._client_id = options.get("client_id") or f"live-{secrets.token_hex(12)}-banyan-unnamed"
         self._problems: dict[str, str] = {}
         self._attempts = 0
         self._patience = 1

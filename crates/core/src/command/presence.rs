@@ -28,18 +28,10 @@ pub struct Presence {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetPresence(pub Option<Presence>);
 
-fn is_hexadecimal(text: &str, digit_count: usize) -> bool {
-    text.len() == digit_count && text.bytes().all(|byte| byte.is_ascii_hexdigit())
-}
-
-/// Whether one of Banyan's libraries has drawn this identifier, because its program has chosen none: `live-`, and then 24 hexadecimal
-/// digits (Python) or four random numbers of 32 bits (JavaScript).
+/// Whether one of Banyan's libraries has drawn this identifier, because its program has chosen none. The mark is at the end, because a
+/// user may be limited to identifiers that begin with the libraries' `live-`.
 pub(crate) fn is_of_library(client_id: &[u8]) -> bool {
-    let name = str::from_utf8(client_id).map_or("", |text| Qualified::of(text).name);
-    name.strip_prefix("live-").is_some_and(|rest| {
-        let is_number = |part: &str| part.parse::<u32>().is_ok_and(|number| number.to_string() == part);
-        is_hexadecimal(rest, 24) || rest.len() >= 28 && rest.split('-').count() == 4 && rest.split('-').all(is_number)
-    })
+    client_id.ends_with(b"-banyan-unnamed")
 }
 
 impl Presence {
@@ -75,9 +67,8 @@ impl Presence {
     #[must_use]
     pub fn topic_of(&self, client_id: &[u8], user: &Subject) -> Option<TopicName> {
         let Qualified { tenant, name } = Qualified::of(str::from_utf8(client_id).ok()?);
-        let is_assigned = name
-            .strip_prefix(ASSIGNED_CLIENT_ID_PREFIX)
-            .is_some_and(|rest| is_hexadecimal(rest, 16));
+        let is_nonce = |rest: &str| rest.len() == 16 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let is_assigned = name.strip_prefix(ASSIGNED_CLIENT_ID_PREFIX).is_some_and(is_nonce);
         let level = TopicName::encode_level(name);
         let client = tenant.map_or_else(|| level.to_string(), |tenant| format!("{tenant}/{level}"));
         let levels = self.topic.levels().map(|level| match Placeholder::parse(level) {

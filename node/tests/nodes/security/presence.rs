@@ -97,15 +97,12 @@ fn no_topic_stays_online_after_a_move_a_deletion_or_another_template() {
 
 #[test]
 fn identifiers_that_a_library_has_drawn_have_no_presence() {
-    for (template, topic) in [("presence/%c", "presence/live-1-2-3-4"), ("presence/%u", "presence/v2")] {
+    let chosen = "live-0123456789abcdef01234567";
+    for (template, level) in [("presence/%c", chosen), ("presence/%u", "v2")] {
         let node = fleet(template);
-        let drawn = [
-            "live-0123456789abcdef01234567",
-            "live-4294967295-310000000-2700000000-99999999",
-        ];
-        drawn.into_iter().for_each(|id| connect(&node, id, "v1").disconnect());
-        let _chosen = connect(&node, "live-1-2-3-4", "v2");
-        assert_eq!(online(&node, ADMIN, 1), json!({ topic: true }));
+        connect(&node, &format!("{chosen}-banyan-unnamed"), "v1").disconnect();
+        let _chosen = connect(&node, chosen, "v2");
+        assert_eq!(online(&node, ADMIN, 1), json!({ format!("presence/{level}"): true }));
     }
 }
 
