@@ -1,22 +1,21 @@
 """A copy as its user sees it: sorted, checked by a schema, and with the queued writes."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, ItemsView, Iterable, Iterator, Mapping, Sequence, ValuesView
+from collections.abc import Callable, ItemsView, Iterable, Iterator, Mapping, Sequence, ValuesView
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Any, Generic, Literal, Self, TypeVar
+from typing import Any, Generic, Literal, TypeVar
 
 from ._copy import Copy
-from ._errors import BanyanError, Refused
-from ._link import FORKED, Link
-from ._process import in_child
+from ._errors import Refused
+from ._following import Following
+from ._link import Link
 from ._queue import Queue
 from ._records import TopicRecord, is_same
-from ._signals import Buffer, Signal, Stop, Stream, listen
+from ._signals import Buffer, Stop, Stream, listen
 from ._topics import check_topic, matches, order
 
 T = TypeVar("T")
-LiveState = Literal["loading", "live", "stale", "closed"]
 LiveEvent = Literal["change", "state", "invalid"]
 Validator = Callable[[TopicRecord[Any]], TopicRecord[Any]]
 
@@ -49,27 +48,19 @@ def validator_of(schema: type | None) -> Validator:
     return validate
 
 
-class Live(Mapping[str, TopicRecord[T]]):
+class Live(Following, Mapping[str, TopicRecord[T]]):
     """A copy, in the order of its topics. `async with` waits until it is complete, and closes it."""
 
     def __init__(self, link: Link, copy: Copy, queue: Queue, validate: Validator, release: Stop) -> None:
-        self.state: LiveState = "loading"
-        self.error: BanyanError | None = None
-        """The refusal that has closed the copy, if any."""
+        super().__init__("copy", ("change", "state", "invalid"), link.wait)
         self.revision = 0
         self.as_of = datetime.fromtimestamp(0, UTC)
         """When the copy last received a change or a confirmation."""
         self._link, self._copy, self._queue, self._validate = link, copy, queue, validate
         self._records: dict[str, TopicRecord[T]] = {}
-        self._signals = {event: Signal[Any]() for event in ("change", "state", "invalid")}
         self._stops = [release]
         # Later, so that the caller can add its listeners first.
         asyncio.get_running_loop().call_soon(self._begin)
-        in_child(self._orphan)
-
-    def _orphan(self) -> None:
-        if self.state != "closed":
-            self.state, self.error = "closed", Refused(FORKED)
 
     def _begin(self) -> None:
         def matching(topics: Iterable[str]) -> Iterable[str]:
@@ -108,16 +99,6 @@ class Live(Mapping[str, TopicRecord[T]]):
         if self.state != former:
             self._signals["state"].emit(self.state)
 
-    @property
-    def ready(self) -> Awaitable[None]:
-        """Waits until the copy is complete. After `Unavailable` it continues to load, and this can be awaited again."""
-        return self._until_ready()
-
-    async def _until_ready(self) -> None:
-        await self._link.wait(self._signals["state"].until(lambda: self.state != "loading"), None)
-        if self.state == "closed":
-            raise self.error or Refused("the copy is closed")
-
     async def sync(self, *, timeout: float | None = None) -> None:
         """Waits until the copy contains every write that was acknowledged before the call."""
         await self._copy.sync(lambda: None, timeout)
@@ -127,38 +108,18 @@ class Live(Mapping[str, TopicRecord[T]]):
         """The changes after this call. A reader that is 1,000 behind gets only the latest further one of each topic."""
         buffer = Buffer[Change[T]]()
 
-        def follow(state: LiveState) -> None:
-            if state == "closed":
-                buffer.end(self.error)
-
         def push(change: Change[T]) -> None:
             buffer.push(change, None if len(buffer.items) < BACKLOG_MAX else change.topic)
 
-        buffer.stops = [self.on("change", push), self.on("state", follow)]
-        follow(self.state)
-        return Stream(buffer)
+        return self._stream(buffer, push)
 
     def on(self, event: LiveEvent, listener: Callable[[Any], object]) -> Stop:
         """The listener gets a `Change`, the state, or the invalid record. Returns a function that removes it."""
         return listen(self._signals, event, listener)
 
-    def close(self) -> None:
-        if self.state != "closed":
-            self.state = "closed"
-            for stop in reversed(self._stops):
-                stop()
-            self._signals["state"].emit(self.state)
-
-    async def __aenter__(self) -> Self:
-        try:
-            await self.ready
-        except BaseException:
-            self.close()
-            raise
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        self.close()
+    def _release(self) -> None:
+        for stop in reversed(self._stops):
+            stop()
 
     def list(self, filter: str = "#") -> Sequence[TopicRecord[T]]:
         check_topic(filter, is_filter=True)

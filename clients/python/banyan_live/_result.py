@@ -1,15 +1,13 @@
 """The result of a query or a view as its user sees it."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Generic, Literal, Self, TypeVar
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, Literal, TypeVar
 
-from ._errors import BanyanError, Refused
-from ._link import FORKED, Link
-from ._live import LiveState
-from ._process import in_child
+from ._following import Following, LiveState
+from ._link import Link
 from ._rows import Group, Result
-from ._signals import Buffer, Signal, Stop, Stream, listen
+from ._signals import Buffer, Stop, Stream, listen
 from ._subscription import Subscription
 
 R = TypeVar("R")
@@ -44,26 +42,18 @@ class ResultMembers(Generic[R]):
         return self.current.revision
 
 
-class LiveResult(ResultMembers[R]):
+class LiveResult(Following, ResultMembers[R]):
     """`async with` waits for the first result, and closes it."""
 
     def __init__(self, link: Link, subscription: Subscription) -> None:
-        self.state: LiveState = "loading"
-        self.error: BanyanError | None = None
-        """The refusal that has closed the result, if any."""
+        super().__init__("result", ("change", "state"), subscription.wait)
         self._link, self._subscription = link, subscription
         self._current: Result[R] = Result()
-        self._signals = {event: Signal[Any]() for event in ("change", "state")}
         subscription.users += 1
         subscription.start()
         self._stop = subscription.steps.on(self._refresh)
         # Later, so that the caller can add its listeners first.
         asyncio.get_running_loop().call_soon(self._refresh, None)
-        in_child(self._orphan)
-
-    def _orphan(self) -> None:
-        if self.state != "closed":
-            self.state, self.error = "closed", Refused(FORKED)
 
     def _refresh(self, _: None) -> None:
         result, former, former_state = self._subscription.result, self._current, self.state
@@ -86,51 +76,20 @@ class LiveResult(ResultMembers[R]):
     def current(self) -> Result[R]:
         return self._current
 
-    @property
-    def ready(self) -> Awaitable[None]:
-        """Waits for the first result. After `Unavailable` it continues to load, and this can be awaited again."""
-        return self._until_ready()
-
-    async def _until_ready(self) -> None:
-        await self._subscription.wait(self._signals["state"].until(lambda: self.state != "loading"), None)
-        if self.state == "closed":
-            raise self.error or Refused("the result is closed")
-
     def changes(self) -> Stream[Result[R]]:
         """The results after this call. A slow reader skips to the latest."""
         buffer = Buffer[Result[R]]()
-
-        def follow(state: LiveState) -> None:
-            if state == "closed":
-                buffer.end(self.error)
-
-        buffer.stops = [self.on("change", lambda result: buffer.push(result, "latest")), self.on("state", follow)]
-        follow(self.state)
-        return Stream(buffer)
+        return self._stream(buffer, lambda result: buffer.push(result, "latest"))
 
     def on(self, event: ResultEvent, listener: Callable[[Any], object]) -> Stop:
         """The listener gets each `Result` that differs from the last, or the state. Returns its removal."""
         return listen(self._signals, event, listener)
 
-    def close(self) -> None:
-        if self.state != "closed":
-            self.state = "closed"
-            self._stop()
-            self._subscription.users -= 1
-            if not self._subscription.users:
-                self._subscription.end()
-            self._signals["state"].emit(self.state)
-
-    async def __aenter__(self) -> Self:
-        try:
-            await self.ready
-        except BaseException:
-            self.close()
-            raise
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        self.close()
+    def _release(self) -> None:
+        self._stop()
+        self._subscription.users -= 1
+        if not self._subscription.users:
+            self._subscription.end()
 
     def __repr__(self) -> str:
         return f"<LiveResult: {self.state}, {len(self.rows)} rows, count {self.count}, revision {self.revision}>"

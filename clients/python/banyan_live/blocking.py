@@ -17,8 +17,9 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, 
 import banyan_live as aio
 
 from ._database import DatabaseEvent
+from ._following import Following, LiveState
 from ._link import FORKED, DatabaseState
-from ._live import LiveEvent, LiveState
+from ._live import LiveEvent
 from ._options import ConnectOptions, EventOptions, QueryOptions, ServeOptions, ViewOptions, refuse_where
 from ._process import at_fork
 from ._result import ResultEvent, ResultMembers
@@ -27,6 +28,7 @@ from ._signals import Stop, in_thread
 
 T = TypeVar("T")
 R = TypeVar("R")
+F = TypeVar("F", bound=Following)
 P = ParamSpec("P")
 
 _THREAD_NAME = "banyan-live"
@@ -156,29 +158,15 @@ class Stream(_Reopening[aio.Stream[T]]):
             raise StopIteration from None
 
 
-class Live(_Reopening[aio.Live[T]], Mapping[str, aio.TopicRecord[T]]):
-    """A copy that changes between calls. `items()`, `values()` and `list()` each return one state of it."""
-
-    def __init__(self, begin: Callable[[], aio.Live[T]]) -> None:
+class _Following(_Reopening[F]):
+    def __init__(self, begin: Callable[[], F]) -> None:
         super().__init__(begin)
         _wait(self._inner.__aenter__)
-
-    sync = _waiting(aio.Live.sync)
-
-    def on(self, event: LiveEvent, listener: Callable[[Any], object]) -> Stop:
-        return self._on(event, listener)
 
     def close(self) -> None:
         self._begin = None
         if os.getpid() in self._by_process:
             _call(self._inner.close)
-
-    def _read(self, read: Callable[[aio.Live[T]], R]) -> R:
-        inner = self._inner
-        # Only after a fork.
-        if inner.state == "loading" or (inner.error and not inner.revision):
-            _wait(lambda: inner.ready)
-        return _call(lambda: read(inner))
 
     @property
     def state(self) -> LiveState:
@@ -187,6 +175,35 @@ class Live(_Reopening[aio.Live[T]], Mapping[str, aio.TopicRecord[T]]):
     @property
     def error(self) -> aio.BanyanError | None:
         return self._inner.error
+
+    def _loaded(self, revision: int) -> F:
+        inner = self._inner
+        # Only after a fork.
+        if inner.state == "loading" or (inner.error and not revision):
+            _wait(lambda: inner.ready)
+        return inner
+
+    def __repr__(self) -> str:
+        return repr(self._inner)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Live(_Following[aio.Live[T]], Mapping[str, aio.TopicRecord[T]]):
+    """A copy that changes between calls. `items()`, `values()` and `list()` each return one state of it."""
+
+    sync = _waiting(aio.Live.sync)
+
+    def on(self, event: LiveEvent, listener: Callable[[Any], object]) -> Stop:
+        return self._on(event, listener)
+
+    def _read(self, read: Callable[[aio.Live[T]], R]) -> R:
+        inner = self._loaded(self._inner.revision)
+        return _call(lambda: read(inner))
 
     @property
     def revision(self) -> int:
@@ -217,58 +234,19 @@ class Live(_Reopening[aio.Live[T]], Mapping[str, aio.TopicRecord[T]]):
     def __len__(self) -> int:
         return self._read(aio.Live.__len__)
 
-    def __repr__(self) -> str:
-        return repr(self._inner)
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-
-class LiveResult(_Reopening[aio.LiveResult[T]], ResultMembers[T]):
+class LiveResult(_Following[aio.LiveResult[T]], ResultMembers[T]):
     """A result that changes between calls. `current` is one state of it."""
-
-    def __init__(self, begin: Callable[[], aio.LiveResult[T]]) -> None:
-        super().__init__(begin)
-        _wait(self._inner.__aenter__)
 
     def on(self, event: ResultEvent, listener: Callable[[Any], object]) -> Stop:
         return self._on(event, listener)
 
-    def close(self) -> None:
-        self._begin = None
-        if os.getpid() in self._by_process:
-            _call(self._inner.close)
-
     @property
     def current(self) -> aio.Result[T]:
-        inner = self._inner
-        # Only after a fork.
-        if inner.state == "loading" or (inner.error and not inner.revision):
-            _wait(lambda: inner.ready)
-        return inner.current
-
-    @property
-    def state(self) -> LiveState:
-        return self._inner.state
-
-    @property
-    def error(self) -> aio.BanyanError | None:
-        return self._inner.error
+        return self._loaded(self._inner.revision).current
 
     def changes(self) -> Stream[aio.Result[T]]:
         return Stream(_call(self._inner.changes))
-
-    def __repr__(self) -> str:
-        return repr(self._inner)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
 
 class Queue:
