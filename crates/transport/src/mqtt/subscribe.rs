@@ -121,7 +121,7 @@ impl Task {
             match ViewFilter::of(new.filter.filter()) {
             _ if has_query && queries::topic_of(&new.filter).is_none() => of_query("subscribe to a topic $query/NAME, without wildcards"),
             _ if has_query && has_condition => of_query("write the condition into banyan-query"),
-            _ if queries::topic_of(&new.filter).is_some() && self.driver.get().is_some_and(|driver| driver.is_stored(&new.filter)) => {
+            _ if has_query && self.driver.get().is_some_and(|driver| driver.is_stored(&new.filter)) => {
                 of_query("a query ends with its connection; use a clean session without expiry")
             }
             Some(_) if has_condition => unsupported("write the condition into the definition of the view"),
