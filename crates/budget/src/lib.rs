@@ -54,6 +54,8 @@ pub struct Budgets {
     pub queries: Slots,
     /// The memory of live results, one slot for each byte.
     pub results: Slots,
+    /// The same for the changed objects that live queries share. They count for the query that has read them.
+    pub steps: Slots,
     /// For following the changes of a live result.
     pub upkeep: Turns,
     /// Parses `where`.
@@ -73,6 +75,7 @@ impl Default for Budgets {
             feeds: Turns::new(turns),
             queries: Slots::new(2 * turns),
             results: Slots::new(BYTES_MAX / 2),
+            steps: Slots::new(BYTES_MAX / 2),
             upkeep: Turns::new(turns),
             conditions: Conditions::default(),
             reads: Turns::new(1),

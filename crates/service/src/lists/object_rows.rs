@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use banyan_api::object::OBJECT_BYTES_MAX;
+use banyan_core::topic::TopicName;
 use banyan_document::query::{Evaluation, TooLarge};
 use banyan_document::{Members, Object, Part};
 
@@ -47,9 +48,9 @@ impl ObjectRows {
         &self.rows
     }
 
-    /// One of its rows.
-    pub fn first(&self) -> Option<&Row> {
-        self.rows.first()
+    /// One of its topics.
+    pub fn topic(&self) -> Option<&TopicName> {
+        self.rows.first().map(|(topic, _)| topic)
     }
 
     /// Takes the next row in key order. Its first `root_bytes` are the root.
@@ -61,7 +62,7 @@ impl ObjectRows {
                 Kept::All => Kept::Needed,
                 Kept::Needed => Kept::Deciding,
                 Kept::Deciding => {
-                    let root = self.first().and_then(|(topic, _)| topic.as_str().get(..root_bytes));
+                    let root = self.topic().and_then(|topic| topic.as_str().get(..root_bytes));
                     return Err(TooLarge::Object(root.unwrap_or_default().to_owned()));
                 }
             };

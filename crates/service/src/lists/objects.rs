@@ -109,7 +109,7 @@ impl Folder {
             if !self.is_of_open(&row.0) {
                 self.close()?;
                 if self.evaluation.is_full() {
-                    self.continues_after = self.open.first().map(|(topic, _)| topic.clone());
+                    self.continues_after = self.open.topic().cloned();
                     return Ok(());
                 }
                 self.open.clear();
@@ -123,8 +123,8 @@ impl Folder {
     fn is_of_open(&self, topic: &TopicName) -> bool {
         let root = self
             .open
-            .first()
-            .and_then(|(first, _)| first.as_bytes().get(..self.root_bytes));
+            .topic()
+            .and_then(|first| first.as_bytes().get(..self.root_bytes));
         let rest = root.and_then(|root| topic.as_bytes().strip_prefix(root));
         rest.is_some_and(|rest| rest.starts_with(b"/"))
     }
@@ -132,8 +132,8 @@ impl Folder {
     fn close(&mut self) -> Result<(), QueryError> {
         let root = self
             .open
-            .first()
-            .and_then(|(topic, _)| topic.as_str().get(..self.root_bytes));
+            .topic()
+            .and_then(|topic| topic.as_str().get(..self.root_bytes));
         let add = |object: Option<Object<'_>>| object.map_or(Ok(()), |object| self.evaluation.add(object));
         Ok(self.open.with_object(root.unwrap_or_default(), add)?)
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use banyan_budget::Slot;
 use banyan_core::keyspace::{Selection, TopicRecord, topic_key};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeScan, StateSnapshot};
@@ -34,16 +35,16 @@ const READ_BYTES_MAX: usize = 16 * 1024 * 1024;
 const WRITE_BYTES_MAX: usize = 2 * 1024;
 const CHANGE_BYTES: usize = 384;
 
-/// Queries with the same lens see the same objects: the filter of their topics, the readable parts of that, and the members to parse.
-pub(super) type Lens = (TopicFilter, Option<Vec<TopicFilter>>, Arc<Members>);
+/// Queries with the same key see the same objects: the filter of their topics, the readable parts of that, and the members to parse.
+pub(super) type StepKey = (TopicFilter, Option<Vec<TopicFilter>>, Arc<Members>);
 
 /// What a query reads.
-pub(super) struct Sight {
+pub(super) struct Scope {
     pub roots: Roots,
     pub readable: Readable,
     pub watch: ChangeWatch,
     pub needs: Needs,
-    pub lens: Arc<Lens>,
+    pub step_key: Arc<StepKey>,
 }
 
 /// An object at two moments. At either it may not exist.
@@ -62,17 +63,17 @@ enum Before {
 }
 
 /// The new records of the changed topics of one object, or `None` for a deleted one. The whole is `None` if a record is large.
-type Writes = Option<Vec<(TopicName, Option<TopicRecord>)>>;
+type NewRecords = Option<Vec<(TopicName, Option<TopicRecord>)>>;
 
 /// The changed objects of one step, in the order of their roots.
 #[derive(Clone)]
 pub(super) struct ChangedReader {
-    sight: Arc<Sight>,
+    scope: Arc<Scope>,
     moments: [Arc<Moment>; 2],
     /// The changes up to here are in `roots`; `None`: all of them.
     position: Option<MessagePosition>,
     /// The objects that are not read yet, and the size that they have had.
-    roots: BTreeMap<String, Writes>,
+    roots: BTreeMap<String, NewRecords>,
     pub root_bytes: usize,
     /// Whether a scan is the better way, because so much has changed.
     pub is_flooded: bool,
@@ -81,11 +82,6 @@ pub(super) struct ChangedReader {
 }
 
 impl Changed {
-    /// Its approximate memory.
-    pub const fn bytes(&self) -> usize {
-        self.memory_bytes
-    }
-
     pub fn apply_to(&self, evaluation: &mut Evaluation, now_us: u64) {
         let Self { root, after, .. } = self;
         match &self.before {
@@ -101,16 +97,16 @@ impl Changed {
 
 impl ChangedReader {
     /// `None` if the changes since the first moment are not all known.
-    pub fn new(sight: &Arc<Sight>, moments: [Arc<Moment>; 2]) -> Option<Self> {
+    pub fn new(scope: &Arc<Scope>, moments: [Arc<Moment>; 2]) -> Option<Self> {
         let [from, to] = moments
             .each_ref()
             .map(|moment| MessagePosition::end_of(moment.snapshot.revision));
-        let position = sight
+        let position = scope
             .watch
             .after(from)
             .map_or(from, |upcoming| upcoming.skip_through.min(to).max(from));
         moments[1].snapshot.has_deletions_after(position).then(|| Self {
-            sight: Arc::clone(sight),
+            scope: Arc::clone(scope),
             position: Some(position).filter(|position| *position < to),
             moments,
             roots: BTreeMap::new(),
@@ -141,22 +137,23 @@ impl ChangedReader {
             .retain(|root, _| objects.binary_search_by(|object| object.root.cmp(root)).is_err());
     }
 
-    /// All objects that have changed, if each is small and they fit into `bytes_max`. An error is left to [`read`](Self::read).
-    pub fn read_all(&mut self, bytes_max: usize) -> Option<Vec<Changed>> {
-        let (mut all, mut objects) = (self.clone(), Vec::new());
+    /// All objects that have changed, if each is small and `memory` can grow to hold them. An error is left to [`read`](Self::read).
+    pub fn read_all(&mut self, mut memory: Slot) -> Option<(Vec<Changed>, Slot)> {
+        let (mut all, mut objects, mut object_bytes) = (self.clone(), Vec::new(), 0);
         all.roots.clear();
         let (mut is_shareable, mut turns) = (true, 0..SHARED_TURNS_MAX);
-        while is_shareable && all.has_more() {
-            let read = turns.next().map(|_| all.read(|object| objects.push(object)));
-            let is_small = |object: &Changed| matches!(object.before, Before::Parsed(_));
-            is_shareable = matches!(read, Some(Ok(())))
-                && !all.is_flooded
-                && all.root_bytes <= bytes_max
-                && objects.iter().all(is_small)
-                && objects.iter().map(Changed::bytes).sum::<usize>() <= bytes_max;
+        while is_shareable && all.has_more() && turns.next().is_some() {
+            let root_bytes = all.root_bytes;
+            let read = all.read(|object| {
+                object_bytes += object.memory_bytes;
+                is_shareable &=
+                    matches!(object.before, Before::Parsed(_)) && memory.try_resize(root_bytes + object_bytes);
+                objects.extend(is_shareable.then_some(object));
+            });
+            is_shareable &= read.is_ok() && !all.is_flooded && memory.try_resize(all.root_bytes + object_bytes);
         }
         self.row_count = all.row_count;
-        is_shareable.then_some(objects)
+        (is_shareable && !all.has_more() && memory.try_resize(object_bytes)).then_some((objects, memory))
     }
 
     /// Does the work of one turn, and blocks. No object is returned before all changes are found, so each is returned once.
@@ -172,7 +169,8 @@ impl ChangedReader {
                 break;
             };
             done += weight(1, before.read_bytes + after.read_bytes);
-            let parse = |rows: &ObjectRows| rows.with_object(&root, |object| Some(object?.parse(&self.sight.lens.2)));
+            let parse =
+                |rows: &ObjectRows| rows.with_object(&root, |object| Some(object?.parse(&self.scope.step_key.2)));
             let before = match before.read_bytes.max(after.read_bytes) > SHARED_BYTES_MAX {
                 true => Before::Rows(before),
                 false => Before::Parsed([&before, &after].map(parse)),
@@ -193,8 +191,8 @@ impl ChangedReader {
     }
 
     /// Opening a range is most of the cost of a small object. So its later rows are the earlier ones with the `writes`.
-    fn read_both(&mut self, root: &str, writes: Writes) -> Result<Option<(ObjectRows, ObjectRows)>, QueryError> {
-        let mut read = |at: usize| self.sight.read(&self.moments[at].snapshot, root, &mut self.row_count);
+    fn read_both(&mut self, root: &str, writes: NewRecords) -> Result<Option<(ObjectRows, ObjectRows)>, QueryError> {
+        let mut read = |at: usize| self.scope.read(&self.moments[at].snapshot, root, &mut self.row_count);
         let Some(before) = read(0)? else { return Ok(None) };
         let Some(writes) = writes.filter(|_| before.read_bytes <= SHARED_BYTES_MAX) else {
             return Ok(read(1)?.map(|after| (before, after)));
@@ -208,7 +206,7 @@ impl ChangedReader {
         let mut after = ObjectRows::default();
         for (topic, record) in latest.into_values() {
             record.map_or(Ok(()), |record| {
-                after.push((topic, record), root.len(), &self.sight.needs)
+                after.push((topic, record), root.len(), &self.scope.needs)
             })?;
         }
         Ok(Some((before, after)))
@@ -217,11 +215,11 @@ impl ChangedReader {
     /// Returns the weight of its work, which is less than a turn's only after the last change.
     fn find_roots(&mut self) -> Result<usize, ListError> {
         let (
-            Sight {
+            Scope {
                 roots, readable, watch, ..
             },
             snapshot,
-        ) = (&*self.sight, &self.moments[1].snapshot);
+        ) = (&*self.scope, &self.moments[1].snapshot);
         let (mut scan, mut done) = (ChangeScan::default(), 0);
         while done < TURN_WEIGHT
             && let Some(mut position) = self.position
@@ -258,11 +256,11 @@ impl ChangedReader {
     }
 }
 
-impl Sight {
+impl Scope {
     pub fn new(roots: Roots, (readable, watch): (Readable, ChangeWatch), evaluation: &Evaluation) -> Self {
         let among = readable.among().map(<[_]>::to_vec);
         Self {
-            lens: Arc::new((roots.subtrees.clone(), among, Arc::clone(evaluation.deciding()))),
+            step_key: Arc::new((roots.subtrees.clone(), among, Arc::clone(evaluation.deciding()))),
             needs: Needs::of(evaluation),
             roots,
             readable,

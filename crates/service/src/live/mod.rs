@@ -28,13 +28,13 @@ use banyan_budget::{Busy, Slot};
 use banyan_document::Condition;
 use banyan_document::query::{ClientCopy, Evaluation, Query};
 use banyan_runtime::blocking;
-use banyan_runtime::metrics::sample::{counter, gauge};
-use banyan_runtime::metrics::{Counted, Families, Gauge};
+use banyan_runtime::metrics::sample::{counter, gauge, histogram};
+use banyan_runtime::metrics::{Counted, Families, Gauge, Histogram};
 use banyan_security::{Access, Permissions, Readable};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use self::changed::Sight;
+use self::changed::Scope;
 use self::moments::Moments;
 use self::upkeep::Current;
 use crate::Service;
@@ -58,6 +58,7 @@ const PARSED_FACTOR: usize = 32;
 pub struct Queries {
     moments: Mutex<Weak<Moments>>,
     live: Gauge,
+    lag: Histogram,
 }
 
 #[rustfmt::skip] // one line a row
@@ -74,6 +75,7 @@ impl Queries {
             counter("banyan_query_scans", lists.query_scans.load(Ordering::Relaxed), "Passes of queries over their objects. A live query makes one at its start, and rarely more."),
             counter("banyan_query_rows", lists.query_rows.load(Ordering::Relaxed), "Topics that queries of objects have read."),
             gauge("banyan_live_queries", self.live.read(), "Queries of objects whose results this node keeps current."),
+            histogram("banyan_live_query_lag", self.lag.read(), "Age of the state from which a live query has computed its next result."),
         ]);
     }
 }
@@ -144,6 +146,9 @@ impl LiveQuery {
             let Some(mut current) = followed.filter(|current| self.has_rights_of(current)) else {
                 continue;
             };
+            if self.copy.has_result() {
+                self.service.queries().lag.record(current.moment.age());
+            }
             current.evaluation.check_rows()?;
             self.count_memory(current.evaluation.bytes(), 0)?;
             let revision = current.moment.snapshot.revision;
@@ -173,7 +178,7 @@ impl LiveQuery {
 
     /// Rules are published before the state that contains them. So a result that passes this test has the rights of its own revision.
     fn has_rights_of(&self, current: &Current) -> bool {
-        self.readable() == current.sight.readable && !matches!(self.access.permissions(), Permissions::Ended(_))
+        self.readable() == current.scope.readable && !matches!(self.access.permissions(), Permissions::Ended(_))
     }
 
     fn count_memory(&mut self, result_bytes: usize, other_bytes: usize) -> Result<(), QueryError> {
@@ -221,10 +226,10 @@ impl LiveQuery {
         let (evaluation, begun) = (Evaluation::live(Arc::clone(&self.query), moment.now_us), Instant::now());
         let (evaluation, _) = list.evaluate(&self.roots, evaluation, slot).await?;
         self.scan_at = Instant::now() + begun.elapsed().min(SCAN_PAUSE_MAX);
-        let sight = Arc::new(Sight::new(self.roots.clone(), (readable, watch), &evaluation));
+        let scope = Arc::new(Scope::new(self.roots.clone(), (readable, watch), &evaluation));
         Ok(Current {
             evaluation,
-            sight,
+            scope,
             moment,
             moments,
         })
@@ -233,15 +238,17 @@ impl LiveQuery {
     /// Waits for a change or a tick, and returns the result after it; `None` if only a scan finds that.
     async fn follow(&mut self, current: Current) -> Result<Option<Current>, QueryError> {
         let (service, position) = (&self.service.clone(), current.position());
-        let _ = tokio::time::timeout(TICK, service.feeds().wait_for_change(&current.sight.watch, position)).await;
+        let _ = tokio::time::timeout(TICK, service.feeds().wait_for_change(&current.scope.watch, position)).await;
         let Some(mut upkeep) = current.leave(service).await else {
             return Ok(None);
         };
         while upkeep.has_work() {
             let turn = service.budgets().upkeep.take(&self.access).await;
+            let memory = service.budgets().steps.try_take(&self.access);
             let row_count;
             // The thread holds the turn, because it continues if the client disconnects.
-            (row_count, upkeep, ()) = blocking::run_in_background(move || (upkeep.work(), upkeep, drop(turn))).await;
+            (row_count, upkeep, ()) =
+                blocking::run_in_background(move || (upkeep.work(memory), upkeep, drop(turn))).await;
             service.lists().query_rows.fetch_add(row_count?, Ordering::Relaxed);
             let (result_bytes, changed_bytes) = upkeep.bytes();
             // Within an upkeep the result is not yet that of a revision. A scan shows whether the true one fits.

@@ -1,29 +1,28 @@
 //! The states at which live results are evaluated. All queries of a node pass through the same ones, so that they can share their steps.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use banyan_budget::Slot;
 use banyan_core::state::StateSnapshot;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::changed::{Changed, Lens};
+use super::changed::{Changed, StepKey};
 use crate::Service;
 
 /// Shortest time between two moments. The changes within it cost each object one evaluation.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Longest time by which a query can lag, as after its scan, and still share the steps of the others.
 const KEPT_TIME: Duration = Duration::from_secs(10);
-/// Memory of the steps at which the oldest moments are given up. No step is kept beyond twice as much.
-const KEPT_BYTES: usize = 24 * 1024 * 1024;
+/// Memory of the steps at which the oldest moments are given up. The rest of their budget is for the steps that are being read.
+const KEPT_BYTES: u64 = 24 * 1024 * 1024;
 
 /// The recent moments, oldest first. They exist while a query has a result.
 #[derive(Default)]
 pub(super) struct Moments {
     recent: Mutex<VecDeque<Arc<Moment>>>,
-    kept_bytes: Arc<AtomicUsize>,
 }
 
 /// A state, and a time.
@@ -33,14 +32,14 @@ pub(super) struct Moment {
     pub now_us: u64,
     taken_at: Instant,
     /// The steps from the previous moment; `None` once this one is not recent.
-    steps: Mutex<Option<BTreeMap<Arc<Lens>, Arc<SharedStep>>>>,
+    steps: Mutex<Option<BTreeMap<Arc<StepKey>, Arc<SharedStep>>>>,
 }
 
 /// The objects that have changed from one moment to the next. The first query that needs them reads them.
+#[derive(Default)]
 pub(super) struct SharedStep {
-    /// By root; `None` if they are too many or too large to be kept.
-    objects: OnceLock<Option<Vec<Changed>>>,
-    kept_bytes: Arc<AtomicUsize>,
+    /// By root, with their memory; `None` if they are too many or too large to be kept.
+    objects: OnceLock<Option<(Vec<Changed>, Slot)>>,
 }
 
 impl Moments {
@@ -61,7 +60,7 @@ impl Moments {
         &self,
         service: &Service,
         (former, unchanged_through): (&Moment, u64),
-        lens: &Arc<Lens>,
+        step_key: &Arc<StepKey>,
     ) -> (Arc<Moment>, Option<Arc<SharedStep>>) {
         let is_equivalent =
             |moment: &Arc<Moment>| moment.taken_at >= former.taken_at && moment.snapshot.revision <= unchanged_through;
@@ -75,25 +74,21 @@ impl Moments {
         let Some(next) = later.nth(1) else {
             return (latest, None);
         };
-        let step = next.steps.lock().as_mut().map(|steps| {
-            Arc::clone(steps.entry(Arc::clone(lens)).or_insert_with(|| {
-                Arc::new(SharedStep {
-                    objects: OnceLock::new(),
-                    kept_bytes: Arc::clone(&self.kept_bytes),
-                })
-            }))
-        });
+        let mut steps = next.steps.lock();
+        let step = steps
+            .as_mut()
+            .map(|steps| Arc::clone(steps.entry(Arc::clone(step_key)).or_default()));
         (Arc::clone(next), step)
     }
 
     fn latest(&self, service: &Service) -> Arc<Moment> {
         let mut recent = self.recent.lock();
-        if let Some(latest) = recent.back().filter(|latest| latest.taken_at.elapsed() < INTERVAL) {
+        if let Some(latest) = recent.back().filter(|latest| latest.age() < INTERVAL) {
             return Arc::clone(latest);
         }
         let is_old = |oldest: &mut Arc<Moment>| {
             let is_passed = Arc::strong_count(oldest) == 1;
-            is_passed || oldest.taken_at.elapsed() > KEPT_TIME || self.kept_bytes.load(Ordering::Relaxed) > KEPT_BYTES
+            is_passed || oldest.age() > KEPT_TIME || service.budgets().steps.taken_count() > KEPT_BYTES
         };
         while recent.len() > 1
             && let Some(oldest) = recent.pop_front_if(is_old)
@@ -111,27 +106,15 @@ impl Moments {
     }
 }
 
-impl SharedStep {
-    /// `read` gets the memory that is left for them. Blocks while another query reads them.
-    pub fn get_or_read(&self, read: impl FnOnce(usize) -> Option<Vec<Changed>>) -> Option<&[Changed]> {
-        let objects = self.objects.get_or_init(|| {
-            let objects = read(
-                (2 * KEPT_BYTES)
-                    .checked_sub(self.kept_bytes.load(Ordering::Relaxed))?
-                    .min(KEPT_BYTES),
-            )?;
-            self.kept_bytes
-                .fetch_add(objects.iter().map(Changed::bytes).sum(), Ordering::Relaxed);
-            Some(objects)
-        });
-        objects.as_deref()
+impl Moment {
+    pub fn age(&self) -> Duration {
+        self.taken_at.elapsed()
     }
 }
 
-impl Drop for SharedStep {
-    fn drop(&mut self) {
-        let objects = self.objects.get().into_iter().flatten().flatten();
-        self.kept_bytes
-            .fetch_sub(objects.map(Changed::bytes).sum(), Ordering::Relaxed);
+impl SharedStep {
+    /// Blocks while another query reads them.
+    pub fn get_or_read(&self, read: impl FnOnce() -> Option<(Vec<Changed>, Slot)>) -> Option<&[Changed]> {
+        self.objects.get_or_init(read).as_ref().map(|(objects, _)| &objects[..])
     }
 }

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use banyan_budget::Slot;
 use banyan_core::position::MessagePosition;
 use banyan_document::query::Evaluation;
 
-use super::changed::{ChangedReader, Sight};
+use super::changed::{ChangedReader, Scope};
 use super::moments::{Moment, Moments, SharedStep};
 use crate::Service;
 use crate::lists::QueryError;
@@ -16,7 +17,7 @@ const CLOCK_SLACK_US: u64 = 1_000_000;
 /// A result, and the state in which it is true.
 pub(super) struct Current {
     pub evaluation: Evaluation,
-    pub sight: Arc<Sight>,
+    pub scope: Arc<Scope>,
     pub moment: Arc<Moment>,
     pub moments: Arc<Moments>,
 }
@@ -39,7 +40,7 @@ impl Current {
     pub async fn leave(mut self, service: &Service) -> Option<Upkeep> {
         let position = self.position();
         let unchanged = self
-            .sight
+            .scope
             .watch
             .after(position)
             .map_or(position, |upcoming| upcoming.skip_through.max(position));
@@ -48,14 +49,14 @@ impl Current {
             unchanged.revision - u64::from(unchanged != MessagePosition::end_of(unchanged.revision));
         let (target, shared) = self
             .moments
-            .after(service, (&self.moment, unchanged_through), &self.sight.lens)
+            .after(service, (&self.moment, unchanged_through), &self.scope.step_key)
             .await;
         if self.evaluation.deciding().has_times() && target.now_us + CLOCK_SLACK_US < self.evaluation.now_us() {
             return None;
         }
         let now_us = target.now_us.max(self.evaluation.now_us());
         let former = std::mem::replace(&mut self.moment, Arc::clone(&target));
-        let mut changed = ChangedReader::new(&self.sight, [former, target])?;
+        let mut changed = ChangedReader::new(&self.scope, [former, target])?;
         changed.include(self.evaluation.due(now_us).map(str::to_owned));
         Some(Upkeep {
             current: self,
@@ -85,12 +86,13 @@ impl Upkeep {
         )
     }
 
-    /// Does the work of one turn, and blocks. Returns the number of topics that it has read.
-    pub fn work(&mut self) -> Result<u64, QueryError> {
+    /// Does the work of one turn, and blocks. A step that it reads for all queries counts as `memory`. Returns the number of topics that
+    /// it has read.
+    pub fn work(&mut self, memory: Option<Slot>) -> Result<u64, QueryError> {
         let (evaluation, now_us, shared) = (&mut self.current.evaluation, self.now_us, self.shared.take());
         match shared
             .as_ref()
-            .and_then(|step| step.get_or_read(|room| self.changed.read_all(room)))
+            .and_then(|step| step.get_or_read(|| self.changed.read_all(memory?)))
         {
             Some(objects) => {
                 objects.iter().for_each(|object| object.apply_to(evaluation, now_us));
