@@ -268,8 +268,8 @@ impl AlarmKind {
                  by itself. To allow less free space, lower disk_free_min_bytes or disk_free_min_percent."
             }
             Divergence => {
-                "Replace the node by one with an empty data directory and a new id: banyanctl member add --replace \
-                 ID. Keep the old directory for analysis; the node refuses to start on it."
+                "Replace the node: with a list of nodes, start it on an empty data directory; otherwise use banyanctl member \
+                 add --replace ID. Keep the old directory for analysis; the node refuses to start on it."
             }
             Damaged => {
                 "Wait if the cluster has a list of nodes: the node then takes a fresh copy by itself. Otherwise move its data \
@@ -285,8 +285,8 @@ impl AlarmKind {
             }
             DiskSlow => {
                 "Check for other programs that use the disk, and for a failing disk; the alarm clears by itself when \
-                 syncs are fast again. If it persists, replace the node: banyanctl member add --replace ID. The limit \
-                 is disk_slow_ms."
+                 syncs are fast again. If it persists, replace the node: with a list of nodes, start it on an empty data \
+                 directory; otherwise use banyanctl member add --replace ID. The limit is disk_slow_ms."
             }
             NetworkSlow => {
                 "Check the network between the nodes. If they are far apart, remove heartbeat_ms, \
@@ -304,7 +304,8 @@ impl AlarmKind {
             }
             Unreachable => {
                 "Start the node, repair the network, or renew the certificate if the error names one; the alarm \
-                 then clears by itself. If the node is lost for good: banyanctl member add --replace ID, or banyanctl member remove ID."
+                 then clears by itself. If the node is lost for good, start an empty node at its address, or take it off the \
+                 list of nodes. Without such a list: banyanctl member add --replace ID, or banyanctl member remove ID."
             }
             InsecurePeers => {
                 "Set peer_certificate, peer_key and peer_ca on all nodes instead of insecure_peers (docs/operate/listeners.md, \

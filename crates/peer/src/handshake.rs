@@ -107,7 +107,7 @@ pub enum HandshakeRefusal {
     Removed,
     /// The opener has no data, although it has taken part in the cluster.
     #[error(
-        "this node has taken part in the cluster but has lost its data: replace it with `banyanctl member add --replace ID`"
+        "this node has taken part in the cluster but has lost its data: without a list of nodes, replace it with `banyanctl member add --replace ID`"
     )]
     DataGone,
     /// The node waits for its cluster to be founded.
@@ -155,10 +155,10 @@ pub(crate) enum HandshakeError {
     Refused(HandshakeRefusal),
     /// The other side has no data, although it has taken part in the cluster.
     #[error(
-        "node {0} has lost its data and must not continue under its id: replace it with `banyanctl member add --replace ID`"
+        "node {0} has lost its data and must not continue under its id: without a list of nodes, replace it with `banyanctl member add --replace ID`"
     )]
     DataGone(u64),
-    #[error("node {0} runs on an earlier copy of its data: replace it with `banyanctl member add --replace {0}`")]
+    #[error("node {0} runs on an earlier copy of its data: without a list of nodes, replace it with `banyanctl member add --replace {0}`")]
     RolledBack(u64),
     #[error("the other side does not speak the peer protocol")]
     Unexpected,

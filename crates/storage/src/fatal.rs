@@ -12,7 +12,7 @@ use crate::os_error::remedy_in;
 
 /// Instructions for a node whose state has diverged.
 pub const NEVER_AGAIN: &str = "do not start this node again: replace it with a new node that has an empty directory and a new id \
-                               (banyanctl member add --replace ID), and keep this directory to find the cause";
+                               (without a list of nodes: banyanctl member add --replace ID), and keep this directory to find the cause";
 
 /// Instructions for a node whose stored bytes are wrong.
 pub const DAMAGE_REMEDY: &str = "if a majority of the members is sound, a node with a list of nodes takes a fresh copy when it starts; \

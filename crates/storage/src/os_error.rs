@@ -61,7 +61,7 @@ fn general_remedy(error: Errno) -> &'static str {
         }
         Errno::IO => {
             "; the disk failed: see the kernel log (`dmesg`) for details. Start the node again after the disk is repaired, or \
-             replace the node (`banyanctl member add --replace ID`)"
+             replace the node (without a list of nodes: `banyanctl member add --replace ID`)"
         }
         Errno::ACCESS | Errno::PERM => "; the user that runs the node must own everything in its data directory",
         _ => "",

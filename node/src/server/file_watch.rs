@@ -50,7 +50,8 @@ impl FileWatch {
             if let Err((path, what)) = checked {
                 return fatal.stop(FatalError::Storage(format!(
                     "{} was {what} while the node was running. If it was only moved, move it back and start the node. Otherwise \
-                     replace the node (`banyanctl member add --replace {}`), or restore a backup if it was the only one",
+                     replace the node (without a list of nodes: `banyanctl member add --replace {}`), or \
+                     restore a backup if it was the only one",
                     path.display(),
                     self.replica.node_id()
                 )));
