@@ -38,7 +38,7 @@ test('the page goes on without its node, and shows its return', async () => {
     'search?contains=boiler': 'sites/osaka/boiler-1/config',
     'table/sites': 'lisbon/pump-1',
     watch: 'self-test',
-    [`history/${PUMP}/state`]: '$.flow in steps of',
+    [`history/${PUMP}/state`]: 'Maximum:',
     'topics/presence/lisbon-pump-1': '"online": true',
     'views/power': '["lisbon","pump-1"]',
     sync: 'No databases',

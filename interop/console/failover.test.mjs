@@ -89,7 +89,9 @@ test('without a quorum the page reads, and without any node it keeps values and 
   await go(page, 'topics/many/04000')
   await see(row(page, 'many/04000'), 'value 4000')
   assert.match(await page.getByRole('button', { name: 'Edit', disabled: true }).getAttribute('title'), /quorum/)
-  await see(await openPage(`${nodes[2].url}/console/#/topics/many/00007`), 'value 7')
+  const fresh = await openPage(`${nodes[2].url}/console/#/topics/many/00007`)
+  await see(fresh, 'value 7')
+  await fresh.getByRole('link', { name: 'Cluster' }).waitFor()
 
   await nodes[2].kill()
   await see(page, /No node answers\. The last contact was at \d\d:/)
@@ -127,7 +129,11 @@ test('behind nginx, under a path, the page outlives a node', async () => {
 test('the page has its style behind a proxy with a stricter policy', async () => {
   const context = await browser.newContext()
   await context.route('**/console/', async (route) =>
-    route.fulfill({ response: await route.fetch(), headers: { 'Content-Security-Policy': "default-src 'self'" }, contentType: 'text/html' }),
+    route.fulfill({
+      response: await route.fetch(),
+      headers: { 'Content-Security-Policy': "default-src 'self'" },
+      contentType: 'text/html',
+    }),
   )
   const page = await context.newPage()
   await page.goto(`${nodes[0].url}/console/`)

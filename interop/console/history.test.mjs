@@ -95,7 +95,7 @@ test('the legend of a chart describes the whole period', async () => {
     await write(node, [{ topic: 'freezer/1', payload, timestamp: start + after }])
   const page = await open('history/freezer/1')
   await see(page, 'Maximum')
-  assert.deepEqual(await page.locator('.legend > span').allTextContents(), ['Mean:-15', 'Maximum:5', 'Minimum:-25'])
+  assert.deepEqual(await page.locator('.legend > span').allTextContents(), ['Latest:-18', 'Mean:-15', 'Maximum:5', 'Minimum:-25'])
 })
 
 test('the preview of a revert marks a cut value', async () => {

@@ -65,7 +65,7 @@ test('loading and empty', async () => {
 
 test('topics', async () => {
   const page = await openPage(address)
-  await visit(page, 'tree', 'topics', 'power_kw', 'Shortcuts')
+  await visit(page, 'tree', 'topics', 'power_kw', 'Help')
   await visit(page, 'record', `${PUMP}/state`, 'values seen', 'Compare', 'Chart', 'Edit')
   await go(page, `${PUMP}/config`)
   await see(page.getByRole('region'), 'target_flow')
@@ -101,7 +101,7 @@ test('history', async () => {
   await visit(page, 'earlier-tree', 'history/sites/lisbon/pump-1?show=tree', 'target_flow')
   await visit(page, 'histories', 'history?show=settings', 'sites/#')
   await visit(page, 'changes', 'history', 'power_kw')
-  await visit(page, 'values', 'history/sites/lisbon/pump-1/state', 'in steps of', 'Compare')
+  await visit(page, 'values', 'history/sites/lisbon/pump-1/state', 'Maximum:', 'Compare')
 })
 
 test('search, watch, sessions and groups', async () => {
@@ -181,7 +181,7 @@ test('views and sync', async () => {
 
 test('security', async () => {
   await api('PUT', 'security/roles/demo', { rules: ['allow read,write sites/#', 'allow write maintenance/#'] })
-  await api('PUT', 'security/users/ana', { roles: ['demo'], password: 'correct horse' })
+  await api('PUT', 'security/users/ana', { roles: ['demo'], password: 'correct horse', attributes: { city: 'lisbon' } })
   await api('PUT', 'security/users/root', { roles: ['admin'], password: 'correct horse' })
   const page = await openPage(address)
   await visit(page, 'sign-in', 'security', 'Or a token')
@@ -191,6 +191,7 @@ test('security', async () => {
   await enter(dialog(page), { User: 'root', Password: 'correct horse' }, 'Sign in')
   await visit(page, 'mode', 'security', 'current mode', 'Set enforce…')
   await visit(page, 'users', 'security/users', 'enabled', 'Edit')
+  await visit(page, 'found-users', 'security/users?attribute=lisbon', '1 of 2 users')
   await visit(page, 'roles', 'security/roles', 'allow write', 'Edit')
   await visit(page, 'tokens', 'security/tokens', 'used by this page', 'New token')
   await go(page, 'security/check')

@@ -33,6 +33,7 @@ await call('PUT', `${node.url}/v1/sources/there?try=false`, {
 })
 await call('PUT', `${node.url}/v1/keeps/rule`, { filter: HOSTILE, events: true })
 await call('PUT', `${node.url}/v1/groups/${ENCODED}/policy`, { dead_letters: HOSTILE })
+await call('PUT', `${node.url}/v1/security/users/ana`, { attributes: { note: HOSTILE } })
 await publish()
 await makeConflict(node, HOSTILE, [{ a: HOSTILE }, { b: HOSTILE }])
 await call('PUT', `${node.url}/v1/views/rows`, { filter: '#', key: 'topic', value: '$' })
@@ -59,6 +60,7 @@ test('no screen turns text into elements', async () => {
     'keep',
     'sinks',
     'sources',
+    'security/users?attribute=note',
     'views/rows',
     'views/fails?show=errors',
     'sync/conflicts',

@@ -45,7 +45,7 @@ async function showScreen({ isFresh = false } = {}) {
   current?.closed.abort()
   const closed = new AbortController()
   current = { name, closed }
-  for (const tab of byId('screens').querySelectorAll('a')) tab.ariaCurrent = tab.hash === href(name) ? 'page' : null
+  for (const tab of byId('screens').querySelectorAll('a')) tab.ariaCurrent = tab.hash.split('/')[1] === name ? 'page' : null
 
   const root = h('div', { class: 'page', tabindex: 0 })
   byId('screen').replaceChildren(root)
@@ -87,7 +87,7 @@ byId('search').onsubmit = (event) => {
   searchField.value = ''
   searchField.blur()
 }
-byId('help').onclick = async () => (await help()).showKeys()
+byId('help').onclick = async () => (await help()).showHelp(parseAddress().name)
 byId('account').onclick = async () => (await account()).showAccount()
 onKey('/', () => searchField.focus())
 onKey('?', () => byId('help').click())

@@ -14,9 +14,9 @@ export const untilAcquainted = (nodes) =>
     nodes.map(({ url }) => becomes(async () => (await call('GET', `${url}/v1/security/me`)).origins.length, nodes.length)),
   )
 
-/** Starts three nodes, and waits until they have all features. */
-export async function startNodes() {
-  const nodes = await startCluster('console', 3)
+/** Starts nodes, and waits until they have all features. */
+export async function startNodes(count = 3) {
+  const nodes = await startCluster('console', count)
   await untilAcquainted(nodes)
   await untilUpgraded(nodes)
   return nodes

@@ -59,8 +59,20 @@ export async function untilVisible() {
   while (document.hidden) await wait(60_000, 'visibilitychange')
 }
 
-/** @type {(right: string) => boolean} */
-export const hasRight = (right) => link.me?.rights?.includes(right) ?? false
+/** @type {(rules: string[]) => boolean} */
+const permitReading = (rules) => rules.some((rule) => /^allow \S*\b(read|admin)\b/.test(rule))
+
+/**
+ * `right` is a right over the cluster, or `read` for the right to read at least some topics.
+ *
+ * @type {(right: string) => boolean}
+ */
+export function hasRight(right) {
+  const { me } = link
+  if (!me) return false
+  if (right !== 'read') return me.rights?.includes(right) ?? false
+  return hasRight('admin') || (permitReading(me.rules) && (!me.token_rules || permitReading(me.token_rules)))
+}
 
 /** @type {(response: Response) => boolean} */
 export const isProblem = (response) => response.headers.get('Content-Type')?.includes('problem+json') ?? false

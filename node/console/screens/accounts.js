@@ -1,10 +1,11 @@
 // Users, roles and tokens.
 
 import { get, guardOf, send } from '../net/api.js'
-import { link } from '../net/link.js'
+import { link, on } from '../net/link.js'
+import { pagesBy } from '../net/lists.js'
 import { ask, confirm, inform } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
-import { beside, checkbox, field, lines, pairs } from '../ui/form.js'
+import { beside, checkbox, field, form, lines, pairs, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { code } from '../ui/message.js'
 import { intro, livePages, PAGE_ROWS, table, tenantOf } from '../ui/page.js'
@@ -16,6 +17,10 @@ import { badge, button, copyText, empty, notify, WRITES } from '../ui/widgets.js
 const CREATE = { ...WRITES, class: 'primary', 'data-needs': 'admin' }
 const LIMIT = { type: 'number', min: 1, placeholder: 'no limit' }
 const RULES_HINT = 'One on each line, such as “allow read,write plant/#”, “deny put plant/+/limits” or “allow monitor”.'
+/** The most users that a node returns at a time. */
+const USERS_PER_REQUEST = 1000
+/** After a search, changes by others are ignored for this long for each request that the search took; ms. */
+const REST_PER_REQUEST_MS = 1000
 const LIFETIMES = { 3600: '1 hour', 86400: '1 day', 2592000: '30 days', 31536000: '1 year', '': 'Never' }
 
 /** @type {(done: string, answer: Partial<Api['SecurityChanged']>) => void} */
@@ -40,6 +45,12 @@ const rulesOf = ({ rules, warnings = [] }) => [
   warnings.map((warning) => h('div', 'error', warning)),
 ]
 
+/** @type {(user: Api['User']) => Content} */
+function attributesOf({ attributes }) {
+  const shown = Object.entries(attributes).map((pair) => h('div', '', pair.join('=')))
+  return shown.length ? shown : null
+}
+
 /** @type {(limits?: Limits) => HTMLElement} */
 const limitFields = (limits) =>
   beside(
@@ -58,8 +69,60 @@ function limitsOf(values, former) {
   return { client_ids: limit('client_ids'), networks: limit('networks') }
 }
 
-/** @param {AbortSignal} signal */
-export function users(signal) {
+/** @type {(user: Api['User'], criteria: Values) => boolean} */
+function meets({ name, roles, attributes, tenant }, criteria) {
+  /** @param {[string, string]} pair */
+  const isWanted = (pair) => [...pair, pair.join('=')].includes(criteria.attribute)
+  return (
+    name.toLowerCase().includes(criteria.contains.toLowerCase()) &&
+    (!criteria.role || criteria.role === 'everyone' || roles.includes(criteria.role)) &&
+    (!criteria.attribute || Object.entries(attributes).some(isWanted)) &&
+    (!criteria.tenant || tenant === criteria.tenant)
+  )
+}
+
+/**
+ * Returns a reader for the pages of the users that meet `criteria`. Nodes cannot search, so it reads all users, and reads them
+ * again only after a change.
+ *
+ * @param {Values} criteria
+ * @param {AbortSignal} signal
+ */
+function searchUsers(criteria, signal) {
+  /** @type {(limit: number, cursor?: string) => Promise<Api['UserPage']>} */
+  const read = (limit, cursor) => get('/v1/security/users', { limit, cursor }, signal)
+  async function search() {
+    /** @type {Api['User'][]} */
+    const matches = []
+    let [total, revision] = [0, 0]
+    for await (const page of pagesBy((cursor) => read(USERS_PER_REQUEST, cursor))) {
+      if (page.isFirst) [matches.length, total, revision] = [0, 0, page.revision]
+      matches.push(...page.items.filter((user) => meets(user, criteria)))
+      total += page.items.length
+    }
+    restsUntil = performance.now() + (total / USERS_PER_REQUEST) * REST_PER_REQUEST_MS
+    return { matches, total, revision }
+  }
+  /** @type {Awaited<ReturnType<typeof search>> | undefined} */
+  let found
+  let restsUntil = 0
+  on('written', () => (restsUntil = 0), signal)
+
+  return async (cursor = '0') => {
+    if (!found || (performance.now() > restsUntil && (await read(1)).revision !== found.revision)) found = await search()
+    const { matches, total } = found
+    const end = Number(cursor) + PAGE_ROWS
+    const summary = `${format.number(matches.length)} of ${format.counted(total, 'user')}`
+    return { items: matches.slice(Number(cursor), end), next: end < matches.length ? String(end) : null, summary }
+  }
+}
+
+/** @type {(query: URLSearchParams, signal: AbortSignal) => Content} */
+export function users(query, signal) {
+  const criteria = Object.fromEntries(
+    ['contains', 'role', 'attribute', 'tenant'].map((name) => [name, query.get(name)?.trim() ?? '']),
+  )
+  const isSearch = Object.values(criteria).some(Boolean)
   /** @param {Api['User']} user */
   const actions = (user) => [
     button('Edit', () => editUser(user), WRITES),
@@ -67,14 +130,16 @@ export function users(signal) {
       send('delete', '/v1/security/users/{name}', { name: user.name }),
     ),
   ]
-  /** @param {Api['UserPage']} page */
-  const show = ({ items }) =>
+  /** @param {{ items: Api['User'][], next?: string | null, summary?: string }} page */
+  const show = ({ items, summary }) => [
+    summary && h('p', { class: 'muted', role: 'status' }, summary),
     table(
       items,
       [
         ['User', ({ name, tenant }) => [h('strong', '', name), tenantOf(tenant)]],
         ['State', ({ disabled }) => (disabled ? badge('plain', 'disabled') : badge('good', 'enabled'))],
         ['Roles', ({ roles }) => roles.join(', ') || null],
+        ['Attributes', attributesOf, 'mono'],
         [
           'Signs in with',
           (user) => [user.has_password && 'password', user.certificate && 'certificate', 'token'].filter(Boolean).join(', '),
@@ -82,14 +147,26 @@ export function users(signal) {
         ['Limited to', (user) => [user.client_ids ?? [], user.networks ?? []].flat().join(', ') || null],
         ['Actions', actions, 'controls'],
       ],
-      empty('No users', 'Begin with an administrator: a user with the role admin.'),
-    )
+      isSearch ? empty('No user matches') : empty('No users', 'Begin with an administrator: a user with the role admin.'),
+    ),
+  ]
+  const fields = [
+    field('Name contains', 'contains', criteria.contains),
+    field('Role', 'role', criteria.role),
+    field('Attribute', 'attribute', criteria.attribute, { placeholder: 'city=lisbon' }),
+    field('Tenant', 'tenant', criteria.tenant),
+  ]
+  /** @param {string} [cursor] */
+  const all = (cursor) => get('/v1/security/users', { cursor, limit: PAGE_ROWS }, signal)
   return [
     intro(
       'People, services and devices that sign in.',
       button('New user', () => editUser(), CREATE),
     ),
-    livePages(signal, (cursor) => get('/v1/security/users', { cursor, limit: PAGE_ROWS }, signal), show),
+    form('inline', fields, submit('Find', { class: null }), (values) =>
+      location.assign(format.href('security', 'users', values)),
+    ),
+    isSearch ? livePages(signal, searchUsers(criteria, signal), show) : livePages(signal, all, show),
   ]
 }
 

@@ -5,8 +5,8 @@ import { emit } from '../net/link.js'
 import { ask, inform } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import { submit } from '../ui/form.js'
-import { counted, dateTime, href, number, writer } from '../ui/format.js'
-import { oneLine } from '../ui/message.js'
+import { counted, dateTime, href, number } from '../ui/format.js'
+import { oneLine, writerOf } from '../ui/message.js'
 import { morePages, table } from '../ui/page.js'
 import { badge, button, empty, notify, WRITES } from '../ui/widgets.js'
 
@@ -100,7 +100,7 @@ export function changesOf(past, onlyDeletions) {
           ['Time', ({ first }) => dateTime(first.committed_at)],
           ['Topics', topics, 'mono'],
           ['Change', effect, 'mono clip third'],
-          ['Written by', ({ first }) => writer(first)],
+          ['Written by', ({ first }) => writerOf(first)],
           ['Revision', ({ first }) => first.revision, 'number'],
           ['Actions', (operation) => undoButton(filterOf(operation), operation.first), 'controls'],
         ],

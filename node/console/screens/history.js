@@ -7,9 +7,9 @@ import { ask, confirm, inform } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import { beside, field, form, lines, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
-import { oneLine, payloadOf, propertiesOf } from '../ui/message.js'
+import { oneLine, payloadOf, propertiesOf, writerOf } from '../ui/message.js'
 import { heading, intro, live, loaded, morePages, PAGE_ROWS, table } from '../ui/page.js'
-import { button, empty, WRITES } from '../ui/widgets.js'
+import { button, empty, tab, WRITES } from '../ui/widgets.js'
 import { changesOf, previewRevert } from './history-changes.js'
 import { valuesOfTopic } from './history-values.js'
 
@@ -41,7 +41,7 @@ export function open(root, { path: topic, query }, signal) {
   const filter = topic ? `${topic}/#` : '#'
   const links = titles.map((title) => {
     const href = format.href('history', topic, { show: title.toLowerCase(), ...moment })
-    return h('a', { href, 'aria-current': title === current && 'page' }, title)
+    return tab(title, href, title === current, title === 'Settings' ? 'admin' : undefined)
   })
   const present = h('a', { class: 'button', href: format.href('topics', topic) }, 'Show in Topics')
   root.append(
@@ -115,7 +115,7 @@ function treeOf({ topic, filter, revision, moment, signal }) {
           ],
           ['Value', ({ record }) => record && button(oneLine(record), () => showRecord(record.topic), LINK), 'mono clip'],
           ['Time', ({ record }) => format.dateTime(record?.timestamp)],
-          ['Written by', ({ record }) => (record ? format.writer(record) : null)],
+          ['Written by', ({ record }) => (record ? writerOf(record) : null)],
           ['Topics', (child) => (child.beneath ? format.atLeast(child.beneath, child.beneath_is_partial) : null), 'number'],
         ],
         empty('No topics were beneath it at this moment'),

@@ -19,10 +19,10 @@ const MODES = {
 const ACTIONS = { read: 'read', put: 'write a value to', delete: 'delete', event: 'publish an event to' }
 
 /** @type {OpenScreen} */
-export function open(root, { path }, signal) {
+export function open(root, { path, query }, signal) {
   const parts = {
     Mode: () => live(signal, async () => modesOf(await get('/v1/security', {}, signal))),
-    Users: () => users(signal),
+    Users: () => users(query, signal),
     Roles: () => roles(signal),
     Tokens: () => tokens(signal),
     Quotas: () => quotas(signal),

@@ -1,8 +1,9 @@
 // Sessions: the MQTT clients, and the page of each.
 
 import { get, hasStatus, send } from '../net/api.js'
+import { hasRight, link } from '../net/link.js'
 import { confirm } from '../ui/dialog.js'
-import { h } from '../ui/dom.js'
+import { h, render } from '../ui/dom.js'
 import { field, form, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { heading, live, PAGE_ROWS, section, sessionLink, table, tenantOf, tiles } from '../ui/page.js'
@@ -18,7 +19,7 @@ export const connection = (node) => (node === null ? badge('plain', 'offline') :
 /** @type {OpenScreen} */
 export function open(root, { path, query }, signal) {
   const tenant = query.get('tenant') || undefined
-  if (path) return openSession(root, path, tenant, signal)
+  if (path) return openSession(root, { client_id: path, tenant, user: query.get('user') || undefined }, signal)
   const [contains, user, address, show] = ['contains', 'user', 'address', 'show'].map((name) => query.get(name) || undefined)
   const selection = { contains, user, tenant, address, connected: show === 'offline' ? false : undefined }
   const isSelected = Object.values(selection).some((value) => value !== undefined)
@@ -95,8 +96,62 @@ async function endSelected(selection) {
   )
 }
 
-/** @type {(root: HTMLElement, client_id: string, tenant: string | undefined, signal: AbortSignal) => void} */
-function openSession(root, client_id, tenant, signal) {
+/**
+ * A link from a value has its `user` instead of the `tenant`, which values do not record.
+ *
+ * @typedef {{ client_id: string, tenant?: string, user?: string }} Client
+ */
+
+/** @type {(client: Client, signal: AbortSignal) => Promise<Api['Session'] | undefined>} */
+async function readSession({ client_id, tenant, user }, signal) {
+  if (user) {
+    const { items } = await get('/v1/sessions', { prefix: client_id, user, limit: PAGE_ROWS }, signal)
+    const own = items.find((session) => session.client_id === client_id)
+    if (!own) return undefined
+    tenant = own.tenant ?? undefined
+  }
+  return get('/v1/sessions/{client_id}', { client_id, tenant }, signal).catch(ignore(404))
+}
+
+/** @type {(...statuses: number[]) => (error: unknown) => undefined} */
+const ignore =
+  (...statuses) =>
+  (error) => {
+    if (!hasStatus(error, ...statuses)) throw error
+  }
+
+/** @type {(client: Client, signal: AbortSignal) => Promise<string | undefined>} needs the right `admin` */
+async function presenceTopicOf({ client_id, tenant, user }, signal) {
+  const settings = await get('/v1/presence', {}, signal)
+  const template = settings.topic.split('/')
+  if (template.includes('%u') && (!user || /[/+#]/.test(user))) return undefined
+  const own = [tenant ?? [], client_id.replace(/[/+#%]/g, encodeURIComponent)].flat().join('/')
+  const levels = template.map((level) => (level === '%c' ? own : level === '%u' ? user : level.startsWith('%') ? '+' : level))
+  // The cluster writes presence in the name of the client.
+  const where = template.includes('%c') || template.includes('%u') ? undefined : writtenBy(client_id)
+  return (await get('/v1/topics', { filter: levels.join('/'), where, values: false, limit: 1 }, signal)).items[0]?.topic
+}
+
+/** @param {string} client_id */
+const writtenBy = (client_id) => `publisher == ${JSON.stringify(client_id)}`
+
+/** @type {(client_id: string, presence?: string) => Content} */
+function topicsOf(client_id, presence) {
+  const search = format.href('search', '', { where: writtenBy(client_id) })
+  const links = facts([
+    ['Presence', presence && h('a', { class: 'mono', href: format.href('topics', presence) }, presence)],
+    ['Values', h('a', { href: search }, 'Find the topics that this client identifier wrote last')],
+  ])
+  return hasRight('read') && section('Topics', h('div', 'card', links))
+}
+
+/** @type {(root: HTMLElement, client: Client, signal: AbortSignal) => void} */
+function openSession(root, client, signal) {
+  const { client_id } = client
+  /** As of the last session that the page has seen. */
+  let { tenant, user } = client
+  /** @type {{ since?: number | null, topic?: string } | undefined} read once for each connection */
+  let presence
   async function end() {
     await send('delete', '/v1/sessions/{client_id}', { client_id, tenant })
     location.assign('#/sessions')
@@ -104,20 +159,38 @@ function openSession(root, client_id, tenant, signal) {
   const action = button(
     'End session…',
     () => confirm(`End the session of ${client_id}?`, EFFECT, 'End session', end, `Ended the session of ${client_id}.`),
-    { ...WRITES, 'data-needs': 'operate' },
+    { ...WRITES, 'data-needs': 'operate', hidden: true },
   )
+  const title = h('span')
+  const name = () => render(title, tenant ? `${client_id} of ${tenant}` : client_id)
   const details = live(signal, async () => {
-    const session = await get('/v1/sessions/{client_id}', { client_id, tenant }, signal).catch((error) => {
-      if (!hasStatus(error, 404)) throw error
-    })
+    const session = await readSession(client, signal)
+    if (session) [tenant, user] = [session.tenant ?? undefined, session.user ?? undefined]
+    if (hasRight('admin') && link.state === 'ready' && (!presence || presence.since !== session?.since)) {
+      // 404: presence is off. 400: the names of this client make no topic.
+      const topic = await presenceTopicOf({ client_id, tenant, user }, signal).catch(ignore(400, 404))
+      presence = { since: session?.since, topic }
+    }
+    name()
     action.hidden = !session
-    return session ? describe(session) : h('div', 'card', empty('No session', 'It has ended, or the client has never connected.'))
+    const topics = topicsOf(client_id, presence?.topic)
+    const reason = 'The session has ended, or the client has never connected over MQTT. HTTP clients have no session.'
+    return session ? describe(session, topics) : [h('div', 'card', empty('No session', reason)), topics]
   })
-  root.append(
-    heading(tenant ? `${client_id} of ${tenant}` : client_id, h('a', { href: '#/sessions' }, '← All sessions'), action),
-    details,
-    disconnects({ client_id, tenant }, signal),
-  )
+  name()
+  root.append(heading(title, h('a', { href: '#/sessions' }, '← All sessions'), action), details, disconnects(client, signal))
+}
+
+/**
+ * A link to the stored topics that a subscription matches.
+ *
+ * @param {Api['Subscription']} subscription
+ */
+function filterLink({ filter }) {
+  const topics = filter.replace(/^\$share\/[^/]+\//, '')
+  if (topics.startsWith('$') || !hasRight('read')) return filter
+  const href = /[+#]/.test(topics) ? format.href('search', '', { filter: topics }) : format.href('topics', topics)
+  return h('a', { href }, filter)
 }
 
 /** @type {(session: Api['Session']) => [string, string?]} */
@@ -154,8 +227,8 @@ const clientOf = ({ user, connection: shown }) =>
       ])
     : user && h('p', 'muted', `The session belongs to ${user}.`)
 
-/** @param {Api['Session']} session */
-function describe(session) {
+/** @type {(session: Api['Session'], topics: Content) => Content} */
+function describe(session, topics) {
   const silent = session.node && !session.connection ? [session.node] : []
   const figures = tiles([
     ['Connection', session.connected ? `Node ${session.node}` : 'Offline', session.since && `for ${format.age(session.since)}`],
@@ -171,7 +244,7 @@ function describe(session) {
   const subscriptions = table(
     session.subscriptions ?? [],
     [
-      ['Filter', ({ filter }) => filter, 'mono'],
+      ['Filter', filterLink, 'mono'],
       ['Options', (subscription) => optionsOf(subscription) || null],
       ['QoS', ({ qos }) => qos, 'number'],
       ['Identifier', ({ subscription_id }) => subscription_id, 'number'],
@@ -183,5 +256,5 @@ function describe(session) {
   const waiting = format.atLeast(session.lag_messages, session.lag_is_partial)
   const counts =
     session.counts && section('Messages of QoS 1 and 2', h('div', 'card', facts(countFacts(session.counts, waiting))))
-  return [figures, clientOf(session), silence(silent), counts, section('Subscriptions', subscriptions, omitted)]
+  return [figures, clientOf(session), silence(silent), counts, topics, section('Subscriptions', subscriptions, omitted)]
 }

@@ -14,13 +14,17 @@ import { badge, button, empty, notify, WRITES } from '../ui/widgets.js'
 import { jobs } from './jobs.js'
 
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
+const NEEDS = { Databases: 'admin', Jobs: 'monitor' }
 const PAGE_CONFLICTS = 10
 const STATES = { wins: 'current value', live: 'in conflict', lost: 'overwritten', deleted: 'deleted' }
 
 /** @type {OpenScreen} */
 export function open(root, { path }, signal) {
   const parts = { Databases: () => databases(signal), Jobs: () => jobs(signal), Conflicts: () => conflicts(signal) }
-  root.append(heading('Sync', 'Replication of subtrees with PouchDB, CouchDB and other clusters.'), tabs('sync', path, parts))
+  root.append(
+    heading('Sync', 'Replication of subtrees with PouchDB, CouchDB and other clusters.'),
+    tabs('sync', path, parts, NEEDS),
+  )
 }
 
 /** @param {AbortSignal} signal */
@@ -79,7 +83,8 @@ function editDatabase(database) {
     }
     const [keep_deletions, pace] = [values.keep_deletions, values.pace].map((text) => (text ? Number(text) : undefined))
     // Nodes of the previous version refuse this member, so send only a change.
-    const shared_local = Boolean(values.shared_local) === Boolean(database?.shared_local) ? undefined : Boolean(values.shared_local)
+    const shared_local =
+      Boolean(values.shared_local) === Boolean(database?.shared_local) ? undefined : Boolean(values.shared_local)
     await send(
       'put',
       '/v1/sync/databases/{name}',

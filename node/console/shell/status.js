@@ -37,8 +37,9 @@ export function keepStatus() {
 async function readStatus(signal) {
   const me = await get('/v1/security/me', {}, signal).catch((error) => {
     if (hasStatus(error, 401)) {
-      link.me &&= { ...link.me, user: null, rights: [] }
+      link.me &&= { ...link.me, user: null, rights: [], rules: [] }
       cluster = undefined
+      emit('link')
     }
     throw error
   })
@@ -102,6 +103,10 @@ function draw() {
   const age = currentAt ? `up to ${format.age(currentAt * 1000)} old` : 'of unknown age'
   document.body.dataset.link = state
   render(byId('health'), health())
+  if (hasRight('monitor')) byId('health').setAttribute('href', '#/cluster')
+  else byId('health').removeAttribute('href')
+  // The first section of Sync is for administrators.
+  byId('sync').setAttribute('href', hasRight('admin') ? '#/sync' : '#/sync/jobs')
   render(byId('account'), link.me?.user ?? 'Sign in')
   render(
     byId('bars'),

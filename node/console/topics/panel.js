@@ -11,6 +11,7 @@ import { remember, valuesSeen } from './live.js'
 /** The modules that the first screen does not need. */
 export const LATER = {
   edit: () => import('./edit.js'),
+  plot: () => import('./plot.js'),
   remove: () => import('./remove.js'),
   seen: () => import('./seen.js'),
   undo: () => import('./undo.js'),
@@ -140,7 +141,7 @@ export class Panel {
     const count = valuesSeen(topic).length
     const attributes = { 'data-refusal': count < 2 && 'The value has not changed since the page was opened.' }
     const compare = button('Compare', async () => (await LATER.seen()).compare(topic), attributes)
-    const chart = button('Chart', async () => (await LATER.seen()).plot(topic), attributes)
+    const chart = button('Chart', async () => (await LATER.plot()).plot(topic))
     return h('div', 'heading part', h('h2', '', `${format.counted(count, 'value')} seen`), h('div', 'row', compare, chart))
   }
 

@@ -7,7 +7,7 @@ import { href } from '../ui/format.js'
 import { code } from '../ui/message.js'
 import { button, empty, failure, loading, notify, notifyFailure, onKey, WRITES } from '../ui/widgets.js'
 import { Grid } from './grid.js'
-import { Feed, remember } from './live.js'
+import { Feed } from './live.js'
 import { commands, LATER, Panel } from './panel.js'
 import { Tree } from './tree.js'
 
@@ -207,7 +207,6 @@ class TopicsScreen {
       entry?.setRecord(change.deleted ? null : change)
       if (entry) entry.fedAt = performance.now()
       if (change.deleted) grid.moved()
-      else remember(change)
     }
     grid.draw()
     await panel.follow(changes.findLast(({ topic }) => topic === panel.topic))

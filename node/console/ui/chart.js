@@ -9,7 +9,7 @@ const STYLES = 5
 const DATED_AFTER_US = 12 * 3600e6
 
 /**
- * The legend shows `summary`, or else the last value.
+ * The legend shows `summary`, or else the last value. A series without points appears only there.
  *
  * @typedef {{ name: string, points: [at: number, value: number | null][], summary?: number }} Series
  */
@@ -40,41 +40,59 @@ function axis(values) {
 /**
  * @param {string} title
  * @param {Series[]} series
- * @param {{ unit?: format.Format, fromZero?: boolean, gap?: number }} [options] a line is broken between points that are
- *   more than `gap` apart
+ * @param {{ unit?: format.Format, fromZero?: boolean, gap?: number, outages?: number[][], period?: number[] }} [options] a line
+ *   is broken at `null`, and between points that are more than `gap` apart. `outages` are shaded. Each of them, like the `period`
+ *   of the axis, is a beginning and an end
  */
-export function chart(title, series, { unit = format.number, fromZero = false, gap = Infinity } = {}) {
+export function chart(title, series, { unit = format.number, fromZero = false, gap = Infinity, outages = [], period } = {}) {
   const points = series.flatMap((each) => each.points)
   const values = points.flatMap(([, value]) => value ?? [])
   const caption = h('figcaption', '', title)
   if (!values.length) return h('figure', 'chart', caption, h('div', 'empty', 'No values yet'))
-  const [first, last] = bounds(points.map(([at]) => at))
+  const [first, last] = period ?? bounds(points.map(([at]) => at))
   const [bottom, top] = axis(fromZero ? [0, ...values] : values)
+  /** @type {(share: number) => string} */
+  const percent = (share) => (Math.min(Math.max(share, 0), 1) * 100).toFixed(2)
+  /** @param {number} at */
+  const x = (at) => percent((at - first) / (last - first || 1))
 
-  /** @type {(points: Series['points']) => string} */
-  function line(points) {
-    const steps = points.map(([at, value], index) => {
-      if (value === null) return ''
-      const place = [(at - first) / (last - first || 1), (top - value) / (top - bottom || 1)].map((share) =>
-        (share * 100).toFixed(2),
-      )
+  /** @type {(points: Series['points'], style: string) => Element[]} */
+  function line(points, style) {
+    /** @type {string[][]} */
+    const parts = []
+    for (const [index, [at, value]] of points.entries()) {
+      if (value === null) continue
       const [formerAt, former] = points[index - 1] ?? [0, null]
-      return former === null || at - formerAt > gap ? `M${place}h0` : `L${place}`
-    })
-    return steps.join('')
+      if (former === null || at - formerAt > gap) parts.push([])
+      parts.at(-1)?.push(`${x(at)},${percent((top - value) / (top - bottom || 1))}`)
+    }
+    const dots = parts.filter((part) => new Set(part).size === 1).map(([place]) => `M${place}h0`)
+    return [
+      svg('path', { class: style, d: parts.map((part) => `M${part.join('L')}`).join('') }),
+      svg('path', { class: `${style} dots`, d: dots.join('') }),
+    ]
   }
 
+  const drawn = series.filter(({ points }) => points.length)
   const description = `${title}: from ${bounds(values).map(unit).join(' to ')}`
   const plot = svg(
     'svg',
     { viewBox: '0 0 100 100', preserveAspectRatio: 'none', role: 'img', 'aria-label': description },
+    svg('path', { class: 'outages', d: outages.map(([from, to]) => `M${x(from)},0H${x(to)}V100H${x(from)}z`).join('') }),
     svg('path', { class: 'rules', d: 'M0,0h100M0,50h100M0,100h100' }),
-    series.map((each, index) => svg('path', { class: `line-${index % STYLES}`, d: line(each.points) })),
+    drawn.map(({ points }, index) => line(points, `line-${index % STYLES}`)),
   )
-  const legend = series.map(({ name, points, summary }, index) => {
-    const sample = svg('svg', { 'aria-hidden': true }, svg('path', { class: `line-${index % STYLES}`, d: 'M1,4h14' }))
-    return h('span', '', sample, `${name}:`, h('b', '', unit(summary ?? points.findLast(([at]) => at === last)?.[1])))
+  /** @type {(name: string, value: string, style?: string, d?: string) => HTMLElement} */
+  const entry = (name, value, style, d = 'M1,4h14') =>
+    h('span', '', style && svg('svg', { 'aria-hidden': true }, svg('path', { class: style, d })), `${name}:`, h('b', '', value))
+  const legend = series.map((each) => {
+    const value = each.summary ?? each.points.findLast(([at]) => at === last)?.[1]
+    return entry(each.name, unit(value), drawn.includes(each) ? `line-${drawn.indexOf(each) % STYLES}` : undefined)
   })
+  if (outages.length) {
+    const total = format.seconds(outages.reduce((sum, [from, to]) => sum + to - from, 0) / 1e6)
+    legend.push(entry(format.counted(outages.length, 'gap'), total, 'outages', 'M1,-1h14v10h-14z'))
+  }
   const scale = h(
     'div',
     'scale',

@@ -42,6 +42,9 @@ function open(element) {
 export function inform(title, content, isWide) {
   const close = button('Close', () => element.close(), { autofocus: true })
   const element = frame(title, h('div', 'stack', content, h('div', 'actions', close)), isWide)
+  element.onclick = ({ target }) => {
+    if (target instanceof Element && target.closest('a[href^="#/"]')) element.close()
+  }
   return element
 }
 

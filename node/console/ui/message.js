@@ -1,5 +1,6 @@
 // The payload and the properties of a record or message.
 
+import { hasRight } from '../net/link.js'
 import { h } from './dom.js'
 import * as format from './format.js'
 import { facts } from './widgets.js'
@@ -97,6 +98,20 @@ export function payloadOf(message) {
 /** @type {(at?: number | null) => Content} */
 const moment = (at) => typeof at === 'number' && [format.dateTime(at), h('span', 'muted', ` · ${format.relative(at)}`)]
 
+/**
+ * The writer of a value, as a link to its session if it may have one. The link has the user, because the client identifier is
+ * unique only within a tenant.
+ *
+ * @type {(message: { user?: string | null, publisher?: string | null }) => Content}
+ */
+export function writerOf(message) {
+  const { user, publisher } = message
+  // These write without a session: HTTP without credentials, the cluster itself, and sync jobs.
+  const hasNoSession = !publisher || (!user && /^(anonymous$|\$|sync:)/.test(publisher))
+  if (hasNoSession || !hasRight('operate')) return format.writer(message)
+  return h('a', { href: format.href('sessions', publisher, { user: user ?? '' }) }, format.writer(message))
+}
+
 /** @param {Partial<Omit<Api['Record'], 'revision' | 'timestamp'>> & Pick<Api['MessageItem'], 'revision' | 'timestamp'>} message */
 export function propertiesOf(message) {
   const { user_properties: pairs = [], conflicts } = message
@@ -105,7 +120,7 @@ export function propertiesOf(message) {
     ['Size', format.bytes(sizeOf(message))],
     ['Timestamp', moment(message.timestamp)],
     ['Expires', moment(message.expires_at)],
-    ['Written by', format.writer(message)],
+    ['Written by', writerOf(message)],
     ['Revision', message.revision || null],
     ['First revision', message.created_revision],
     ['QoS', message.qos],

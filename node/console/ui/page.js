@@ -4,7 +4,7 @@ import { hasStatus, poll } from '../net/api.js'
 import { h, render } from './dom.js'
 import { field, form, submit } from './form.js'
 import { ABSENT, href } from './format.js'
-import { button, failure, loading } from './widgets.js'
+import { button, failure, loading, tab } from './widgets.js'
 
 const POLL_MS = 2000
 export const PAGE_ROWS = 200
@@ -35,16 +35,15 @@ export const tiles = (figures) =>
   )
 
 /**
- * The tabs of a screen, and the content of the one that `path` names in lower case.
+ * The tabs of a screen, and the content of the one that `path` names in lower case. `needs` has the right of each tab that
+ * not all users of the screen may use.
  *
- * @type {(screen: string, path: string, parts: Record<string, () => Content>) => HTMLElement}
+ * @type {(screen: string, path: string, parts: Record<string, () => Content>, needs?: Record<string, string>) => HTMLElement}
  */
-export function tabs(screen, path, parts) {
+export function tabs(screen, path, parts, needs = {}) {
   const titles = Object.keys(parts)
   const current = titles.find((title) => title.toLowerCase() === path) ?? titles[0]
-  const links = titles.map((title) =>
-    h('a', { href: href(screen, title.toLowerCase()), 'aria-current': title === current && 'page' }, title),
-  )
+  const links = titles.map((title) => tab(title, href(screen, title.toLowerCase()), title === current, needs[title]))
   return h('div', 'stack', h('nav', { class: 'tabs', 'aria-label': 'Sections' }, links), parts[current]())
 }
 
@@ -85,13 +84,13 @@ export function table(items, columns, ifEmpty) {
  * A section that shows the result of `load`, and loads it again every few seconds. After a failure the last result stays,
  * beneath the explanation, unless the thing is gone or forbidden.
  *
- * @type {(signal: AbortSignal, load: () => Promise<Content>) => HTMLElement}
+ * @type {(signal: AbortSignal, load: () => Promise<Content>, pause_ms?: number) => HTMLElement}
  */
-export function live(signal, load) {
+export function live(signal, load, pause_ms = POLL_MS) {
   const [problem, content] = [h('div', 'contents'), h('div', 'contents', loading())]
   poll(
     signal,
-    POLL_MS,
+    pause_ms,
     async () => render(content, await load()),
     (error) => {
       render(problem, failure(error))

@@ -101,7 +101,18 @@ export function gate(element) {
   return element
 }
 
-on('link', () => document.querySelectorAll('button').forEach(gate))
+/**
+ * A link to a screen or section. It is hidden while the user lacks the right `needs`.
+ *
+ * @type {(label: string, href: string, isCurrent: boolean, needs?: string) => HTMLElement}
+ */
+export const tab = (label, href, isCurrent, needs) =>
+  h('a', { href, 'aria-current': isCurrent && 'page', 'data-needs': needs, hidden: Boolean(needs && !hasRight(needs)) }, label)
+
+on('link', () => {
+  document.querySelectorAll('button').forEach(gate)
+  for (const each of document.querySelectorAll('a')) if (each.dataset.needs) each.hidden = !hasRight(each.dataset.needs)
+})
 on('signed-out', () => byId('notices').replaceChildren())
 
 /**

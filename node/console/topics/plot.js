@@ -1,0 +1,231 @@
+// The chart of a number in the values of a topic: from its history, or else from the values that the page has seen.
+
+import { get, Problem } from '../net/api.js'
+import { inform } from '../ui/dialog.js'
+import { h } from '../ui/dom.js'
+import { field, valuesOf } from '../ui/form.js'
+import * as format from '../ui/format.js'
+import { parseJson, SHOWN_MAX } from '../ui/message.js'
+import { live, loaded } from '../ui/page.js'
+import { OUTAGE_FACTOR, sampleOf, timeline } from '../ui/timeline.js'
+import { isFollowed, SAMPLED, valuesSeen } from './live.js'
+
+/** @import { Sample } from '../ui/timeline.js' */
+
+/** A period with more values is shown in this many steps. */
+const STEPS = 400
+/** Deletions are sought among this many of the latest changes. With more changes in a period, an empty step is an outage anyway. */
+const CHANGES_MAX = OUTAGE_FACTOR * STEPS
+const DEPTH_MAX = 8
+const FIELDS_MAX = 100
+const REDRAW_MS = 500
+/** By their seconds. */
+const PERIODS = { 900: '15 minutes', 3600: '1 hour', 86400: '24 hours', 604800: '7 days', Infinity: 'All' }
+const PAYLOADS = { json: false, preview: SHOWN_MAX }
+
+/** @typedef {{ timestamp: number, payload?: string | null }} Value */
+
+/**
+ * The numbers in a JSON value, by their paths as in RFC 9535. `true` and `false` count as 1 and 0.
+ *
+ * @type {(value: unknown, path?: string[]) => [string, number][]}
+ */
+function numbersIn(value, path = []) {
+  if (Number.isFinite(value) || typeof value === 'boolean') return [[`$${path.join('')}`, Number(value)]]
+  if (!value || typeof value !== 'object' || path.length === DEPTH_MAX) return []
+  /** @param {string} name */
+  const step = (name) => (/^[a-z_]\w*$/i.test(name) ? `.${name}` : `[${Array.isArray(value) ? name : JSON.stringify(name)}]`)
+  const members = Object.entries(value).slice(0, FIELDS_MAX)
+  return members.flatMap(([name, member]) => numbersIn(member, [...path, step(name)]))
+}
+
+/** @type {(value: Value) => Map<string, number>} */
+const numbersOf = ({ payload }) => new Map(numbersIn(parseJson(payload ?? '')))
+
+/** @type {(value: Value, path: string) => Sample} */
+const sampleAt = (value, path) => sampleOf(value.timestamp, numbersOf(value).get(path))
+
+/** @type {(at: number) => string} */
+const isoTime = (at) => new Date(at / 1000).toJSON()
+
+/**
+ * Reads pages until it has `limit` items or steps, or all.
+ *
+ * @type {(query: Query<'/v1/history', 'get'> & { limit: number }, signal: AbortSignal) => Promise<Api['PastPage']>}
+ */
+async function readHistory(query, signal) {
+  const all = await get('/v1/history', query, signal)
+  while (all.next && (all.steps ?? all.items).length < query.limit) {
+    const { items, steps, next } = await get('/v1/history', { ...query, cursor: all.next }, signal)
+    all.items.push(...items)
+    all.steps?.push(...(steps ?? []))
+    all.next = next
+  }
+  return all
+}
+
+/**
+ * Reads the period that ends with the last change up to the revision `until`.
+ *
+ * @type {(selection: { topic: string, until?: number }, path: string, period_s: number, signal: AbortSignal) =>
+ *   Promise<{ title: string, samples: Sample[], revision: number }>}
+ */
+async function readPeriod(selection, path, period_s, signal) {
+  const newest = await readHistory({ ...selection, order: 'desc', limit: 1, values: false }, signal)
+  const revision = selection.until ?? newest.revision
+  const end = newest.items[0]?.timestamp ?? 0
+  const period = { ...selection, until: revision, from: isoTime(Math.max(0, end - period_s * 1e6)) }
+  const values = await readHistory({ ...period, order: 'desc', limit: STEPS, ...PAYLOADS }, signal)
+  const samples = values.items.map((item) => sampleAt(item, path)).reverse()
+  if (!values.next) return { title: path, samples, revision }
+
+  const [oldest] = (await readHistory({ ...period, limit: 1, values: false }, signal)).items
+  const step_s = Math.ceil((Math.min(period_s * 1e6, end - (oldest?.timestamp ?? end)) + 1) / 1e6 / STEPS)
+  const { steps } = await readHistory({ ...period, step_s, path, limit: 2 * STEPS }, signal)
+  // Nodes make no steps of `true` and `false`.
+  if (!steps?.length) return { title: `${path} in the last ${samples.length} values`, samples, revision }
+
+  const { items: changes } = await readHistory({ ...period, order: 'desc', limit: CHANGES_MAX, values: false }, signal)
+  /** @param {number} [at] */
+  const stepOf = (at = Infinity) => Math.floor(at / 1e6 / step_s)
+  // A deletion leaves no gap if a value follows within its step.
+  const deletions = changes.filter(
+    ({ deleted, timestamp }, index) => deleted && stepOf(changes[index - 1]?.timestamp) > stepOf(timestamp),
+  )
+  const all = [
+    ...steps.map((step) => ({ ...step, until: Math.min(step.at + step_s * 1e6, end) })),
+    ...deletions.map(({ timestamp }) => sampleOf(timestamp)),
+  ]
+  return { title: `${path} in steps of ${format.seconds(step_s)}`, samples: all.sort((a, b) => a.at - b.at), revision }
+}
+
+/** @type {(samples: Sample[], period_s: number) => number} */
+const startOf = (samples, period_s) => (samples.at(-1)?.until ?? 0) - period_s * 1e6
+
+/**
+ * Returns a function that gives the present time by the clock that stamps the values. It assumes the browser's clock until it
+ * has seen a value arrive.
+ *
+ * @type {() => (latest?: number) => number}
+ */
+function clockOfValues() {
+  /** @type {number | undefined} */
+  let former
+  /** @type {number | undefined} */
+  let lag
+  return (latest = 0) => {
+    const now = Date.now() * 1000
+    if (former && latest > former) lag = Math.min(lag ?? Infinity, now - latest)
+    former = latest
+    return now - (lag ?? 0)
+  }
+}
+
+/**
+ * A live chart of the history. New values come from the history too, so none is missed while the page has no connection.
+ *
+ * @type {(topic: string, path: string, period_s: number, signal: AbortSignal) => HTMLElement}
+ */
+function followHistory(topic, path, period_s, signal) {
+  const clock = clockOfValues()
+  /** @type {Awaited<ReturnType<typeof readPeriod>> | undefined} */
+  let shown
+  async function extend() {
+    if (!shown || shown.samples.length > 4 * STEPS) return readPeriod({ topic }, path, period_s, signal)
+    const from = isoTime(shown.samples.at(-1)?.until ?? 0)
+    const { items, next, revision } = await readHistory({ topic, from, since: shown.revision, limit: STEPS, ...PAYLOADS }, signal)
+    if (next) return readPeriod({ topic }, path, period_s, signal)
+    const all = [...shown.samples, ...items.map((item) => sampleAt(item, path))].sort((a, b) => a.at - b.at)
+    const start = startOf(all, period_s)
+    // The last sample before the period may hold within it.
+    return { ...shown, samples: all.filter((_, index) => (all[index + 1]?.at ?? Infinity) > start), revision }
+  }
+  async function draw() {
+    const { title, samples } = (shown = await extend())
+    return timeline(title, samples, startOf(samples, period_s), clock(samples.at(-1)?.until))
+  }
+  return live(signal, draw, REDRAW_MS)
+}
+
+/**
+ * A live chart of the values that the page has seen.
+ *
+ * @type {(topic: string, path: string, signal: AbortSignal) => HTMLElement}
+ */
+function followSeen(topic, path, signal) {
+  const clock = clockOfValues()
+  async function draw() {
+    const values = valuesSeen(topic)
+    const samples = values.flatMap((value) => {
+      const knownUntil = value.knownUntil ?? (value === values.at(-1) && !isFollowed(topic) ? value.timestamp : undefined)
+      return [sampleAt(value, path), knownUntil === undefined ? [] : sampleOf(knownUntil)].flat()
+    })
+    return timeline(path, samples, 0, clock(values.at(-1)?.timestamp))
+  }
+  return live(signal, draw, REDRAW_MS)
+}
+
+/**
+ * The choice of a number in `values` and of a period, above the chart that `show` makes of them; `null` if there are no numbers.
+ *
+ * @param {Value[]} values
+ * @param {number | undefined} period_s the first choice; without it, no period is offered
+ * @param {AbortSignal} signal
+ * @param {(path: string, period_s: number, signal: AbortSignal) => HTMLElement} show
+ * @returns {Content}
+ */
+function chooser(values, period_s, signal, show) {
+  const paths = [...new Set(values.flatMap((value) => [...numbersOf(value).keys()]))].slice(0, FIELDS_MAX)
+  if (!paths.length) return null
+  const result = h('div')
+  const choice = h(
+    'form',
+    { class: 'inline', onchange: draw },
+    field('Field', 'path', paths[0], { options: Object.fromEntries(paths.map((path) => [path, path])) }),
+    period_s && field('Period before the last change', 'period', period_s, { options: PERIODS }),
+  )
+  let drawing = new AbortController()
+  function draw() {
+    drawing.abort()
+    drawing = new AbortController()
+    const { path, period } = valuesOf(choice)
+    result.replaceChildren(show(path, Number(period), AbortSignal.any([signal, drawing.signal])))
+  }
+  draw()
+  return [choice, result]
+}
+
+/**
+ * The chart of a history up to the revision `until`; `null` if the `latest` values have no numbers.
+ *
+ * @type {(topic: string, latest: Value[], until: number, signal: AbortSignal) => Content}
+ */
+export const chartOfPast = (topic, latest, until, signal) =>
+  chooser(latest, 86_400, signal, (path, period_s, signal) =>
+    loaded(
+      readPeriod({ topic, until }, path, period_s, signal).then(({ title, samples }) =>
+        timeline(title, samples, startOf(samples, period_s)),
+      ),
+    ),
+  )
+
+/**
+ * Opens the live chart of a topic, which begins with the history if the topic has one.
+ *
+ * @param {string} topic
+ */
+export async function plot(topic) {
+  const closed = new AbortController()
+  const { signal } = closed
+  const past = await readHistory({ topic, order: 'desc', limit: 50, ...PAYLOADS }, signal).catch((error) => {
+    if (!(error instanceof Problem && error.body.type === '/problems/no-history')) throw error
+  })
+  const content = past
+    ? chooser(past.items, 3600, signal, (path, period_s, signal) => followHistory(topic, path, period_s, signal))
+    : chooser(valuesSeen(topic), undefined, signal, (path, _, signal) => followSeen(topic, path, signal))
+  const title = `Chart of ${topic}`
+  if (!content) return void inform(title, h('p', '', 'A chart needs values that are numbers, or JSON with numbers in it.'))
+  const hint =
+    !past && h('p', 'hint', 'This topic has no history, so the chart has only the values that this page has seen. ', SAMPLED)
+  inform(title, [content, hint], true).addEventListener('close', () => closed.abort())
+}
