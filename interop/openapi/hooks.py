@@ -1,6 +1,7 @@
 """Steers Schemathesis past endless responses, and towards requests that reach stored values."""
 
 import random
+import re
 from typing import Any
 
 import schemathesis
@@ -30,7 +31,17 @@ def steer(part: Any, is_message: bool = False) -> None:
             part.setdefault("json", {"water": 1})
 
 
+def exceed_unsigned(part: Any) -> None:
+    """The description has `int64` where the API takes 64 bits without a sign. Raises numbers between the two limits."""
+    for name in list(part) if isinstance(part, dict) else range(len(part)) if isinstance(part, list) else ():
+        value = part[name]
+        if isinstance(value, int | str) and re.fullmatch("[0-9]{19,20}", str(value)) and int(value) >= 2**63:
+            part[name] = type(value)(2**64)
+        exceed_unsigned(value)
+
+
 def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, Any]) -> None:
+    exceed_unsigned([case.query, case.path_parameters, case.body])
     if isinstance(case.query, dict) and case.query.get("feed") in ENDLESS:
         case.query["feed"] = "normal"
     if case.path == "/v1/cluster/snapshot" and str(case.query.get("rate")).isdecimal():

@@ -11,6 +11,7 @@ mod early;
 mod endpoint;
 mod event_source;
 mod feeds;
+mod generators;
 mod gzip;
 mod history;
 mod http2;

@@ -1,8 +1,7 @@
 //! The description of one route, as the table of routes contains it.
 
 use banyan_api::problem::ProblemKind;
-use schemars::{JsonSchema, Schema, SchemaGenerator};
-use serde_json::{Value, json};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 
 /// Returns a schema, and adds the types that it refers to to the generator.
 pub type MakeSchema = fn(&mut SchemaGenerator) -> Schema;
@@ -19,17 +18,17 @@ pub fn anything(_: &mut SchemaGenerator) -> Schema {
 
 /// The schema of any bytes.
 pub fn bytes(_: &mut SchemaGenerator) -> Schema {
-    schemars::json_schema!({ "type": "string", "format": "binary" })
+    json_schema!({ "type": "string", "format": "binary" })
 }
 
 /// The schema that either of two types satisfies.
 pub fn either<A: JsonSchema, B: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
-    schemars::json_schema!({ "anyOf": [schema::<A>(generator), schema::<B>(generator)] })
+    json_schema!({ "anyOf": [schema::<A>(generator), schema::<B>(generator)] })
 }
 
 /// The schema that any of three types satisfies.
 pub fn any_of<A: JsonSchema, B: JsonSchema, C: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
-    schemars::json_schema!({ "anyOf": [schema::<A>(generator), schema::<B>(generator), schema::<C>(generator)] })
+    json_schema!({ "anyOf": [schema::<A>(generator), schema::<B>(generator), schema::<C>(generator)] })
 }
 
 /// A parameter in the path or query, or a header.
@@ -97,15 +96,17 @@ impl Parameter {
 }
 
 impl Values {
-    pub(super) fn schema(self, generator: &mut SchemaGenerator) -> Value {
+    pub(super) fn schema(self, generator: &mut SchemaGenerator) -> Schema {
         match self {
-            Self::Text => json!({ "type": "string" }),
-            Self::Flag => json!({ "type": "boolean" }),
-            Self::Number => json!({ "type": "integer", "format": "uint64", "minimum": 0 }),
-            Self::Between(min, max) => json!({ "type": "integer", "format": "int64", "minimum": min, "maximum": max }),
-            Self::OneOf(words) => json!({ "type": "string", "enum": words }),
-            Self::Matching(pattern) => json!({ "type": "string", "pattern": pattern }),
-            Self::Like(make) => make(generator).into(),
+            Self::Text => json_schema!({ "type": "string" }),
+            Self::Flag => json_schema!({ "type": "boolean" }),
+            Self::Number => json_schema!({ "type": "integer", "format": "uint64", "minimum": 0 }),
+            Self::Between(min, max) => {
+                json_schema!({ "type": "integer", "format": "int64", "minimum": min, "maximum": max })
+            }
+            Self::OneOf(words) => json_schema!({ "type": "string", "enum": words }),
+            Self::Matching(pattern) => json_schema!({ "type": "string", "pattern": pattern }),
+            Self::Like(make) => make(generator),
         }
     }
 }

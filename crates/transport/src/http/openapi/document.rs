@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use banyan_api::PROBLEM_JSON;
 use banyan_api::problem::{Problem, ProblemKind};
 use schemars::generate::SchemaSettings;
-use schemars::transform::RecursiveTransform;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 use super::description::{Description, MakeSchema, Parameter, Values, schema};
+use super::generators;
 use crate::http::access::Needs;
 use crate::http::routes::{self, Route};
 
 /// The whole document.
 pub(super) fn make() -> Value {
-    let mut settings = SchemaSettings::draft2020_12().with_transform(RecursiveTransform(for_generators));
+    let mut settings = SchemaSettings::draft2020_12().with_transform(generators::adapt);
     settings.definitions_path = "/components/schemas".into();
     let mut schemas = Schemas {
         requests: settings.clone().for_deserialize().into(),
@@ -49,7 +49,7 @@ pub(super) fn make() -> Value {
         "paths": paths,
         "security": [{}, { "token": [] }, { "password": [] }],
         "components": {
-            "schemas": types,
+            "schemas": generators::adapt_types(types),
             "securitySchemes": {
                 "token": { "type": "http", "scheme": "bearer" },
                 "password": { "type": "http", "scheme": "basic" },
@@ -58,9 +58,10 @@ pub(super) fn make() -> Value {
     })
 }
 
-/// Some generators take members with a default for required ones.
-fn for_generators(schema: &mut Schema) {
-    schema.remove("default");
+/// Adapts a schema of an operation. A `SchemaGenerator` transforms only the named ones.
+fn adapted(mut schema: Schema) -> Schema {
+    generators::adapt(&mut schema);
+    schema
 }
 
 /// The types of bodies that were used so far.
@@ -100,7 +101,7 @@ impl Schemas {
             "in": parameter.place,
             "required": parameter.is_required,
             "description": parameter.text,
-            "schema": parameter.values.schema(&mut self.requests),
+            "schema": adapted(parameter.values.schema(&mut self.requests)),
             // `?values` means `?values=true`.
             "allowEmptyValue": matches!(parameter.values, Values::Flag).then_some(true),
         }))
@@ -110,7 +111,10 @@ impl Schemas {
         let generator = &mut self.responses;
         let mut headers = BTreeMap::new();
         for Parameter { name, values, text, .. } in &description.response_headers {
-            headers.insert(name, json!({ "description": text, "schema": values.schema(generator) }));
+            headers.insert(
+                name,
+                json!({ "description": text, "schema": adapted(values.schema(generator)) }),
+            );
         }
         let mut responses = BTreeMap::new();
         for success in &description.successes {
@@ -148,7 +152,7 @@ fn content(
     let form = |(media_type, make): &(&'static str, MakeSchema)| {
         (
             *media_type,
-            without_nulls(json!({ "schema": make(generator), "example": example })),
+            without_nulls(json!({ "schema": adapted(make(generator)), "example": example })),
         )
     };
     (!forms.is_empty()).then(|| forms.iter().map(form).collect())

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `description` | the description of one route |
 //! | `document` | all of them as OpenAPI 3.1 |
+//! | `generators` | the rules that client generators need |
 //! | `page` | that document as HTML, without scripts or external files |
 
 mod description;
 mod document;
+mod generators;
 mod page;
 
 use std::sync::LazyLock;
@@ -20,7 +22,10 @@ pub(super) use self::description::{
 };
 
 pub(super) async fn json() -> impl IntoResponse {
-    static JSON: LazyLock<String> = LazyLock::new(|| document::make().to_string());
+    #[expect(clippy::expect_used, reason = "the document does not depend on a request")]
+    static JSON: LazyLock<String> = LazyLock::new(|| {
+        serde_json::to_string(&generators::DecodedFirst(&document::make())).expect("all names are strings")
+    });
     ([(CONTENT_TYPE, "application/json")], JSON.as_str())
 }
 
