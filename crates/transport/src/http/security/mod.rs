@@ -134,6 +134,13 @@ async fn apply(caller: &Caller, headers: &HeaderMap, change: SecurityChange) -> 
 
 async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange) -> Result<Changed, Failure> {
     let is_within_limits = change.is_within_limits();
+    let noun = match change {
+        SecurityChange::PutRole { .. } | SecurityChange::DeleteRole(_) => "role",
+        SecurityChange::PutIssuer { .. } | SecurityChange::DeleteIssuer(_) => "issuer",
+        SecurityChange::AddToken { .. } | SecurityChange::DeleteToken(_) => "token",
+        SecurityChange::SetMode(_) => "mode of security",
+        _ => "user",
+    };
     let operation = Operation::from(ChangeSecurity { condition, change });
     // These routes report the refusal with a kind of their own.
     let level = caller.service.levels().require(operation.need()).await;
@@ -148,6 +155,7 @@ async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange)
         }),
         Outcome::SecurityRefused(refusal) => Err(refused(refusal)),
         Outcome::NotFound => Err(not_found()),
+        Outcome::ConditionFailed { current } => Err(Failure::condition_failed(noun, current)),
         other => Err(Failure::of_outcome(&other)),
     }
 }
