@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Import;
 use super::input::Input;
+use super::json_rows::JsonRows;
 use super::lines::Lines;
 use super::revisions::Revisions;
 use super::snapshot::Snapshot;
@@ -105,6 +106,9 @@ fn open(input: Input, options: &Import, summary: &mut Summary) -> Result<Box<dyn
     summary.first_values = options.dry_run.then(Vec::new);
     if let Some(depth) = options.tree.depth {
         return Ok(Box::new(Tree::open(input.reader, depth, options.tree.prefix.as_ref())?));
+    }
+    if input.is_json {
+        return Ok(Box::new(JsonRows::open(input, &options.table)?));
     }
     let table = Table::open(input.reader, &options.table)?;
     if options.dry_run {

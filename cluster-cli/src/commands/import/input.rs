@@ -28,6 +28,8 @@ pub(super) struct Input {
     pub(super) is_converted: bool,
     /// Whether it is JSON with another layout than one object per line.
     pub(super) is_stream: bool,
+    /// Whether it begins with an object, or with an array of objects.
+    pub(super) is_json: bool,
     /// Whether its name or its first line is that of a table.
     pub(super) is_table: bool,
     /// Whether it is a backup of a cluster.
@@ -63,6 +65,10 @@ impl Input {
         let begins_with_topic = first_cell.is_some_and(|cell| cell.trim_ascii().eq_ignore_ascii_case(TOPIC.as_bytes()));
         Ok(Self {
             is_table: !is_json && (begins_with_topic || matches!(extension, Some("csv" | "tsv"))),
+            is_json: match sample.trim_ascii_start() {
+                [b'[', rest @ ..] => matches!(rest.trim_ascii_start(), [] | [b'{' | b']', ..]),
+                _ => is_json,
+            },
             is_snapshot: sample.starts_with(b"banyan\0S"),
             reader: Box::new(Cursor::new(sample).chain(input.reader)),
             is_converted: input.is_converted,

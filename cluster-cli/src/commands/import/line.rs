@@ -79,7 +79,7 @@ fn explain(error: &serde_json::Error) -> String {
     let advice = match error.classify() {
         Category::Eof => "the line is cut off; copy or export the file again",
         Category::Data => {
-            r#"write {"topic":"a/b","payload":"text"}, other JSON as "json", times as Unix time; for a tree, add --depth"#
+            r#"write {"topic":"a/b","payload":"text"}, other JSON as "json", times as Unix time; for other rows, add --topic, and for a tree --depth"#
         }
         Category::Syntax | Category::Io => {
             "write one JSON object per line, and end lines with LF or CRLF; for a table, add --topic"

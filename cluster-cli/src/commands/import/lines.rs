@@ -28,7 +28,7 @@ impl Lines {
     }
 
     /// The next text, without a byte order mark and trailing white space.
-    fn next_text(&mut self) -> Result<Option<&[u8]>, CliError> {
+    pub(super) fn next_text(&mut self) -> Result<Option<&[u8]>, CliError> {
         self.line.clear();
         let mut reader = self.reader.by_ref().take(TEXT_BYTES_MAX);
         let line = match &mut self.stream {

@@ -5,7 +5,8 @@
 //! | `from_file`, `from_broker` | the two sources |
 //! | `input`, `source` | opening a file, and the interface of its readers |
 //! | `lines`, `stream`, `line`, `mosquitto_sub` | JSON objects: splitting the input into values, and parsing one |
-//! | `table`, `tree`, `snapshot` | CSV and TSV; nested JSON; a backup |
+//! | `table`, `json_rows`, `tree`, `snapshot` | CSV and TSV; rows of JSON; nested JSON; a backup |
+//! | `text_rows` | rows as texts, for `user import` |
 //! | `value` | a value, and the requests that write it |
 //! | `target` | version and limits of the cluster |
 //! | `writer`, `revisions` | batches, repetitions and their results |
@@ -14,6 +15,7 @@
 mod from_broker;
 mod from_file;
 mod input;
+mod json_rows;
 mod line;
 mod lines;
 mod mosquitto_sub;
@@ -24,6 +26,7 @@ mod stream;
 mod summary;
 mod table;
 mod target;
+mod text_rows;
 mod tree;
 mod value;
 mod writer;
@@ -35,7 +38,9 @@ use clap::Args;
 
 use self::input::Input;
 use self::table::TableOptions;
+pub(super) use self::table::parse_encoding;
 use self::target::Target;
+pub(super) use self::text_rows::{TextRow, text_rows};
 use self::tree::TreeOptions;
 use self::writer::Writer;
 use crate::broker::{Broker, BrokerOptions};

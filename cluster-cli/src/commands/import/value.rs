@@ -1,12 +1,10 @@
 //! A value to import, and the two requests that can write it.
 
-use std::sync::LazyLock;
-
 use banyan_api::VERBATIM_HEADER;
 use banyan_api::publish::{Properties, Publish};
 use banyan_api::record::{Payload, encode_base64};
 use banyan_api::timestamp::format_us;
-use banyan_core::metadata::{Metadata, MetadataBuilder};
+use banyan_core::metadata::Metadata;
 use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::TopicName;
 use ureq::http::Method;
@@ -60,13 +58,7 @@ impl Value {
 
     /// The same with the content type of JSON.
     pub(super) fn json(topic: &str, payload: Vec<u8>) -> Result<Self, String> {
-        static METADATA: LazyLock<Metadata> = LazyLock::new(|| {
-            MetadataBuilder::new()
-                .content_type("application/json")
-                .build()
-                .expect("a valid content type")
-        });
-        Self::new(topic, payload, METADATA.clone())
+        Self::new(topic, payload, Metadata::of_json())
     }
 
     /// The bytes that count towards the packet size.

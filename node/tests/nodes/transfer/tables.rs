@@ -141,3 +141,65 @@ fn table_without_a_header_is_read_and_rounded_identifiers_are_named() {
     );
     assert_eq!(cluster.get(0, "/v1/topics/d/a").map(|(status, _)| status), Some(200));
 }
+
+#[test]
+fn rows_of_other_programs_become_values() {
+    let cluster = start(1, &[]);
+    let rows = [r#"{"_id":{"$oid":"a"},"n":1.50}"#, r#"{"_id":{"$oid":7},"n":"x"}"#];
+    let (array, stored) = (format!("[{}]", rows.join(",")), [rows[1], rows[0]]);
+    let drawn = [r#"{"n":2}"#, r#"{"n":1}"#];
+    for (input, options, expected) in [
+        (array.clone(), "", stored),
+        (rows.join("\r\n"), "", stored),
+        (array.replace(',', ",\n  ").replace('[', "\u{feff}[\n"), "", stored),
+        (
+            format!(r#"{{"tags":["a"],"hits":{{"total":2,"hits":{array}}}}}"#),
+            "",
+            stored,
+        ),
+        (array.clone(), "--value N", ["x", "1.50"]),
+        (
+            " _id.$oid | n\n-----+---\n a | 1\n 7 | 2\n(2 rows)\n".to_owned(),
+            "",
+            drawn,
+        ),
+        (
+            "+---+---+\n| _id.$oid | n |\n+---+---+\n| a | 1 |\n| 7 | 2 |\n+---+---+\n".to_owned(),
+            "",
+            drawn,
+        ),
+        (
+            "| _id.$oid | n |\n| --- | --: |\n| a | 1 |\n| 7 | 2 |\n".to_owned(),
+            "",
+            drawn,
+        ),
+    ] {
+        run(
+            &cluster,
+            format!("import --overwrite --topic d/{{_id.$oid}} {options}").trim_end(),
+            &input,
+            0,
+        );
+        assert_eq!(
+            Vec::from_iter(payloads(&cluster).into_iter().map(|[_, text, _]| text)),
+            expected,
+            "{input}"
+        );
+    }
+    let ran = run(
+        &cluster,
+        "import --topic e/{id}",
+        r#"[{"id":"a"},{"key":1},{"id":"a/b"},{"id":null},{"id":{}},5]"#,
+        1,
+    );
+    for reason in [
+        "row 2: it has no member `id`, only key",
+        "row 3: `id` would add",
+        "row 4: `id` is empty",
+        "row 5: `id` is neither",
+        "row 6: ",
+    ] {
+        assert_contains(&ran.stderr, reason);
+    }
+    assert_eq!(records(&cluster, 0).len(), 3);
+}

@@ -34,11 +34,6 @@ impl Header {
         template: &Template,
         encoding: Option<&'static Encoding>,
     ) -> Result<Self, CliError> {
-        if matches!(sample.trim_ascii_start(), [b'{', ..] | [b'[', b'{' | b'\r' | b'\n', ..]) {
-            return Err(CliError::Usage(
-                "the input is JSON: omit the options for tables; for a tree, use --depth and --prefix".to_owned(),
-            ));
-        }
         let mut candidates = Vec::new();
         let mut failure = CliError::Failed("the input is empty".to_owned());
         for delimiter in DELIMITERS {
@@ -97,6 +92,14 @@ impl Header {
         })
     }
 
+    /// Whether `row` is a line or the footer of a table as psql, mysql and Markdown draw it.
+    pub(super) fn is_decoration(&self, row: &ByteRecord) -> bool {
+        let text = row.as_slice().trim_ascii();
+        let is_line = text.iter().all(|byte| b"-+=: ".contains(byte)) && text.windows(3).any(|part| part == b"---");
+        let is_count = row.len() == 1 && text.starts_with(b"(") && (text.ends_with(b" rows)") || text == b"(1 row)");
+        self.delimiter == b'|' && (is_line || is_count)
+    }
+
     fn names(&self) -> impl Iterator<Item = &str> {
         self.columns
             .iter()
@@ -128,6 +131,21 @@ impl Header {
             ))
         })
     }
+}
+
+/// Checks that a row has a cell for each column with a name, and none beyond the header.
+pub(super) fn check_width<'a>(
+    names: impl ExactSizeIterator<Item = &'a str>,
+    cells: &[Cow<'_, str>],
+) -> Result<(), String> {
+    let (count, width) = (cells.len(), names.len());
+    if names.skip(count).any(|name| !name.is_empty()) || cells.iter().skip(width).any(|cell| !cell.is_empty()) {
+        return Err(format!(
+            "the header has {width} cells, and this row {count}: complete or remove it, and put quotes around a cell that \
+             contains the delimiter"
+        ));
+    }
+    Ok(())
 }
 
 fn parse_name(cell: &[u8], encoding: Option<&'static Encoding>) -> (String, Option<Type>) {

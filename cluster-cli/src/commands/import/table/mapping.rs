@@ -8,7 +8,7 @@ use banyan_core::metadata::Metadata;
 
 use super::TableOptions;
 use super::column::{Column, write_text};
-use super::header::Header;
+use super::header::{Header, check_width};
 use super::template::{Template, topic_part};
 use crate::cell::number::Decimal;
 use crate::cell::{PAYLOAD, PAYLOAD_BASE64, TOPIC, Type, unmark};
@@ -88,25 +88,11 @@ impl Mapping {
 
     /// The topic of a row whose cells match the header.
     pub(super) fn topic(&self, cells: &[Cow<'_, str>]) -> Result<String, String> {
-        let (count, width) = (cells.len(), self.columns.len());
-        let lacks_cells = self.columns.iter().skip(count).any(|column| !column.name.is_empty());
-        if lacks_cells || cells.iter().skip(width).any(|cell| !cell.is_empty()) {
-            return Err(format!(
-                "the header has {width} cells, and this row {count}: complete or remove it, and put quotes around a cell that \
-                 contains the delimiter"
-            ));
-        }
-        let Template { beginning, parts } = &self.template;
-        let mut topic = beginning.clone();
-        for ((name, after), &index) in parts.iter().zip(&self.topic) {
-            let is_whole = beginning.is_empty() && after.is_empty() && parts.len() == 1;
-            let part = topic_part(&cells[index], is_whole || name.eq_ignore_ascii_case(TOPIC));
-            topic.extend([
-                part.map_err(|problem| self.columns[index].explain(&cells[index], problem))?,
-                after,
-            ]);
-        }
-        Ok(topic)
+        check_width(self.columns.iter().map(|column| column.name.as_str()), cells)?;
+        self.template.fill(|at, _, may_have_levels| {
+            let (column, cell) = (&self.columns[self.topic[at]], &cells[self.topic[at]]);
+            topic_part(cell, may_have_levels).map_err(|problem| column.explain(cell, problem))
+        })
     }
 
     /// The cells that are part of the payload.

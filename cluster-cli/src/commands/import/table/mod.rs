@@ -28,16 +28,18 @@ use std::io::{self, BufReader, Read, Seek};
 use csv::ByteRecord;
 use encoding_rs::Encoding;
 
-use self::header::{Header, decode, wrong_encoding};
+use self::header::{Header, check_width, decode, wrong_encoding};
 use self::mapping::Mapping;
 pub(super) use self::options::TableOptions;
+pub(crate) use self::options::parse_encoding;
 use self::rows::Rows;
 use self::survey::Survey;
-use self::template::Template;
+pub(super) use self::template::{Template, topic_part};
 use super::source::{Item, Place, Position, Source};
 use super::summary::ColumnSummary;
-use crate::cell::TOPIC;
+use super::text_rows::TextRow;
 use crate::cell::number::is_rounded;
+use crate::cell::unmark;
 use crate::complain;
 use crate::error::CliError;
 
@@ -75,7 +77,7 @@ impl Table {
     pub(super) fn open(mut input: impl Read, options: &TableOptions) -> Result<Self, CliError> {
         let mut sample = Vec::new();
         input.by_ref().take(SAMPLE_BYTES).read_to_end(&mut sample)?;
-        let template = options.topic.clone().unwrap_or_else(|| Template::of_column(TOPIC));
+        let template = options.template();
         let header = match options.columns.as_slice() {
             [] => Header::find(&sample, &template, options.encoding)?,
             names => Header::given(&sample, names)?,
@@ -113,7 +115,10 @@ impl Table {
         let (mut last, mut last_number) = (ByteRecord::new(), 0);
         while self.rows.read(&mut self.row)? {
             let cells = self.cells()?;
-            if self.row == self.header.row || self.mapping.topic(&cells).is_err() {
+            if self.row == self.header.row
+                || self.header.is_decoration(&self.row)
+                || self.mapping.topic(&cells).is_err()
+            {
                 continue;
             }
             for (column, cell) in self.mapping.filled(&cells) {
@@ -153,6 +158,37 @@ impl Table {
     }
 }
 
+/// See [`text_rows`](super::text_rows::text_rows).
+pub(super) fn text_rows(
+    mut input: impl Read,
+    keys: &[&str],
+    encoding: Option<&'static Encoding>,
+) -> Result<Vec<TextRow>, CliError> {
+    let mut table = Vec::new();
+    input.read_to_end(&mut table)?;
+    let header = Header::find(&table, &Template::of_columns(keys), encoding)?;
+    let names = || header.columns.iter().map(|(name, _)| name.as_str());
+    let (mut rows, mut row, mut all) = (Rows::new(&table[..], header.delimiter), ByteRecord::new(), Vec::new());
+    while rows.read(&mut row)? {
+        if rows.number > header.number && row != header.row && !header.is_decoration(&row) {
+            let cells = row
+                .iter()
+                .map(|cell| decode(cell, encoding))
+                .collect::<Option<Vec<_>>>();
+            let cells = cells.ok_or_else(|| wrong_encoding(rows.number))?;
+            let named = names()
+                .zip(&cells)
+                .filter(|(name, cell)| !name.is_empty() || !cell.is_empty());
+            all.push(TextRow {
+                number: rows.number,
+                cells: Vec::from_iter(named.map(|(name, cell)| (name.to_owned(), unmark(cell).to_owned()))),
+                fault: check_width(names(), &cells).err(),
+            });
+        }
+    }
+    Ok(all)
+}
+
 fn rows_below(header: &Header, mut file: File) -> Result<Rows<BufReader<File>>, CliError> {
     file.rewind()?;
     let mut rows = Rows::new(BufReader::new(file), header.delimiter);
@@ -162,7 +198,8 @@ fn rows_below(header: &Header, mut file: File) -> Result<Rows<BufReader<File>>, 
 
 impl Source for Table {
     fn next(&mut self) -> Result<Option<Item>, CliError> {
-        if !self.rows.read(&mut self.row)? {
+        while self.rows.read(&mut self.row)? && self.header.is_decoration(&self.row) {}
+        if self.row.is_empty() {
             return Ok(None);
         }
         Ok(Some(if self.row == self.header.row {

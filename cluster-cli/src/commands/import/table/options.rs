@@ -4,14 +4,16 @@ use clap::Args;
 use encoding_rs::Encoding;
 
 use super::template::Template;
-use crate::cell::Type;
 use crate::cell::number::Decimal;
+use crate::cell::{TOPIC, Type};
+use crate::error::CliError;
 
 /// With any of them, the input is read as a table.
 #[derive(Debug, Default, PartialEq, Args)]
 #[command(next_help_heading = "Tables")]
 pub(crate) struct TableOptions {
-    /// The topic of a row, such as 'devices/{serial}/config'; the other columns become a JSON object. By default the column `topic`
+    /// The topic of a row, such as 'devices/{serial}/config'; the other columns become a JSON object, and a row of JSON is stored whole. By
+    /// default the column `topic`
     #[arg(long, value_name = "TEMPLATE")]
     pub(super) topic: Option<Template>,
     /// The names of the columns, for a table without a header, such as serial,site,limit
@@ -31,6 +33,22 @@ pub(crate) struct TableOptions {
     pub(super) encoding: Option<&'static Encoding>,
 }
 
+impl TableOptions {
+    /// The topic of a row.
+    pub(super) fn template(&self) -> Template {
+        self.topic.clone().unwrap_or_else(|| Template::of_columns(&[TOPIC]))
+    }
+
+    /// The topic of a row of JSON, and the member that is its payload.
+    pub(in crate::commands::import) fn for_json(&self) -> Result<(Template, Option<String>), CliError> {
+        if !self.columns.is_empty() || !self.types.is_empty() || self.decimal.is_some() || self.encoding.is_some() {
+            let text = "the input is JSON, which has its own names and types: of the options for tables, give only --topic and --value";
+            return Err(CliError::Usage(text.to_owned()));
+        }
+        Ok((self.template(), self.value.clone()))
+    }
+}
+
 fn parse_type(text: &str) -> Result<(String, Type), &'static str> {
     let advice = "write COLUMN=TYPE, with one of text, number, boolean, json, mixed and skip";
     Type::split(text, '=')
@@ -38,7 +56,7 @@ fn parse_type(text: &str) -> Result<(String, Type), &'static str> {
         .ok_or(advice)
 }
 
-fn parse_encoding(label: &str) -> Result<&'static Encoding, &'static str> {
+pub(crate) fn parse_encoding(label: &str) -> Result<&'static Encoding, &'static str> {
     // UTF-16 is converted to UTF-8 before the table is read.
     Encoding::for_label_no_replacement(label.as_bytes())
         .map(Encoding::output_encoding)

@@ -5,15 +5,15 @@ use std::str::FromStr;
 use banyan_core::topic::TopicName;
 
 use crate::cell::number::{Decimal, Number};
-use crate::cell::unmark;
+use crate::cell::{TOPIC, unmark};
 
 /// Text with `{COLUMN}` in it.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Template {
+pub(crate) struct Template {
     /// The text before the first column.
-    pub(super) beginning: String,
+    beginning: String,
     /// The name of each column, and the text after it.
-    pub(super) parts: Vec<(String, String)>,
+    pub(crate) parts: Vec<(String, String)>,
 }
 
 impl FromStr for Template {
@@ -43,17 +43,33 @@ impl FromStr for Template {
 }
 
 impl Template {
-    /// The template that consists of the column `name`.
-    pub(super) fn of_column(name: &str) -> Self {
+    /// The template that consists of these columns.
+    pub(super) fn of_columns(names: &[&str]) -> Self {
         Self {
             beginning: String::new(),
-            parts: vec![(name.to_owned(), String::new())],
+            parts: Vec::from_iter(names.iter().map(|name| ((*name).to_owned(), String::new()))),
         }
+    }
+
+    /// The topic of a row. `text_of` gets the index and the name of each part, and whether its text may have several levels.
+    pub(crate) fn fill<T: AsRef<str>>(
+        &self,
+        text_of: impl Fn(usize, &str, bool) -> Result<T, String>,
+    ) -> Result<String, String> {
+        let mut topic = self.beginning.clone();
+        for (at, (name, after)) in self.parts.iter().enumerate() {
+            let is_whole = self.beginning.is_empty() && after.is_empty() && self.parts.len() == 1;
+            topic.extend([
+                text_of(at, name, is_whole || name.eq_ignore_ascii_case(TOPIC))?.as_ref(),
+                after,
+            ]);
+        }
+        Ok(topic)
     }
 }
 
 /// The text of `cell` in a topic, or the reason to reject it.
-pub(super) fn topic_part(cell: &str, may_have_levels: bool) -> Result<&str, &'static str> {
+pub(crate) fn topic_part(cell: &str, may_have_levels: bool) -> Result<&str, &'static str> {
     let is_number = |decimal| Number::parse(cell, decimal).is_some();
     if cell.trim().is_empty() {
         Err("is empty, and the topic needs it: fill it in, or remove the row")
