@@ -43,6 +43,9 @@ pub(crate) struct ClientOptions {
     /// User to log in as; asks for the password, or reads it as the first line of standard input. Wins over tokens
     #[arg(long, global = true, value_name = "USER")]
     pub(super) login: Option<String>,
+    /// File that contains the password of --login
+    #[arg(long, global = true, value_name = "FILE", requires = "login")]
+    pub(super) login_file: Option<PathBuf>,
     /// Certificates of the authority that nodes are trusted by, in PEM; by default those of the system
     #[arg(long, global = true, value_name = "FILE", env = "BANYAN_CA")]
     pub(super) ca: Option<PathBuf>,
@@ -70,7 +73,10 @@ impl ClientOptions {
     /// The values of the header `Authorization`, in the order in which they are tried.
     pub(super) fn authorizations(&self) -> Result<Vec<String>, CliError> {
         if let Some(user) = &self.login {
-            let marked = ask::marked_password(&format!("Password of {user}"))?;
+            let marked = match &self.login_file {
+                Some(path) => secret::password_in(path).map_err(refused(path, "--login-file"))?,
+                None => ask::marked_password(&format!("Password of {user}"))?,
+            };
             // Version 0.2 has stored the byte order mark of a file as part of its password.
             let mut passwords = vec![marked.trim_start_matches(MARK), &marked];
             passwords.dedup();

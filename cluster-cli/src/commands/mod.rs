@@ -6,6 +6,7 @@ mod completion;
 mod concern;
 mod counts;
 mod defaults;
+mod definitions;
 mod delete;
 mod export;
 mod feed;
@@ -105,6 +106,10 @@ pub(crate) enum Command {
     /// Show and change the bounds on the size of subtrees
     #[command(subcommand)]
     Quota(quota::Commands),
+    /// Print all definitions as one file: roles, users, views, histories, sinks and so on
+    Dump(definitions::Dump),
+    /// Create and change definitions until they are those of a file
+    Apply(definitions::Apply),
     /// Write values to a file or standard output: as JSON lines, a table or a tree
     Export(export::Export),
     /// Copy values from an export, a table, a JSON tree or an MQTT broker into the cluster
@@ -203,6 +208,8 @@ impl Command {
             Self::Keep(keep) => keep.run(client, output),
             Self::Quota(quota) => quota.run(client, output),
             Self::Defaults(defaults) => defaults.run(client, output),
+            Self::Dump(dump) => dump.run(client, output),
+            Self::Apply(apply) => apply.run(client, output),
             Self::Export(export) => export.run(client, output),
             Self::Import {
                 accounts: Some(security::Import::Mosquitto(mosquitto)),

@@ -11,6 +11,7 @@ mod conformance;
 mod copies;
 mod damage;
 mod data_gone;
+mod definitions;
 mod distance;
 mod drain;
 mod durability;

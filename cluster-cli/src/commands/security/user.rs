@@ -14,6 +14,7 @@ use ureq::http::Method;
 
 use super::{any_or, change, fetch_all, joined, path, remove, report};
 use crate::client::{Call, Client};
+use crate::commands::definitions::users;
 use crate::error::CliError;
 use crate::output::{Output, TENANT, counted, or_dash, printable};
 use crate::{ask, complain};
@@ -33,6 +34,8 @@ pub(crate) enum Commands {
         #[command(flatten)]
         settings: Settings,
     },
+    /// Create or change a user for each row of a table
+    Import(users::Import),
     /// Change a user; what is not given stays as it is
     Set {
         /// Its name
@@ -147,6 +150,11 @@ impl Commands {
                 no_password,
                 settings,
             } => {
+                if fetch(client, name).is_ok() {
+                    return Err(CliError::Failed(format!(
+                        "the user {name} exists: change it with `user set` or `user password`, or choose another name"
+                    )));
+                }
                 let mut user = UserSettings::default();
                 settings.apply(&mut user)?;
                 if !no_password {
@@ -161,6 +169,7 @@ impl Commands {
                 })?;
                 report(&format!("user {name} added"), &changed, output)
             }
+            Self::Import(import) => import.run(client, output),
             Self::Set {
                 name,
                 disable,

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// Default of `login_grace_s`.
+pub const LOGIN_GRACE_S_DEFAULT: u64 = 3600;
+
 /// An authority whose JSON Web Tokens, client certificates or passwords are accepted, as set with `PUT /v1/security/issuers/{name}`. It
 /// has either `issuer` and `audience` with `keys` or `keys_url`, or `ca`, or `login_url`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -9,7 +9,7 @@ use std::num::NonZeroU64;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-pub use self::issuer::{CheckJwt, CheckedJwt, Issuer, IssuerSettings, Jwk, Jwks};
+pub use self::issuer::{CheckJwt, CheckedJwt, Issuer, IssuerSettings, Jwk, Jwks, LOGIN_GRACE_S_DEFAULT};
 pub use self::login::{CheckLogin, CheckedLogin, LoginAnswer, LoginRequest};
 
 /// Maximum number of users, roles or tokens per page, and the default.

@@ -15,8 +15,6 @@ use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::respond::problem::{Answer, Failure};
 
-const DEFAULT_GRACE_S: u64 = 3600;
-
 /// The service that `settings` give to the issuer `name`.
 pub(super) fn service_of(
     caller: &Caller,
@@ -50,7 +48,7 @@ pub(super) fn service_of(
         url: url.clone(),
         grace_us: settings
             .login_grace_s
-            .unwrap_or(DEFAULT_GRACE_S)
+            .unwrap_or(banyan_api::security::LOGIN_GRACE_S_DEFAULT)
             .saturating_mul(1_000_000),
     }))
 }

@@ -1,0 +1,351 @@
+//! Checks the steps of a plan, shows them, and carries them out.
+
+use std::collections::BTreeSet;
+
+use banyan_api::problem::{Problem, ProblemKind};
+use banyan_api::security::{Me, SecurityStatus};
+use clap::Args;
+use serde::Serialize;
+use serde_json::Value;
+use ureq::http::Method;
+
+use super::file::{Wanted, refuse};
+use super::kind::{Id, Kind};
+use super::plan::{Step, texts};
+use super::render;
+use super::risks::{self, Caller};
+use super::session::Session;
+use super::stored::Stored;
+use crate::client::Call;
+use crate::error::CliError;
+use crate::output::{Output, counted, printable, shorten};
+use crate::progress::ProgressLine;
+use crate::{ask, complain};
+
+/// Users that are written at a time. A node hashes their passwords on all of its processors.
+const USERS_AT_ONCE: usize = 16;
+/// Without `--dry-run`, further steps are listed only if they need a confirmation.
+const LISTED_MAX: usize = 100;
+
+/// How the changes are made.
+#[derive(Debug, Args)]
+pub(super) struct RunOptions {
+    /// Only show the differences; exit code 0 if there are none, otherwise 1
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// Also set the passwords and other secrets that the cluster has already. It does not show them, so they cannot be compared
+    #[arg(long)]
+    pub(super) secrets: bool,
+    /// Do not ask before changes that discard data or may lock you out
+    #[arg(long)]
+    yes: bool,
+}
+
+/// A step as it is shown.
+#[derive(Serialize)]
+struct Change {
+    kind: &'static str,
+    name: String,
+    action: &'static str,
+    /// One line for each member that changes.
+    differences: Vec<String>,
+    /// Why it needs a confirmation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    risk: Option<&'static str>,
+}
+
+pub(super) fn run(
+    session: &Session<'_>,
+    steps: Vec<Step<'_>>,
+    (wanted, stored): (&Wanted, &Stored),
+    options: &RunOptions,
+    output: &mut Output<'_>,
+) -> Result<(), CliError> {
+    let run = Run {
+        session,
+        wanted,
+        stored,
+        options,
+    };
+    run.check(&steps)?;
+    let steps = run.assess(steps)?;
+    let changes = Vec::from_iter(steps.iter().map(|(step, risk)| Change::of(step, *risk)));
+    let count = counted(steps.len() as u64, "change");
+    if !output.is_json() {
+        for (at, ((step, _), change)) in steps.iter().zip(&changes).enumerate() {
+            match at {
+                _ if at < LISTED_MAX || options.dry_run || change.risk.is_some() => change.print(step.id, output)?,
+                LISTED_MAX => output.line("…")?,
+                _ => {}
+            }
+        }
+    }
+    if !options.dry_run {
+        if !options.yes && changes.iter().any(|change| change.risk.is_some()) {
+            ask::to_confirm(
+                "The changes with ! cannot be undone, or may lock you out. Type yes to continue:",
+                "yes",
+            )?;
+        }
+        run.carry_out(&Vec::from_iter(steps.iter().map(|(step, _)| step)))?;
+    }
+    match (output.is_json(), options.dry_run && !steps.is_empty()) {
+        (true, _) => output.json(&serde_json::json!({ "changes": changes }))?,
+        (false, true) => output.line(&format!("{count} to make; nothing was changed"))?,
+        (false, false) => output.line(&count)?,
+    }
+    let secret_count: usize = wanted
+        .definitions
+        .values()
+        .map(|definition| definition.secrets.len())
+        .sum();
+    let unsent = secret_count - steps.iter().map(|(step, _)| step.secrets.len()).sum::<usize>();
+    if unsent > 0 {
+        let unsent = counted(unsent as u64, "secret");
+        complain(&format_args!(
+            "{unsent} in the cluster cannot be compared; after changing one, add --secrets"
+        ));
+    }
+    (steps.is_empty() || !options.dry_run)
+        .then_some(())
+        .ok_or(CliError::Reported(1))
+}
+
+impl Change {
+    fn of(step: &Step<'_>, risk: Option<&'static str>) -> Self {
+        let (action, mut differences) = match (step.before, &step.after) {
+            (Some(before), Some(after)) => {
+                let action = if step.replaces { "replace" } else { "change" };
+                (action, differences(step.id.kind, [before, after]))
+            }
+            (None, _) => ("create", Vec::new()),
+            (_, None) => ("delete", Vec::new()),
+        };
+        let secrets = step.secrets.iter().filter(|_| step.before.is_some());
+        differences.extend(secrets.map(|(member, _)| format!("{}: set", member.join("."))));
+        Self {
+            kind: step.id.kind.table(),
+            name: step.id.name.clone(),
+            action,
+            differences,
+            risk,
+        }
+    }
+
+    fn print(&self, id: &Id, output: &mut Output<'_>) -> Result<(), CliError> {
+        let risk = self.risk.map(|risk| format!("  ! {risk}")).unwrap_or_default();
+        output.line(&printable(&format!("{:<8}{id}{risk}", self.action)))?;
+        let mut lines = self.differences.iter();
+        lines.try_for_each(|line| output.line(&printable(&format!("{:10}{line}", ""))))
+    }
+}
+
+fn differences(kind: Kind, both: [&Value; 2]) -> Vec<String> {
+    let [before, after] = both;
+    let keys = BTreeSet::from_iter(
+        both.into_iter()
+            .filter_map(Value::as_object)
+            .flat_map(|members| members.keys()),
+    );
+    let written = both.map(|settings| render::without_defaults(kind, settings));
+    let mut lines = Vec::new();
+    for key in keys.into_iter().filter(|key| before[key] != after[key]) {
+        let elements = |settings: &Value| settings[key].as_array().cloned().unwrap_or_default();
+        let count = lines.len();
+        for (sign, own, other) in [
+            ('-', elements(before), elements(after)),
+            ('+', elements(after), elements(before)),
+        ] {
+            let changed = own.iter().filter(|element| !other.contains(element));
+            lines.extend(changed.map(|element| format!("{key}: {sign} {}", render::text(element))));
+        }
+        if lines.len() == count {
+            let text = |at: usize| match (&both[at][key], written[at].get(key)) {
+                (Value::Null, None) => "none".to_owned(),
+                (Value::Object(headers), _) if key == "headers" => Vec::from_iter(headers.keys().cloned()).join(", "),
+                (value, _) => shorten(&render::text(value), 200),
+            };
+            lines.push(format!("{key}: {} -> {}", text(0), text(1)));
+        }
+    }
+    lines
+}
+
+/// The steps, each with the reason to confirm it.
+type Assessed<'a> = Vec<(Step<'a>, Option<&'static str>)>;
+
+struct Run<'a> {
+    session: &'a Session<'a>,
+    wanted: &'a Wanted,
+    stored: &'a Stored,
+    options: &'a RunOptions,
+}
+
+impl Run<'_> {
+    /// Finds missing secrets, and what a node would refuse where it has a dry run.
+    fn check(&self, steps: &[Step<'_>]) -> Result<(), CliError> {
+        let mut mistakes = Vec::new();
+        for step in steps {
+            for (member, secret) in step.secrets.iter().filter(|(_, secret)| !secret.is_to_generate()) {
+                let error = secret.read(&member[member.len() - 1]).err();
+                mistakes.extend(error.map(|error| self.wanted.at(step.id, member, error)));
+            }
+            if let (Kind::Views | Kind::Policies, Some(mut settings)) = (step.id.kind, step.after.clone()) {
+                // The database may not exist yet. The view has its filter without it.
+                settings.as_object_mut().and_then(|members| members.remove("database"));
+                let problem = self.put(step.id, &settings, Some(("dry_run", "true")))?.err();
+                let problem = problem.filter(|problem| problem.status == 400);
+                mistakes.extend(problem.map(|problem| self.refusal(step.id, &problem)));
+            }
+        }
+        refuse(&mistakes)
+    }
+
+    fn is_administrator(&self, user: &Value) -> bool {
+        risks::is_administrator(user, |name| {
+            let id = Kind::Roles.named(name);
+            let wanted = self.wanted.definitions.get(&id).map(|role| &role.settings);
+            wanted.or_else(|| Some(&self.stored.get(&id)?.settings))
+        })
+    }
+
+    /// Also moves the steps to the end after which the caller may be refused.
+    fn assess<'s>(&self, steps: Vec<Step<'s>>) -> Result<Assessed<'s>, CliError> {
+        let me: Me = serde_json::from_value(self.session.send(&Call::get("/v1/security/me"))??)?;
+        let status: SecurityStatus = serde_json::from_value(self.session.send(&Call::get(Kind::Security.route()))??)?;
+        let own_id = me.user.as_deref().map(|name| Kind::Users.named(name));
+        let caller = Caller {
+            name: me.user.as_deref(),
+            user: own_id.as_ref().and_then(|id| Some(&self.stored.get(id)?.settings)),
+            cluster_has_administrator: !status.administrators.is_empty(),
+        };
+        let lockout = |step: &Step<'_>| caller.lockout(step, |user| self.is_administrator(user));
+        let mut steps = Vec::from_iter(steps.into_iter().map(|step| {
+            let risk = lockout(&step).or_else(|| risks::loss(&step));
+            (step, risk)
+        }));
+        steps.sort_by_cached_key(|(step, _)| match (step.id.kind, lockout(step), caller.name) {
+            (Kind::Security, ..) => 3,
+            // The session can log in only if the first administrator has a password.
+            (_, Some(_), None) => u8::from(step.secrets.is_empty()),
+            (_, Some(_), Some(_)) => 4,
+            _ if Some(step.id) == own_id.as_ref() && !step.secrets.is_empty() => 4,
+            (Kind::Roles | Kind::Issuers | Kind::Users, ..) if step.after.is_none() => 2,
+            _ => 0,
+        });
+        Ok(steps)
+    }
+
+    fn carry_out(&self, steps: &[&Step<'_>]) -> Result<(), CliError> {
+        for step in steps {
+            for (member, secret) in &step.secrets {
+                let generated = secret.generate(&member[member.len() - 1]);
+                generated.map_err(|error| CliError::Failed(self.wanted.at(step.id, member, error)))?;
+            }
+        }
+        let is_independent = |step: &Step<'_>| {
+            let mut settings = step.before.into_iter().chain(&step.after);
+            step.id.kind == Kind::Users && !settings.any(|user| self.is_administrator(user))
+        };
+        let runs = steps.chunk_by(|one, next| is_independent(one) && is_independent(next));
+        let (mut progress, mut done) = (ProgressLine::new("changes"), 0);
+        for batch in runs.flat_map(|run| run.chunks(USERS_AT_ONCE)) {
+            let results = std::thread::scope(|scope| {
+                let threads = Vec::from_iter(batch.iter().map(|step| scope.spawn(|| self.take(step))));
+                Vec::from_iter(threads.into_iter().map(|thread| thread.join().expect("no step panics")))
+            });
+            done += results.iter().filter(|result| result.is_ok()).count() as u64;
+            progress.show(done, Some(steps.len() as u64), 0);
+            if let Some(error) = results.into_iter().find_map(Result::err) {
+                complain(&error);
+                complain(&format_args!(
+                    "stopped after {done} of {}; the same command makes the others",
+                    counted(steps.len() as u64, "change")
+                ));
+                return Err(CliError::Reported(error.exit_code()));
+            }
+        }
+        Ok(())
+    }
+
+    fn take(&self, step: &Step<'_>) -> Result<(), CliError> {
+        let (id, path) = (step.id, step.id.path());
+        let refused = |problem| CliError::Failed(self.refusal(id, &problem));
+        let warn = |text: &str| complain(&format_args!("warning: {}", printable(&self.wanted.at(id, &[], text))));
+        if step.after.is_none() || step.replaces {
+            let call = Call {
+                method: Method::DELETE,
+                ..id.call(&path)
+            };
+            match self.session.send(&call)? {
+                Err(problem) if problem.status != 404 => return Err(refused(problem)),
+                _ => {}
+            }
+        }
+        let Some(mut body) = step.after.clone() else {
+            return Ok(());
+        };
+        for (member, secret) in &step.secrets {
+            let text = secret.read(&member[member.len() - 1]).map_err(CliError::Failed)?;
+            *member.iter().fold(&mut body, |json, key| &mut json[key]) = text.into();
+        }
+        let is_confirmed = id.kind == Kind::Keeps && self.options.yes;
+        let answer = match self.put(id, &body, is_confirmed.then_some(("confirm", "true")))? {
+            // The target may start after the cluster.
+            Err(problem)
+                if matches!(
+                    problem.kind(),
+                    Some(ProblemKind::TargetFailed | ProblemKind::BrokerFailed)
+                ) =>
+            {
+                warn(&format!("{} It is set, and tries again.", problem.detail));
+                self.put(id, &body, Some(("try", "false")))?
+            }
+            answer => answer,
+        };
+        let answer = answer.map_err(refused)?;
+        texts(&answer["warnings"]).for_each(warn);
+        if answer["pending"].as_array().is_some_and(|nodes| !nodes.is_empty()) {
+            warn(&format!(
+                "the nodes {} keep the former rights until they have caught up",
+                answer["pending"]
+            ));
+        }
+        Ok(())
+    }
+
+    fn put(&self, id: &Id, body: &Value, parameter: Option<(&str, &str)>) -> Result<Result<Value, Problem>, CliError> {
+        let path = id.path();
+        let mut call = id.call(&path);
+        (call.method, call.body) = (Method::PUT, serde_json::to_vec(body)?);
+        call.query
+            .extend(parameter.map(|(name, value)| (name, Some(value.to_owned()))));
+        call.headers.push(("Content-Type", Some("application/json".to_owned())));
+        self.session.send(&call)
+    }
+
+    /// A node begins its text with the wrong member, if it is about one.
+    fn refusal(&self, id: &Id, problem: &Problem) -> String {
+        let advice = match problem.kind() {
+            Some(ProblemKind::KeepUnconfirmed) => " --yes confirms it.",
+            Some(ProblemKind::CredentialsRequired) => " With banyanctl: --login USER, --token or --token-file.",
+            _ => "",
+        };
+        let key = problem.detail.split([':', ',', '[', '.']).next().map(str::to_owned);
+        let is_written = |member: &Vec<String>| {
+            self.wanted
+                .definitions
+                .get(id)
+                .is_some_and(|own| own.lines.contains_key(member))
+        };
+        let member = Some(Vec::from_iter(key)).filter(is_written).unwrap_or_default();
+        let detail = member
+            .first()
+            .and_then(|key| problem.detail.strip_prefix(&format!("{key}: ")));
+        self.wanted.at(
+            id,
+            &member,
+            format_args!("{}{advice}", detail.unwrap_or(&problem.detail)),
+        )
+    }
+}

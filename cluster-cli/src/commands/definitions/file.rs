@@ -1,0 +1,232 @@
+//! Reads the file of definitions. Each mistake has its line.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::Path;
+
+use banyan_api::timestamp::parse_date;
+use clap::ValueEnum;
+use serde_json::{Map, Value};
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::kind::{Id, Kind, Member, key_text};
+use super::secret::Reference;
+use super::settings::{Form, Mistake, unknown};
+use crate::error::CliError;
+use crate::output::parse_bytes;
+use crate::{ask, complain, times};
+
+/// Stands for the `null` of the API where that is not the default.
+pub(super) const UNLIMITED: &str = "unlimited";
+/// Mistakes that are printed.
+const MISTAKES_MAX: usize = 20;
+
+/// The definitions that a cluster is to have.
+pub(super) struct Wanted {
+    /// The name of their file, and the word for its lines.
+    pub(super) origin: (String, &'static str),
+    pub(super) definitions: BTreeMap<Id, Definition>,
+}
+
+#[derive(Default)]
+pub(super) struct Definition {
+    /// In their [form](Form), without secrets.
+    pub(super) settings: Value,
+    pub(super) secrets: BTreeMap<Member, Reference>,
+    /// The line of each member. The empty one has that of the whole.
+    pub(super) lines: BTreeMap<Member, u64>,
+}
+
+impl Wanted {
+    /// `text` with the place of a member of the definition `id`.
+    pub(super) fn at(&self, id: &Id, member: &[String], text: impl Display) -> String {
+        match self.definitions.get(id) {
+            Some(definition) => self.place(id, definition, member, text),
+            None => format!("{id}: {text}"),
+        }
+    }
+
+    fn place(&self, id: &Id, definition: &Definition, member: &[String], text: impl Display) -> String {
+        let mut prefixes = (0..=member.len()).rev().map(|count| &member[..count]);
+        let line = prefixes.find_map(|prefix| definition.lines.get(prefix)).unwrap_or(&1);
+        let keys = member.iter().filter(|key| key.parse::<usize>().is_err());
+        let keys = String::from_iter(keys.map(|key| format!(".{}", key_text(key))));
+        format!("{}, {} {line}: {id}{keys}: {text}", self.origin.0, self.origin.1)
+    }
+
+    /// Adds a definition whose settings are as a user has written them. The error has its place.
+    pub(super) fn add(&mut self, id: Id, mut definition: Definition) -> Result<(), String> {
+        let named = id.check_name().map_err(|advice| Mistake(Vec::new(), advice));
+        match named.and_then(|()| (Form::of(id.kind).given)(&definition.settings)) {
+            Ok(settings) => definition.settings = settings,
+            Err(Mistake(member, text)) => return Err(self.place(&id, &definition, &member, text)),
+        }
+        self.definitions.insert(id, definition);
+        Ok(())
+    }
+}
+
+/// Prints the mistakes, and fails if there are any.
+pub(super) fn refuse(mistakes: &[String]) -> Result<(), CliError> {
+    mistakes.iter().take(MISTAKES_MAX).for_each(|mistake| complain(mistake));
+    match mistakes.len() {
+        0 => Ok(()),
+        ..=MISTAKES_MAX => Err(CliError::Usage("nothing was changed".to_owned())),
+        count => Err(CliError::Usage(format!("{count} mistakes in all; nothing was changed"))),
+    }
+}
+
+pub(super) fn read(path: &Path) -> Result<Wanted, CliError> {
+    let text = ask::text(Some(path))?;
+    let name = if path == "-" { Path::new("standard input") } else { path };
+    let mut reader = Reader {
+        line_ends: Vec::from_iter(text.match_indices('\n').map(|(at, _)| at)),
+        folder: path.parent().unwrap_or(Path::new("")),
+        wanted: Wanted {
+            origin: (name.display().to_string(), "line"),
+            definitions: BTreeMap::new(),
+        },
+        mistakes: Vec::new(),
+    };
+    match DeTable::parse(&text) {
+        Ok(tables) => tables
+            .get_ref()
+            .iter()
+            .for_each(|(key, value)| reader.read_kind(key, value)),
+        Err(error) => reader.note(error.span().map_or(0, |span| span.start), error.message()),
+    }
+    reader.mistakes.sort();
+    refuse(&Vec::from_iter(reader.mistakes.into_iter().map(|(_, text)| text)))?;
+    Ok(reader.wanted)
+}
+
+struct Reader<'a> {
+    line_ends: Vec<usize>,
+    /// References are relative to it.
+    folder: &'a Path,
+    wanted: Wanted,
+    /// Each after its offset in the file.
+    mistakes: Vec<(usize, String)>,
+}
+
+impl Reader<'_> {
+    fn line(&self, offset: usize) -> u64 {
+        1 + self.line_ends.partition_point(|end| *end < offset) as u64
+    }
+
+    fn note(&mut self, offset: usize, text: impl Display) {
+        let text = format!("{}, line {}: {text}", self.wanted.origin.0, self.line(offset));
+        self.mistakes.push((offset, text));
+    }
+
+    fn read_kind(&mut self, key: &Spanned<impl AsRef<str>>, value: &Spanned<DeValue<'_>>) {
+        let (table, offset, kinds) = (key.get_ref().as_ref(), key.span().start, Kind::value_variants());
+        let Some(&kind) = kinds.iter().find(|kind| kind.table() == table) else {
+            return self.note(offset, unknown("table", table, kinds.iter().map(|kind| kind.table())));
+        };
+        match value.get_ref() {
+            _ if kind.is_single() => self.read_definition(kind.named(""), offset, value),
+            DeValue::Table(named) => {
+                for (name, value) in named {
+                    self.read_definition(kind.named(name.get_ref()), name.span().start, value);
+                }
+            }
+            _ => self.note(
+                offset,
+                format_args!("begin each of the {table} with a line [{table}.NAME]"),
+            ),
+        }
+    }
+
+    fn read_definition(&mut self, id: Id, offset: usize, value: &Spanned<DeValue<'_>>) {
+        if !matches!(value.get_ref(), DeValue::Table(_)) {
+            let header = id.kind.named("NAME");
+            return self.note(
+                offset,
+                format_args!("{id} is not a table: begin it with a line [{header}]"),
+            );
+        }
+        let mut definition = Definition::default();
+        let read = self.convert(id.kind, value, &mut Vec::new(), &mut definition);
+        definition.lines.insert(Vec::new(), self.line(offset));
+        let added = match read {
+            Ok(settings) => self.wanted.add(id, Definition { settings, ..definition }),
+            Err(Mistake(member, text)) => Err(self.wanted.place(&id, &definition, &member, text)),
+        };
+        self.mistakes.extend(added.err().map(|text| (offset, text)));
+    }
+
+    /// The JSON of the value of `member`. Its lines and secrets go to `definition`.
+    fn convert(
+        &self,
+        kind: Kind,
+        value: &Spanned<DeValue<'_>>,
+        member: &mut Member,
+        definition: &mut Definition,
+    ) -> Result<Value, Mistake> {
+        definition.lines.insert(member.clone(), self.line(value.span().start));
+        let mut below = |key: String, value| {
+            member.push(key.clone());
+            let converted = self.convert(kind, value, member, definition);
+            member.pop();
+            converted.map(|json| (key, json))
+        };
+        let json = match value.get_ref() {
+            DeValue::Table(table) => {
+                let members = table.iter().map(|(key, value)| below(key.get_ref().to_string(), value));
+                Ok(Value::Object(members.collect::<Result<Map<_, _>, _>>()?))
+            }
+            DeValue::Array(array) => {
+                let elements = array
+                    .iter()
+                    .enumerate()
+                    .map(|(at, value)| Ok(below(at.to_string(), value)?.1));
+                Ok(Value::Array(elements.collect::<Result<_, _>>()?))
+            }
+            DeValue::String(text) => Ok(text.as_ref().into()),
+            DeValue::Boolean(flag) => Ok((*flag).into()),
+            DeValue::Integer(number) => u64::from_str_radix(number.as_str(), number.radix())
+                .map(Value::from)
+                .map_err(|_| "write a whole number that is not negative"),
+            DeValue::Float(_) => Err("write a whole number, or a text in quotes"),
+            DeValue::Datetime(time) => parse_date(&time.to_string())
+                .map(Value::from)
+                .ok_or("write a time with its offset, such as 2026-01-31T12:00:00Z"),
+        };
+        let json = json
+            .map_err(str::to_owned)
+            .and_then(|json| match kind.is_secret(member) {
+                true => {
+                    definition
+                        .secrets
+                        .insert(member.clone(), Reference::parse(&json, self.folder)?);
+                    Ok(Value::Null)
+                }
+                false => self.expand(member, json),
+            });
+        let mut json = json.map_err(|text| Mistake(member.clone(), text))?;
+        // For the API, `null` removes a password. It keeps the value of a header.
+        if let Some(settings) = json.as_object_mut().filter(|_| member.is_empty()) {
+            settings.retain(|key, _| !kind.is_secret(std::slice::from_ref(key)));
+        }
+        Ok(json)
+    }
+
+    /// Converts what a file can write in a friendlier way than the API.
+    fn expand(&self, member: &[String], json: Value) -> Result<Value, String> {
+        let member = Vec::from_iter(member.iter().map(String::as_str));
+        let is_reference = json.get("file").or_else(|| json.get("env")).is_some();
+        let read = |key| Reference::parse(&json, self.folder)?.read(key);
+        match (&member[..], json.as_str()) {
+            ([key @ ("ca" | "map")] | ["mqtt", key @ "certificate"], _) if is_reference => read(key).map(Value::from),
+            ([key @ "keys"], _) if is_reference => serde_json::from_str(&read(key)?).map_err(|error| error.to_string()),
+            (["expiry_s" | "keep_s" | "keep_changes"], Some(UNLIMITED)) => Ok(Value::Null),
+            (["bytes" | "keep_bytes"] | ["limits", "bytes_per_s"], Some(size)) => parse_bytes(size).map(Value::from),
+            ([key], Some(length)) if key.ends_with("_s") || ["pace", "keep_deletions"].contains(key) => {
+                times::seconds(length).map(Value::from)
+            }
+            _ => Ok(json),
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Sends the requests of one run.
+//!
+//! A run without credentials can create the first administrator, and from then on the cluster demands credentials. So that the run can
+//! end, and can be repeated, it then logs in as an administrator whose password the file names.
+
+use std::sync::OnceLock;
+
+use banyan_api::problem::{Problem, ProblemKind};
+use serde_json::Value;
+
+use super::file::Wanted;
+use super::kind::Kind;
+use super::risks::is_administrator;
+use super::secret::Reference;
+use crate::client::{Call, Client, Retrying};
+use crate::complain;
+use crate::error::CliError;
+
+pub(super) struct Session<'a> {
+    given: &'a Client,
+    /// Names and passwords.
+    administrators: Vec<(&'a str, &'a Reference)>,
+    logged_in: OnceLock<Client>,
+}
+
+impl<'a> Session<'a> {
+    pub(super) const fn new(given: &'a Client) -> Self {
+        Self {
+            given,
+            administrators: Vec::new(),
+            logged_in: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn with_administrators_of(mut self, wanted: &'a Wanted) -> Self {
+        let role = |name: &str| Some(&wanted.definitions.get(&Kind::Roles.named(name))?.settings);
+        for (id, user) in &wanted.definitions {
+            if id.kind == Kind::Users && is_administrator(&user.settings, role) {
+                let password = user.secrets.get(&["password".to_owned()][..]);
+                self.administrators
+                    .extend(password.map(|password| (&*id.name, password)));
+            }
+        }
+        self
+    }
+
+    /// Sends `call`, which is safe to repeat. The inner error is the refusal of a node.
+    pub(super) fn send(&self, call: &Call<'_>) -> Result<Result<Value, Problem>, CliError> {
+        let client = self.logged_in.get().unwrap_or(self.given);
+        match Retrying::new(client).send(call)? {
+            Ok(body) => Ok(Ok(serde_json::from_slice(&body)?)),
+            Err(problem) if problem.kind() == Some(ProblemKind::CredentialsRequired) && self.log_in()? => {
+                self.send(call)
+            }
+            Err(problem) => Ok(Err(problem)),
+        }
+    }
+
+    fn log_in(&self) -> Result<bool, CliError> {
+        for (name, password) in self.administrators.iter().filter(|_| self.logged_in.get().is_none()) {
+            let Ok(password) = password.read("password") else {
+                continue;
+            };
+            let client = self.given.logged_in(name, &password);
+            if Retrying::new(&client).send(&Call::get(Kind::Security.route()))?.is_ok() {
+                if self.logged_in.set(client).is_ok() {
+                    complain(&format_args!(
+                        "logged in as {name}, with the password that the file names"
+                    ));
+                }
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,259 @@
+//! `banyanctl user import`: makes a user of each row of a table.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use banyan_core::spelling::{is_same, meant};
+use clap::Args;
+use encoding_rs::Encoding;
+use serde_json::{Value, json};
+
+use super::execute::{self, RunOptions};
+use super::file::{Definition, Wanted, refuse};
+use super::kind::Kind;
+use super::plan;
+use super::secret::{Reference, new_password, write_privately};
+use super::session::Session;
+use super::stored::{self, Stored};
+use crate::cell::mark;
+use crate::client::Client;
+use crate::commands::import::{TextRow, parse_encoding, text_rows};
+use crate::complain;
+use crate::error::CliError;
+use crate::output::{Output, counted};
+
+/// The settings that a column can hold, each with the other names of such a column.
+const COLUMNS: [(&str, &[&str]); 8] = [
+    ("password", &[]),
+    ("password_hash", &[]),
+    ("roles", &["role"]),
+    ("tenant", &[]),
+    ("client_ids", &["client_id"]),
+    ("networks", &["network"]),
+    ("certificate", &[]),
+    ("disabled", &[]),
+];
+/// The column with the names is the first of these that the table has.
+const NAME_COLUMNS: [&str; 4] = ["username", "user", "login", "name"];
+/// A column with one of these in its name never becomes an attribute, because attributes are shown.
+const SECRET_WORDS: [&str; 7] = ["passw", "passphrase", "pwd", "kennwort", "secret", "token", "hash"];
+
+/// Arguments of `user import`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Columns: name, password or password_hash, roles, tenant, client_ids, networks, certificate, disabled. Every other \
+    column is an attribute. Settings without a column stay as they are. The command is safe to repeat."
+)]
+pub(crate) struct Import {
+    /// CSV, TSV or rows of JSON; - for standard input
+    table: PathBuf,
+    /// The column with the names [default: username, user, login or name]
+    #[arg(long, value_name = "COLUMN")]
+    name_column: Option<String>,
+    /// The column with the passwords [default: password]
+    #[arg(long, value_name = "COLUMN")]
+    password_column: Option<String>,
+    /// Leave out this column; can be repeated
+    #[arg(long, value_name = "COLUMN")]
+    skip: Vec<String>,
+    /// A role of every user, beside those of the column `roles`; can be repeated
+    #[arg(long = "role", value_name = "ROLE")]
+    roles: Vec<String>,
+    /// Generate a password for each user that has none, and add it to this CSV file
+    #[arg(long, value_name = "FILE")]
+    generate_passwords: Option<PathBuf>,
+    /// The encoding of a table that is neither UTF-8 nor UTF-16, such as windows-1252
+    #[arg(long, value_parser = parse_encoding)]
+    encoding: Option<&'static Encoding>,
+    #[command(flatten)]
+    options: RunOptions,
+}
+
+impl Import {
+    pub(in crate::commands) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        let names = self
+            .name_column
+            .as_deref()
+            .map_or(NAME_COLUMNS.to_vec(), |name| vec![name]);
+        let path = Some(self.table.as_path()).filter(|path| *path != "-");
+        let rows = text_rows(path, &names, self.encoding)?;
+        let has = |wanted: &&str| {
+            rows.iter()
+                .flat_map(|row| &row.cells)
+                .any(|(column, _)| is_same(column, wanted))
+        };
+        let name_column = names.iter().copied().find(has).ok_or_else(|| {
+            let advice = "write the name of each user in it, or name another column with --name-column";
+            CliError::Usage(format!(
+                "the table has no rows with the column `{}`: {advice}",
+                names[names.len() - 1]
+            ))
+        })?;
+        if let Some(column) = self
+            .skip
+            .iter()
+            .chain(&self.password_column)
+            .find(|column| !has(&column.as_str()))
+        {
+            return Err(CliError::Usage(format!("the table has no column `{column}`")));
+        }
+        let session = Session::new(client);
+        let stored = stored::read(&session, [Kind::Roles, Kind::Users].into_iter())?;
+        let mut wanted = Wanted {
+            origin: (path.unwrap_or(Path::new("standard input")).display().to_string(), "row"),
+            definitions: BTreeMap::new(),
+        };
+        let mut mistakes = Vec::new();
+        for row in &rows {
+            mistakes.extend(self.add(row, name_column, &stored, &mut wanted).err());
+        }
+        mistakes.dedup();
+        refuse(&mistakes)?;
+        // Also finds unknown roles, before a password is generated.
+        plan::steps(&wanted, &stored, false, |_| false)?;
+        self.add_passwords(&mut wanted, &stored)?;
+        let steps = plan::steps(&wanted, &stored, self.options.secrets, |_| false)?;
+        execute::run(&session, steps, (&wanted, &stored), &self.options, output)
+    }
+
+    /// The setting that `column` holds; `None` for an attribute.
+    fn setting_of(&self, column: &str) -> Result<Option<&'static str>, String> {
+        if self.password_column.as_deref().is_some_and(|own| is_same(own, column)) {
+            return Ok(Some("password"));
+        }
+        let is_named = |(name, others): &(&str, &[&str])| others.iter().chain([name]).any(|own| is_same(own, column));
+        if let Some((setting, _)) = COLUMNS.into_iter().find(is_named) {
+            return Ok(Some(setting));
+        }
+        let lower = column.to_lowercase();
+        let is_password = meant(column, ["password"]).is_some() || lower == "pass" || lower == "pw";
+        match is_password || SECRET_WORDS.iter().any(|word| lower.contains(word)) {
+            true => Err(format!(
+                "the column `{column}` seems to be secret, and would be shown as an attribute: add --password-column or --skip with its name"
+            )),
+            false => Ok(None),
+        }
+    }
+
+    fn add(&self, row: &TextRow, name_column: &str, stored: &Stored, wanted: &mut Wanted) -> Result<(), String> {
+        let at = |text: &str| format!("{}, row {}: {text}", wanted.origin.0, row.number);
+        if let Some(fault) = &row.fault {
+            return Err(at(fault));
+        }
+        let name = row.cells.iter().find(|(column, _)| is_same(column, name_column));
+        let id = Kind::Users.named(name.map_or("", |(_, name)| name));
+        if let Some(earlier) = wanted
+            .definitions
+            .get(&id)
+            .and_then(|earlier| earlier.lines.values().next())
+        {
+            return Err(at(&format!("{id} is in row {earlier} too: remove one of both")));
+        }
+        let mut user = Definition {
+            settings: stored
+                .get(&id)
+                .map_or_else(|| json!({ "attributes": {} }), |former| former.settings.clone()),
+            lines: [(Vec::new(), row.number)].into(),
+            ..Definition::default()
+        };
+        let mut roles = Some(self.roles.clone()).filter(|roles| !roles.is_empty());
+        for (column, cell) in &row.cells {
+            if is_same(column, name_column) || self.skip.iter().any(|skipped| is_same(skipped, column)) {
+                continue;
+            }
+            let text = Some(cell.as_str()).filter(|cell| !cell.is_empty());
+            match (self.setting_of(column)?, text) {
+                (Some("password" | "password_hash"), None) => {}
+                (Some(key @ ("password" | "password_hash")), Some(text)) => {
+                    user.secrets
+                        .insert(vec![key.to_owned()], Reference::Given(text.to_owned()));
+                }
+                (Some("roles"), _) => roles.get_or_insert_default().extend(list(cell)),
+                (Some(key @ ("client_ids" | "networks")), _) => user.settings[key] = text.map(list).into(),
+                (Some(key @ ("certificate" | "disabled")), _) => {
+                    user.settings[key] = flag(cell)
+                        .ok_or_else(|| at(&format!("{key}: write true or false")))?
+                        .into();
+                }
+                (Some(key), _) => user.settings[key] = text.into(),
+                (None, Some(text)) => user.settings["attributes"][column] = text.into(),
+                (None, None) => drop(
+                    user.settings["attributes"]
+                        .as_object_mut()
+                        .map(|all| all.remove(column)),
+                ),
+            }
+        }
+        if let Some(roles) = roles {
+            user.settings["roles"] = roles.into();
+        }
+        wanted.add(id, user)
+    }
+
+    /// The file has each password before the cluster does, so an interrupted import loses none.
+    fn add_passwords(&self, wanted: &mut Wanted, stored: &Stored) -> Result<(), CliError> {
+        let lacking = wanted.definitions.iter_mut().filter(|(id, user)| {
+            user.secrets.is_empty() && stored.get(id).is_none_or(|former| former.secrets.is_empty())
+        });
+        let Some(path) = &self.generate_passwords else {
+            let count = lacking
+                .filter(|(_, user)| user.settings["certificate"] != Value::Bool(true))
+                .count();
+            if count > 0 {
+                let count = counted(count as u64, "user");
+                complain(&format_args!(
+                    "warning: {count} without a password; --generate-passwords FILE makes them"
+                ));
+            }
+            return Ok(());
+        };
+        let mut passwords = read_passwords(path)?;
+        let former_count = passwords.len();
+        for (id, user) in lacking {
+            let password = passwords.entry(id.name.clone()).or_insert_with(new_password);
+            user.secrets
+                .insert(vec!["password".to_owned()], Reference::Given(password.clone()));
+        }
+        if self.options.dry_run || passwords.len() == former_count {
+            return Ok(());
+        }
+        let mut table = csv::Writer::from_writer(Vec::new());
+        let rows = passwords.iter().map(|(name, password)| [mark(name), mark(password)]);
+        let written = std::iter::once(["name".into(), "password".into()])
+            .chain(rows)
+            .try_for_each(|row| table.write_record(row.iter().map(|cell| cell.as_bytes())));
+        let written = written.map_err(Into::into).and_then(|()| table.flush());
+        let written = written.and_then(|()| write_privately(path, table.get_ref()));
+        written.map_err(|error| CliError::Failed(format!("{}: {error}", path.display())))
+    }
+}
+
+/// The passwords of an earlier run, by the names of their users.
+fn read_passwords(path: &Path) -> Result<BTreeMap<String, String>, CliError> {
+    let rows = path
+        .exists()
+        .then(|| text_rows(Some(path), &["name"], None))
+        .transpose()?;
+    let entry = |row: TextRow| match <[_; 2]>::try_from(row.cells) {
+        Ok([(first, name), (second, password)]) if first == "name" && second == "password" => Ok((name, password)),
+        _ => Err(CliError::Usage(format!(
+            "{} has other columns than name and password: choose another file for --generate-passwords",
+            path.display()
+        ))),
+    };
+    rows.into_iter().flatten().map(entry).collect()
+}
+
+/// The texts of an array of JSON, or else the words of `cell`.
+fn list(cell: &str) -> Vec<String> {
+    let words = cell.split([' ', ',', ';', '|', '\n']).filter(|word| !word.is_empty());
+    serde_json::from_str(cell).unwrap_or_else(|_| words.map(str::to_owned).collect())
+}
+
+fn flag(cell: &str) -> Option<bool> {
+    match cell.to_lowercase().as_str() {
+        "true" | "t" | "yes" | "1" => Some(true),
+        "false" | "f" | "no" | "0" | "" => Some(false),
+        _ => None,
+    }
+}

@@ -1,0 +1,167 @@
+//! The changes that `apply` makes to a cluster that has definitions.
+
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use banyan_testing::client::ANSWER_TIMEOUT;
+use banyan_testing::wait::until;
+
+use super::{AS_ROOT, Site, assert_contains};
+
+const HISTORY: &str = "[histories.h]\nfilter = 'a/#'\nkeep_bytes = '2M'\n";
+const ROOT: &str = "[users.root]\nroles = ['admin']\npassword = { file = 'secrets/root', generate = true }\n";
+
+#[test]
+fn differences_are_shown_and_a_second_run_writes_nothing() {
+    let site = Site::new();
+    site.apply(
+        "[roles.r]\nrules = ['allow read a/#']\nlimits.sessions = 1\n[users.ann]\ntenant = 't'",
+        "",
+        0,
+    );
+    let file = "[roles.r]\nrules = ['allow read b/#']\n[users.ann]\nroles = ['r']\n[quotas.a]\ntopics = 5";
+    let revision = site.revision();
+    let expected = r#"create  quotas.a
+change  roles.r
+          limits: { sessions = 1 } -> {}
+          rules: - "allow read a/#"
+          rules: + "allow read b/#"
+change  users.ann
+          roles: + "r"
+          tenant: "t" -> none
+3 changes to make; nothing was changed
+"#;
+    assert_eq!(site.apply(file, "--dry-run", 1).stdout, expected);
+    assert_eq!(site.revision(), revision);
+    site.apply(file, "", 0);
+    let revision = site.revision();
+    assert_eq!(site.apply(file, "", 0).stdout, "no changes\n");
+    assert_eq!(site.revision(), revision);
+}
+
+#[test]
+fn files_may_be_saved_as_windows_does() {
+    let site = Site::new();
+    let file = "[views.v]\nfilter = 'a/#'\nmap = '''\nfunction (doc) {\n  emit('ü')\n}'''\n";
+    site.apply(file, "", 0);
+    let marked = format!("\u{feff}{}", file.replace('\n', "\r\n"));
+    for saved in [
+        marked.clone().into_bytes(),
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+    ] {
+        site.write("saved.toml", saved);
+        site.run("apply saved.toml --dry-run", 0);
+    }
+}
+
+#[test]
+fn a_loss_of_data_needs_a_confirmation() {
+    let site = Site::new();
+    site.apply(&format!("{HISTORY}[keeps.k]\nfilter = 't/#'\n[users.ann]"), "", 0);
+    for (file, options) in [
+        (HISTORY.replace("2M", "1M"), ""),
+        (format!("{HISTORY}skip = ['a/b']"), ""),
+        (HISTORY.replace("a/#", "b/#"), ""),
+        (HISTORY.to_owned(), "--prune"),
+        ("[users.ann]".to_owned(), "--prune"),
+    ] {
+        let revision = site.revision();
+        assert_contains(&site.apply(&file, options, 2).stdout, "  ! ");
+        assert_eq!(site.revision(), revision);
+    }
+    site.apply(&HISTORY.replace("2M", "3M"), "--prune --except users", 0);
+    assert_contains(
+        &site.apply(&HISTORY.replace("a/#", "b/#"), "--yes", 0).stdout,
+        "replace histories.h",
+    );
+    // The new history overlaps the one that it follows.
+    site.apply(
+        &HISTORY.replace("a/#", "b/#").replace(".h]", ".g]"),
+        "--prune --yes --except users",
+        0,
+    );
+    assert_eq!(
+        site.run("dump", 0).stdout,
+        "[histories.g]\nfilter = \"b/#\"\nkeep_bytes = 2097152\n\n[users.ann]\n"
+    );
+}
+
+#[test]
+fn the_callers_own_access_ends_last_and_only_if_confirmed() {
+    let site = Site::new();
+    site.apply(&format!("{ROOT}[security]\nmode = 'enforce'"), "--yes", 0);
+    let successor = ROOT.replace("root", "zoe");
+    for file in [
+        format!("{ROOT}disabled = true\n{successor}"),
+        format!("{ROOT}networks = ['10.0.0.0/8']"),
+    ] {
+        assert_contains(
+            &site.apply(&file, AS_ROOT, 2).stdout,
+            "users.root  ! may end your own access",
+        );
+    }
+    site.apply(
+        &format!("{successor}[users.zz]"),
+        &format!("--prune --yes {AS_ROOT}"),
+        0,
+    );
+    let dump = site.run("dump --login zoe --login-file secrets/zoe", 0).stdout;
+    assert!(
+        dump.contains("users.zz") && dump.contains("enforce") && !dump.contains("root"),
+        "{dump}"
+    );
+}
+
+#[test]
+fn secrets_are_sent_if_they_are_missing_or_have_another_recipient_or_on_request() {
+    let site = Site::new();
+    let file = "[users.ann]\npassword = { file = 'p' }\n\
+                [sinks.s]\nfilters = ['a']\nto = 'http://127.0.0.1:1/a'\ntoken = { file = 'p' }";
+    site.run("user add ann --no-password", 0);
+    site.write("p", "first\r\n");
+    assert_contains(&site.apply(file, "", 0).stderr, "line 3: sinks.s: ");
+    site.write("p", "second");
+    let moved = site.apply(&file.replace("1/a", "1/b"), "", 0);
+    assert_contains(&moved.stdout, "token: set");
+    assert_contains(&moved.stderr, "1 secret in the cluster cannot be compared");
+    assert!(site.admits("ann", "first"));
+    site.apply(file, "--secrets", 0);
+    assert!(site.admits("ann", "second") && !site.admits("ann", "first"));
+    site.apply("[users.ann]\ntenant = 't'", "--secrets", 0);
+    assert!(site.admits("ann", "second"));
+}
+
+#[test]
+fn denied_users_stay_denied_unless_the_file_has_the_list() {
+    let site = Site::with_certificates();
+    let issuer = "[issuers.i]\nca = { file = 'ca/ca.crt' }\n";
+    site.apply(&format!("{issuer}deny = ['v1']"), "", 0);
+    site.apply(issuer, "--dry-run", 0);
+    site.apply(&format!("{issuer}deny = []"), "", 0);
+    site.apply(&format!("{issuer}deny = []"), "--dry-run", 0);
+    assert!(!site.run("dump", 0).stdout.contains("v1"));
+}
+
+#[test]
+fn a_run_that_is_killed_is_finished_by_the_next() {
+    let site = Site::new();
+    let users = String::from_iter((0..400).map(|number| format!("[users.v{number}]\nroles = ['r']\n")));
+    let file = format!("{HISTORY}{ROOT}{users}[roles.r]\nrules = []\n[security]\nmode = 'enforce'");
+    site.write("f.toml", &file);
+    let mut child = site
+        .command("apply f.toml --yes")
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let output = BufReader::new(child.stdout.take().unwrap());
+    let reader = std::thread::spawn(|| output.lines().count());
+    let user_count = || site.node.service().authenticator().rules().directory().users().len();
+    until("the first administrator", ANSWER_TIMEOUT, || {
+        (user_count() > 1).then_some(())
+    });
+    child.kill().unwrap();
+    assert!(!child.wait().unwrap().success() && reader.join().is_ok() && user_count() < 401);
+    site.apply(&file, "--yes", 0);
+    assert_eq!(user_count(), 401);
+    site.apply(&file, "--dry-run --prune", 0);
+}

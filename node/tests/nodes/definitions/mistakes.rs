@@ -1,0 +1,93 @@
+//! Files that `apply` refuses.
+
+use super::{Site, assert_contains};
+
+#[test]
+fn each_mistake_has_its_line_and_nothing_changes() {
+    let site = Site::new();
+    let revision = site.revision();
+    for (text, expected) in [
+        (
+            "[histories.h]\nfilter = 'a/#'\nkeep = 5",
+            "line 5: histories.h.keep: unknown key `keep`; did you mean `keep_s`?",
+        ),
+        (
+            "[users.ann]\n\natributes = {}",
+            "line 5: users.ann.atributes: unknown key `atributes`; did you mean `attributes`?",
+        ),
+        (
+            "[roles.x]\nrules = []\nlimits = { sesions = 1 }",
+            "line 5: roles.x.limits.sesions: unknown key `sesions`; did you mean `sessions`?",
+        ),
+        ("[user.ann]", "line 3: unknown table `user`; did you mean `users`?"),
+        (
+            "[[users]]\nname = 'ann'",
+            "line 3: begin each of the users with a line [users.NAME]",
+        ),
+        ("[users]\nroles = []", "line 4: users.roles is not a table"),
+        (
+            "[users.ann]\nroles = ['divice']",
+            "line 4: users.ann.roles: unknown role `divice`; did you mean `device`?",
+        ),
+        (
+            "[users.ann]\nroles = 'device'",
+            "line 4: users.ann.roles: invalid type: string",
+        ),
+        (
+            "[users.ann]\npassword = 'hunter2'",
+            "line 4: users.ann.password: write { file",
+        ),
+        ("[users.ann]\npassword = hunter2", "line 4: "),
+        (
+            "[users.ann]\npassword = { env = 'UNSET' }",
+            "line 4: users.ann.password: set the environment variable UNSET",
+        ),
+        (
+            "[roles.x]\nrules = [\n'allow read a',\n'allow reed b',\n]",
+            "line 6: roles.x.rules: ",
+        ),
+        ("[roles.x]", "line 3: roles.x: add the key `rules`"),
+        (
+            "[roles.admin]\nrules = []",
+            "line 3: roles.admin: this role cannot be changed",
+        ),
+        ("[roles.device]", "line 3: duplicate key"),
+        ("[views.V]\nfilter = 'a'", "line 3: views.V: the name is not valid"),
+        (
+            "[views.v]\nfilter = 'a'\nkey = '$.a'\nwhere = '$.a <'",
+            "line 6: views.v.where: ",
+        ),
+        ("[keeps.k]\nfilter = 'a/#/b'", "line 4: keeps.k.filter: "),
+        (
+            "[defaults.a]\nexpiry_s = '1 week'",
+            "line 4: defaults.a.expiry_s: write a time such as",
+        ),
+        (
+            "[sinks.s]\nfilters = ['a']\nto = 'http://ann:hunter2@a/'",
+            "line 5: sinks.s.to: ",
+        ),
+        (
+            "[jobs.j]\ndatabase = 'd'\nremote = 'http://127.0.0.1:1/d'",
+            "line 4: jobs.j.database: unknown database `d`",
+        ),
+        (
+            "[security]\nmode = 'enforced'",
+            "line 4: security.mode: unknown mode `enforced`; did you mean `enforce`?",
+        ),
+        ("[users.\"\\u001b[2J\"]", "line 3: users."),
+    ] {
+        let ran = site.apply(&format!("[roles.device]\nrules = []\n{text}"), "--yes", 2);
+        assert_contains(&ran.stderr, &format!("f.toml, {expected}"));
+        assert!(!ran.stderr.contains("hunter2") && !ran.stderr.contains('\x1b'));
+    }
+    assert_eq!(site.revision(), revision);
+}
+
+#[test]
+fn a_refusal_of_the_node_has_its_line_too() {
+    let site = Site::new();
+    let file = "[histories.a]\nfilter = 'a/#'\nkeep_bytes = '1M'\n[histories.b]\nfilter = 'a/b'\nkeep_bytes = '1M'";
+    let ran = site.apply(file, "", 1);
+    assert_contains(&ran.stderr, "f.toml, line 4: histories.b: ");
+    assert_contains(&ran.stderr, "stopped after 1 of 2 changes");
+}
