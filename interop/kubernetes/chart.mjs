@@ -85,8 +85,16 @@ await step('all pods get the account, the labels and the affinity', async () => 
   assert.doesNotMatch(existing, /kind: ServiceAccount/)
 })
 
+await step('a Job applies the definitions after each upgrade, unless the pods are stopped', async () => {
+  const manifests = await render('', 'everything-values.yaml')
+  assert.match(JSON.parse(find(manifests, /definitions.toml: (.*)/)), /^\[roles.reader]\n[^]*file = "ann" }\n$/)
+  assert.match(resource(manifests, 'Job'), /post-upgrade[^]*--login=admin[^]*--secrets[^]*"banyan-passwords"[^]*"banyan-admin"/)
+  assert.match(await render('definitions.tokenSecret=t', 'everything-values.yaml'), /secretName: "t"[^]*key: "token"/)
+  assert.doesNotMatch(await render('stopped=true', 'everything-values.yaml'), /definitions/)
+})
+
 await step('the values of an earlier chart can be reused', async () => {
-  assert.equal(await render('serviceAccount=null,affinity=null,commonLabels=null,tls.publicCa=null'), await render(''))
+  assert.equal(await render('serviceAccount=null,affinity=null,commonLabels=null,definitions=null,tls.publicCa=null'), await render(''))
 })
 
 await step('wrong values are refused with their remedy', async () => {

@@ -12,6 +12,7 @@
 //! cluster handles a failed node. Apart from that, nodes run as in production; they have no playground mode.
 
 mod child;
+mod definitions;
 mod demo;
 mod plan;
 mod report;
@@ -57,6 +58,9 @@ pub struct Options {
     /// Run a simulated fleet of devices as clients, to watch in the console.
     #[arg(long)]
     pub demo: bool,
+    /// Give the cluster the definitions of this file, as `banyanctl apply --yes --secrets` does.
+    #[arg(long, value_name = "FILE")]
+    pub apply: Option<PathBuf>,
     /// MQTT port of the first node; the other nodes use the next ports.
     #[arg(long, default_value_t = 1883, value_name = "PORT")]
     pub mqtt: u16,
@@ -187,6 +191,7 @@ pub async fn run(options: Options) -> Result<(), PlaygroundError> {
         program: std::env::current_exe()?,
         keeps_data: !options.ephemeral,
         has_demo: options.demo,
+        definitions: options.apply,
         plan,
         children: JoinSet::new(),
         stop,
@@ -243,6 +248,7 @@ struct Cluster {
     program: PathBuf,
     keeps_data: bool,
     has_demo: bool,
+    definitions: Option<PathBuf>,
     plan: PlaygroundPlan,
     children: JoinSet<Ended>,
     stop: CancellationToken,
@@ -269,8 +275,19 @@ impl Cluster {
         }
         let banyanctl = report::banyanctl(&self.program);
         let console = report::console(&self.plan, self.has_demo);
-        if self.plan.tls.is_some() {
-            let password = secure::enforce(&self.plan).await?;
+        let password = match self.plan.tls {
+            Some(_) => Some(secure::enforce(&self.plan).await?),
+            None => None,
+        };
+        let mut is_enforced = false;
+        if let Some(file) = &self.definitions {
+            let applying = definitions::apply(&self.program, &self.plan, file);
+            let Some(applied) = self.stop.run_until_cancelled(applying).await else {
+                return Ok(());
+            };
+            is_enforced = applied?;
+        }
+        if let Some(password) = password {
             say(&console);
             say(&report::secured(&self.plan, &pids, &password, &banyanctl));
         } else {
@@ -278,6 +295,9 @@ impl Cluster {
             say(&report::table(&self.plan, &pids, &banyanctl));
             say(&match secure::kept_password(&self.plan.dir) {
                 Some(password) => format!("The rules apply: log in as admin with the password {password}\n"),
+                None if is_enforced => {
+                    "The rules of the file apply: add one of its users to these commands.\n".to_owned()
+                }
                 None => "With users and TLS: the same command with --secure and another --data-dir.\n".to_owned(),
             });
         }

@@ -164,6 +164,7 @@ mod tests {
             data_dir: None,
             ephemeral: false,
             demo: false,
+            apply: None,
             mqtt,
             http,
             peer,

@@ -153,6 +153,7 @@ mod tests {
             data_dir: None,
             ephemeral: false,
             demo: false,
+            apply: None,
             mqtt: 1883,
             http: 8080,
             peer: 7400,

@@ -290,3 +290,22 @@ fn secure_playground_requires_credentials() {
     );
     playground.stop();
 }
+
+#[test]
+fn definitions_of_a_file_apply_from_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let reserved: [[ReservedPort; 3]; 3] = std::array::from_fn(|_| ReservedPort::neighbours());
+    let ports = reserved.each_ref().map(|of_a_service| of_a_service[0].number());
+    let file = dir.path().join("f.toml");
+    let definitions = "security.mode = 'enforce'\nroles.everyone.rules = ['allow read,write playground/#']\n\
+                       users.root = { roles = ['admin'], password = { file = 'root', generate = true } }";
+    std::fs::write(&file, definitions).unwrap();
+    assert!(banyanctl::program().exists());
+    for _start in 0..2 {
+        let playground = Playground::start(dir.path(), ports, &["--apply", file.to_str().unwrap()]);
+        playground.put(0, "one");
+        let refused = ureq::put(format!("{}/v1/topics/other", playground.http[0])).send("one");
+        assert!(matches!(refused, Err(ureq::Error::StatusCode(401))), "{refused:?}");
+        playground.stop();
+    }
+}

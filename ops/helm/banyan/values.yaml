@@ -134,6 +134,17 @@ monitoring:
   # Labels by which your Prometheus selects both.
   labels: {}
 
+# A Job that runs `banyanctl apply` after each installation and upgrade (docs/operate/definitions.md).
+definitions:
+  # The text of the file, as from --set-file definitions.file=banyan.d.toml.
+  file: ""
+  # A Secret whose keys lie beside that file, for references such as password = { file = "KEY" }.
+  secret: ""
+  # A Secret whose key `token` has the right `admin`. If empty, the Job logs in with the password of admin.secret.
+  tokenSecret: ""
+  # More arguments of `banyanctl apply`, as in [--prune, --yes, --secrets].
+  args: []
+
 # A CronJob that saves snapshots.
 backup:
   enabled: false

@@ -33,3 +33,13 @@ extraVolumes: [{ name: sites, configMap: { name: sites-ca } }]
 extraVolumeMounts: [{ name: sites, mountPath: /etc/sites }]
 monitoring: { enabled: true, tokenSecret: banyan-monitor, labels: { release: prometheus } }
 backup: { enabled: true, claim: backups, tokenSecret: banyan-backup }
+definitions:
+  file: |
+    [roles.reader]
+    rules = ["allow read plant/#"]
+
+    [users.ann]
+    roles = ["reader"]
+    password = { file = "ann" }
+  secret: banyan-passwords
+  args: [--secrets]

@@ -134,3 +134,27 @@ spec:
     {{- end }}
     {{- with .Values.extraVolumes }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}
+
+{{/* The arguments with which banyanctl in a Job reaches the nodes. */}}
+{{- define "banyan.endpointArgs" -}}
+{{- if eq (include "banyan.internalListener" .) "https" }}
+- --endpoint={{ include "banyan.origin" . }}
+{{- if not .Values.tls.publicCa }}
+- --ca=/etc/banyan/ca/ca.crt
+{{- end }}
+{{- else }}
+- --endpoint=http://{{ include "banyan.name" . }}-peers:8080
+{{- end }}
+{{- end }}
+
+{{/* The volume of that CA certificate. */}}
+{{- define "banyan.caVolume" -}}
+{{- if not .Values.tls.publicCa }}
+- name: ca
+  secret:
+    secretName: {{ include "banyan.serverCaSecret" . | quote }}
+    items: [{ key: ca.crt, path: ca.crt }]
+    # Without the key, the Job fails at once and names the file.
+    optional: true
+{{- end }}
+{{- end }}

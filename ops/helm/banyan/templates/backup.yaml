@@ -24,14 +24,7 @@ spec:
               args:
                 - --keep={{ int .Values.backup.keep }}
                 - --token-file=/etc/banyan/token/token
-                {{- if eq (include "banyan.internalListener" .) "https" }}
-                - --endpoint={{ include "banyan.origin" . }}
-                {{- if not .Values.tls.publicCa }}
-                - --ca=/etc/banyan/ca/ca.crt
-                {{- end }}
-                {{- else }}
-                - --endpoint=http://{{ include "banyan.name" . }}-peers:8080
-                {{- end }}
+                {{- include "banyan.endpointArgs" . | trim | nindent 16 }}
               resources:
                 requests: { cpu: 100m }
                 limits: { memory: 256Mi }
@@ -49,12 +42,5 @@ spec:
               secret:
                 secretName: {{ required "set backup.tokenSecret to a Secret whose key `token` has the right `admin`" .Values.backup.tokenSecret | quote }}
                 defaultMode: 288 # 0440
-            {{- if not .Values.tls.publicCa }}
-            - name: ca
-              secret:
-                secretName: {{ include "banyan.serverCaSecret" . | quote }}
-                items: [{ key: ca.crt, path: ca.crt }]
-                # Without the key, the Job fails at once and names the file.
-                optional: true
-            {{- end }}
+            {{- include "banyan.caVolume" . | trim | nindent 12 }}
 {{- end }}
