@@ -4,8 +4,8 @@ import js from '@eslint/js'
 import globals from 'globals'
 
 export default [
-  { ignores: ['**/.venv', '**/.conda', 'examples/thermostats/public/dist'] },
+  { ignores: ['**/.venv', '**/.conda'] },
   js.configs.recommended,
   { files: ['{clients,examples,interop}/**'], ignores: ['examples/secured/web/**'], languageOptions: { globals: globals.node } },
-  { files: ['examples/{lamps,live-view,secured/web}/**', 'interop/{console,live,sync}/**', 'clients/js/**', 'node/console/**'], languageOptions: { globals: globals.browser } },
+  { files: ['examples/{lamps,secured/web}/**', 'interop/{console,live,sync}/**', 'clients/js/**', 'node/console/**'], languageOptions: { globals: globals.browser } },
 ]

@@ -14,6 +14,7 @@ STEP = re.compile(
     r"^(?:<!-- check: (?P<marks>[^\n]*) -->\n)?```sh\n(?P<commands>.*?)^```$(?:\s*```text\n(?P<output>.*?)^```$)?",
     re.MULTILINE | re.DOTALL,
 )
+EXCERPT = re.compile(r"^```(?:csv|js|toml|tsx)\n(?P<code>.*?)^```$", re.MULTILINE | re.DOTALL)
 MARKS = frozenset({"serves", "eventually", "fails"})
 
 
@@ -43,6 +44,19 @@ def line_of(match: re.Match[str]) -> int:
 def blank(match: re.Match[str]) -> str:
     """Replaces a match without shifting the numbers of later lines."""
     return "\n" * match[0].count("\n")
+
+
+def without_excerpts(name: str, text: str, sources: list[Path]) -> str:
+    """Blanks the blocks of code. Each must consist of consecutive lines of one source, apart from their indentation."""
+
+    def unindented(code: str) -> str:
+        return "\n" + re.sub(r"^ +", "", code, flags=re.MULTILINE)
+
+    files = [unindented(source.read_text(encoding="utf-8")) for source in sources]
+    for match in EXCERPT.finditer(text):
+        if not any(unindented(match["code"]) in file for file in files):
+            raise CheckError(f"{name}:{line_of(match)}: this code is in none of the example's files")
+    return EXCERPT.sub(blank, text)
 
 
 def steps(name: str, text: str) -> list[Step]:

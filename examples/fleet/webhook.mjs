@@ -1,0 +1,22 @@
+// Receives the alerts from the sink. It stands for a system that knows nothing of MQTT, such as a ticket system.
+
+import { createServer } from 'node:http'
+import { text } from 'node:stream/consumers'
+
+import { Webhook } from 'standardwebhooks'
+
+import { secret } from './cluster.mjs'
+
+/** @typedef {{ kind: string, topic?: string, payload?: string }} Item */
+
+const webhook = new Webhook(secret('webhook'))
+
+createServer(async (request, response) => {
+  try {
+    const items = /** @type {Item[]} */ (webhook.verify(await text(request), Object(request.headers)))
+    for (const { kind, topic, payload } of items) console.log('webhook:', kind, topic ?? '', payload ?? '')
+    response.writeHead(204).end()
+  } catch (error) {
+    response.writeHead(401).end(String(error))
+  }
+}).listen(3001, '127.0.0.1')
