@@ -1,24 +1,21 @@
 //! Checks the steps of a plan, shows them, and carries them out.
 
-use std::collections::BTreeSet;
-
 use banyan_api::problem::{Problem, ProblemKind};
 use banyan_api::security::{Me, SecurityStatus};
 use clap::Args;
-use serde::Serialize;
 use serde_json::Value;
 use ureq::http::Method;
 
+use super::change::Change;
 use super::file::{Wanted, refuse};
 use super::kind::{Id, Kind};
-use super::plan::{Step, texts};
-use super::render;
+use super::plan::{Step, role_names, texts};
 use super::risks::{self, Caller};
 use super::session::Session;
 use super::stored::Stored;
 use crate::client::Call;
 use crate::error::CliError;
-use crate::output::{Output, counted, printable, shorten};
+use crate::output::{Output, counted, printable};
 use crate::progress::ProgressLine;
 use crate::{ask, complain};
 
@@ -36,22 +33,9 @@ pub(super) struct RunOptions {
     /// Also set the passwords and other secrets that the cluster has already. It does not show them, so they cannot be compared
     #[arg(long)]
     pub(super) secrets: bool,
-    /// Do not ask before changes that discard data or may lock you out
+    /// Do not ask before changes that discard data, resume or enable something, or may lock you out
     #[arg(long)]
     yes: bool,
-}
-
-/// A step as it is shown.
-#[derive(Serialize)]
-struct Change {
-    kind: &'static str,
-    name: String,
-    action: &'static str,
-    /// One line for each member that changes.
-    differences: Vec<String>,
-    /// Why it needs a confirmation.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    risk: Option<&'static str>,
 }
 
 pub(super) fn run(
@@ -82,10 +66,7 @@ pub(super) fn run(
     }
     if !options.dry_run {
         if !options.yes && changes.iter().any(|change| change.risk.is_some()) {
-            ask::to_confirm(
-                "The changes with ! cannot be undone, or may lock you out. Type yes to continue:",
-                "yes",
-            )?;
+            ask::to_confirm("Type yes to continue, also with the changes that have a !:", "yes")?;
         }
         run.carry_out(&Vec::from_iter(steps.iter().map(|(step, _)| step)))?;
     }
@@ -109,66 +90,6 @@ pub(super) fn run(
     (steps.is_empty() || !options.dry_run)
         .then_some(())
         .ok_or(CliError::Reported(1))
-}
-
-impl Change {
-    fn of(step: &Step<'_>, risk: Option<&'static str>) -> Self {
-        let (action, mut differences) = match (step.before, &step.after) {
-            (Some(before), Some(after)) => {
-                let action = if step.replaces { "replace" } else { "change" };
-                (action, differences(step.id.kind, [before, after]))
-            }
-            (None, _) => ("create", Vec::new()),
-            (_, None) => ("delete", Vec::new()),
-        };
-        let secrets = step.secrets.iter().filter(|_| step.before.is_some());
-        differences.extend(secrets.map(|(member, _)| format!("{}: set", member.join("."))));
-        Self {
-            kind: step.id.kind.table(),
-            name: step.id.name.clone(),
-            action,
-            differences,
-            risk,
-        }
-    }
-
-    fn print(&self, id: &Id, output: &mut Output<'_>) -> Result<(), CliError> {
-        let risk = self.risk.map(|risk| format!("  ! {risk}")).unwrap_or_default();
-        output.line(&printable(&format!("{:<8}{id}{risk}", self.action)))?;
-        let mut lines = self.differences.iter();
-        lines.try_for_each(|line| output.line(&printable(&format!("{:10}{line}", ""))))
-    }
-}
-
-fn differences(kind: Kind, both: [&Value; 2]) -> Vec<String> {
-    let [before, after] = both;
-    let keys = BTreeSet::from_iter(
-        both.into_iter()
-            .filter_map(Value::as_object)
-            .flat_map(|members| members.keys()),
-    );
-    let written = both.map(|settings| render::without_defaults(kind, settings));
-    let mut lines = Vec::new();
-    for key in keys.into_iter().filter(|key| before[key] != after[key]) {
-        let elements = |settings: &Value| settings[key].as_array().cloned().unwrap_or_default();
-        let count = lines.len();
-        for (sign, own, other) in [
-            ('-', elements(before), elements(after)),
-            ('+', elements(after), elements(before)),
-        ] {
-            let changed = own.iter().filter(|element| !other.contains(element));
-            lines.extend(changed.map(|element| format!("{key}: {sign} {}", render::text(element))));
-        }
-        if lines.len() == count {
-            let text = |at: usize| match (&both[at][key], written[at].get(key)) {
-                (Value::Null, None) => "none".to_owned(),
-                (Value::Object(headers), _) if key == "headers" => Vec::from_iter(headers.keys().cloned()).join(", "),
-                (value, _) => shorten(&render::text(value), 200),
-            };
-            lines.push(format!("{key}: {} -> {}", text(0), text(1)));
-        }
-    }
-    lines
 }
 
 /// The steps, each with the reason to confirm it.
@@ -220,18 +141,38 @@ impl Run<'_> {
             cluster_has_administrator: !status.administrators.is_empty(),
         };
         let lockout = |step: &Step<'_>| caller.lockout(step, |user| self.is_administrator(user));
+        let renews_secret = |step: &Step<'_>| {
+            let has_secret = self
+                .stored
+                .get(step.id)
+                .is_some_and(|former| !former.secrets.is_empty());
+            has_secret && step.secrets.iter().any(|(_, secret)| secret.is_to_generate())
+        };
         let mut steps = Vec::from_iter(steps.into_iter().map(|step| {
-            let risk = lockout(&step).or_else(|| risks::loss(&step));
+            let renewal = renews_secret(&step)
+                .then_some("replaces its secret by a random one, because the file of that is missing");
+            let risk = lockout(&step)
+                .or(renewal)
+                .or_else(|| risks::loss(&step))
+                .or_else(|| risks::relaxation(&step));
             (step, risk)
         }));
-        steps.sort_by_cached_key(|(step, _)| match (step.id.kind, lockout(step), caller.name) {
-            (Kind::Security, ..) => 3,
+        let is_last = |step: &Step<'_>| {
+            caller.name.is_some() && step.id.kind != Kind::Security && lockout(step).is_some()
+                || Some(step.id) == own_id.as_ref() && !step.secrets.is_empty()
+        };
+        let last_accounts = steps
+            .iter()
+            .filter(|(step, _)| is_last(step))
+            .filter_map(|(step, _)| step.before);
+        let last_roles = Vec::from_iter(last_accounts.flat_map(role_names));
+        steps.sort_by_cached_key(|(step, _)| match (step.id.kind, &step.after) {
+            (Kind::Roles, None) if last_roles.contains(&step.id.name.as_str()) => 5,
+            _ if is_last(step) => 4,
+            (Kind::Security, _) => 3,
+            (Kind::Roles | Kind::Issuers | Kind::Users, None) => 2,
             // The session can log in only if the first administrator has a password.
-            (_, Some(_), None) => u8::from(step.secrets.is_empty()),
-            (_, Some(_), Some(_)) => 4,
-            _ if Some(step.id) == own_id.as_ref() && !step.secrets.is_empty() => 4,
-            (Kind::Roles | Kind::Issuers | Kind::Users, ..) if step.after.is_none() => 2,
-            _ => 0,
+            _ => u8::from(lockout(step).is_some() && step.secrets.is_empty()),
         });
         Ok(steps)
     }
@@ -243,6 +184,11 @@ impl Run<'_> {
                 generated.map_err(|error| CliError::Failed(self.wanted.at(step.id, member, error)))?;
             }
         }
+        // A history may get the topics that another one has had.
+        let mut replaced = steps
+            .iter()
+            .filter(|step| step.replaces && step.id.kind == Kind::Histories);
+        replaced.try_for_each(|step| self.delete(step.id))?;
         let is_independent = |step: &Step<'_>| {
             let mut settings = step.before.into_iter().chain(&step.after);
             step.id.kind == Kind::Users && !settings.any(|user| self.is_administrator(user))
@@ -268,19 +214,29 @@ impl Run<'_> {
         Ok(())
     }
 
+    fn delete(&self, id: &Id) -> Result<(), CliError> {
+        let path = id.path();
+        let call = Call {
+            method: Method::DELETE,
+            ..id.call(&path)
+        };
+        let problem = self.session.send(&call)?.err().filter(|problem| problem.status != 404);
+        problem.map_or(Ok(()), |problem| Err(CliError::Failed(self.refusal(id, &problem))))
+    }
+
     fn take(&self, step: &Step<'_>) -> Result<(), CliError> {
-        let (id, path) = (step.id, step.id.path());
-        let refused = |problem| CliError::Failed(self.refusal(id, &problem));
+        let id = step.id;
+        let refused = |problem| {
+            let note = if step.replaces {
+                " The former definition is deleted."
+            } else {
+                ""
+            };
+            CliError::Failed(self.refusal(id, &problem) + note)
+        };
         let warn = |text: &str| complain(&format_args!("warning: {}", printable(&self.wanted.at(id, &[], text))));
         if step.after.is_none() || step.replaces {
-            let call = Call {
-                method: Method::DELETE,
-                ..id.call(&path)
-            };
-            match self.session.send(&call)? {
-                Err(problem) if problem.status != 404 => return Err(refused(problem)),
-                _ => {}
-            }
+            self.delete(id)?;
         }
         let Some(mut body) = step.after.clone() else {
             return Ok(());
@@ -289,8 +245,14 @@ impl Run<'_> {
             let text = secret.read(&member[member.len() - 1]).map_err(CliError::Failed)?;
             *member.iter().fold(&mut body, |json, key| &mut json[key]) = text.into();
         }
-        let is_confirmed = id.kind == Kind::Keeps && self.options.yes;
-        let answer = match self.put(id, &body, is_confirmed.then_some(("confirm", "true")))? {
+        let answer = match self.put(id, &body, None)? {
+            Err(problem) if problem.kind() == Some(ProblemKind::KeepUnconfirmed) => {
+                warn(&problem.detail);
+                if !self.options.yes && ask::to_confirm("Type yes to set the rule:", "yes").is_err() {
+                    return Err(CliError::Usage(format!("{id} is not confirmed: add --yes")));
+                }
+                self.put(id, &body, Some(("confirm", "true")))?
+            }
             // The target may start after the cluster.
             Err(problem)
                 if matches!(
@@ -298,7 +260,10 @@ impl Run<'_> {
                     Some(ProblemKind::TargetFailed | ProblemKind::BrokerFailed)
                 ) =>
             {
-                warn(&format!("{} It is set, and tries again.", problem.detail));
+                warn(&format!(
+                    "the other side does not work yet, so the cluster will keep trying. {}",
+                    problem.detail
+                ));
                 self.put(id, &body, Some(("try", "false")))?
             }
             answer => answer,
@@ -327,7 +292,6 @@ impl Run<'_> {
     /// A node begins its text with the wrong member, if it is about one.
     fn refusal(&self, id: &Id, problem: &Problem) -> String {
         let advice = match problem.kind() {
-            Some(ProblemKind::KeepUnconfirmed) => " --yes confirms it.",
             Some(ProblemKind::CredentialsRequired) => " With banyanctl: --login USER, --token or --token-file.",
             _ => "",
         };

@@ -58,6 +58,11 @@ impl Wanted {
     /// Adds a definition whose settings are as a user has written them. The error has its place.
     pub(super) fn add(&mut self, id: Id, mut definition: Definition) -> Result<(), String> {
         let named = id.check_name().map_err(|advice| Mistake(Vec::new(), advice));
+        let credentials = definition.secrets.keys().filter(|member| member.len() == 1);
+        let named = named.and(match Vec::from_iter(credentials)[..] {
+            [one, other, ..] => Err(Mistake(other.clone(), format!("give either this or `{}`", one[0]))),
+            _ => Ok(()),
+        });
         match named.and_then(|()| (Form::of(id.kind).given)(&definition.settings)) {
             Ok(settings) => definition.settings = settings,
             Err(Mistake(member, text)) => return Err(self.place(&id, &definition, &member, text)),
@@ -72,7 +77,7 @@ pub(super) fn refuse(mistakes: &[String]) -> Result<(), CliError> {
     mistakes.iter().take(MISTAKES_MAX).for_each(|mistake| complain(mistake));
     match mistakes.len() {
         0 => Ok(()),
-        ..=MISTAKES_MAX => Err(CliError::Usage("nothing was changed".to_owned())),
+        1..=MISTAKES_MAX => Err(CliError::Usage("nothing was changed".to_owned())),
         count => Err(CliError::Usage(format!("{count} mistakes in all; nothing was changed"))),
     }
 }
@@ -203,7 +208,7 @@ impl Reader<'_> {
                         .insert(member.clone(), Reference::parse(&json, self.folder)?);
                     Ok(Value::Null)
                 }
-                false => self.expand(member, json),
+                false => self.expand(kind, member, json),
             });
         let mut json = json.map_err(|text| Mistake(member.clone(), text))?;
         // For the API, `null` removes a password. It keeps the value of a header.
@@ -214,14 +219,14 @@ impl Reader<'_> {
     }
 
     /// Converts what a file can write in a friendlier way than the API.
-    fn expand(&self, member: &[String], json: Value) -> Result<Value, String> {
+    fn expand(&self, kind: Kind, member: &[String], json: Value) -> Result<Value, String> {
         let member = Vec::from_iter(member.iter().map(String::as_str));
         let is_reference = json.get("file").or_else(|| json.get("env")).is_some();
         let read = |key| Reference::parse(&json, self.folder)?.read(key);
         match (&member[..], json.as_str()) {
             ([key @ ("ca" | "map")] | ["mqtt", key @ "certificate"], _) if is_reference => read(key).map(Value::from),
             ([key @ "keys"], _) if is_reference => serde_json::from_str(&read(key)?).map_err(|error| error.to_string()),
-            (["expiry_s" | "keep_s" | "keep_changes"], Some(UNLIMITED)) => Ok(Value::Null),
+            (["expiry_s" | "keep_s" | "keep_changes"], Some(UNLIMITED)) if kind != Kind::Presence => Ok(Value::Null),
             (["bytes" | "keep_bytes"] | ["limits", "bytes_per_s"], Some(size)) => parse_bytes(size).map(Value::from),
             ([key], Some(length)) if key.ends_with("_s") || ["pace", "keep_deletions"].contains(key) => {
                 times::seconds(length).map(Value::from)

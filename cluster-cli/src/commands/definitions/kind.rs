@@ -93,12 +93,13 @@ impl Kind {
         )
     }
 
-    /// The members that a secret is stored for, as JSON pointers. A node demands it again if one of them changes.
+    /// The members that a secret is stored for, as JSON pointers. It must be given again if one of them changes.
     pub(super) const fn recipient(self) -> &'static [&'static str] {
         match self {
             Self::Sinks => &["/to", "/mqtt/certificate"],
             Self::Sources => &["/from", "/mqtt/certificate"],
             Self::Jobs => &["/remote", "/user"],
+            Self::Issuers => &["/login_url"],
             _ => &[],
         }
     }

@@ -13,9 +13,11 @@
 //! | `file`, `secret`, `render` | reading the file and the secrets that it names; writing it |
 //! | `users` | `user import`: a table as wanted users |
 //! | `session`, `stored` | requests as an administrator; the definitions that a cluster has |
-//! | `plan`, `risks` | the differences in their order, and those that need a confirmation |
-//! | `execute` | checking, showing and making the changes |
+//! | `plan`, `conflicts`, `risks` | the differences in their order; those that a node would refuse; those that need a confirmation |
+//! | `change`, `execute` | showing the changes, and making them |
 
+mod change;
+mod conflicts;
 mod execute;
 mod file;
 mod kind;

@@ -1,14 +1,11 @@
 //! Finds the steps from the stored definitions to the wanted ones.
 
-use std::collections::BTreeSet;
-
-use banyan_core::security::ADMIN;
 use serde_json::Value;
 
+use super::conflicts;
 use super::file::{Definition, Wanted, refuse};
 use super::kind::{Id, Kind, Member};
 use super::secret::Reference;
-use super::settings::unknown;
 use super::stored::{Stored, StoredDefinition, initial_settings};
 use crate::error::CliError;
 
@@ -20,6 +17,8 @@ pub(super) struct Step<'a> {
     pub(super) after: Option<Value>,
     /// Whether the cluster cannot change it in this way, so that it is deleted first.
     pub(super) replaces: bool,
+    /// Whether it keeps only the secrets that the step sends.
+    pub(super) drops_secrets: bool,
     /// The secrets that the step sends.
     pub(super) secrets: Vec<(&'a Member, &'a Reference)>,
 }
@@ -32,13 +31,6 @@ pub(super) fn steps<'a>(
     is_pruned: impl Fn(Kind) -> bool,
 ) -> Result<Vec<Step<'a>>, CliError> {
     let is_lacking = |id: &Id| is_pruned(id.kind) && !wanted.definitions.contains_key(id);
-    let remaining = stored
-        .keys()
-        .filter(|id| !is_lacking(id) || initial_settings(id).is_some());
-    refuse(&unknown_names(
-        wanted,
-        &remaining.chain(wanted.definitions.keys()).collect(),
-    ))?;
     // A file without the mode does not switch the rules off.
     let pruned = stored
         .iter()
@@ -49,10 +41,18 @@ pub(super) fn steps<'a>(
         before: Some(&former.settings),
         after: initial_settings(id),
         replaces: false,
+        drops_secrets: false,
         secrets: Vec::new(),
     });
     let set = wanted.definitions.iter();
-    let set = set.map(|(id, definition)| step(id, definition, stored.get(id), sends_secrets));
+    let mut set = Vec::from_iter(set.map(|(id, definition)| step(id, definition, stored.get(id), sends_secrets)));
+    // A new history may have the topics that another one skips from now on.
+    set.sort_by_key(|step| {
+        (
+            step.id.kind,
+            step.id.kind == Kind::Histories && (step.before.is_none() || step.replaces),
+        )
+    });
     let is_change = |step: &Step<'_>| step.before != step.after.as_ref() || !step.secrets.is_empty();
     let mut steps = Vec::from_iter(pruned.chain(set).filter(is_change));
     // A new history may overlap a deleted one, but an account is deleted only once its successor exists.
@@ -61,18 +61,28 @@ pub(super) fn steps<'a>(
         Kind::Roles | Kind::Issuers | Kind::Users if step.after.is_none() => 1,
         _ => 0,
     });
+    let mut mistakes = conflicts::find(&steps, wanted, stored);
+    for step in steps.iter().filter(|step| step.drops_secrets) {
+        mistakes.extend(lost_secret(step, stored).map(|member| {
+            wanted.at(
+                step.id,
+                member,
+                "the cluster does not keep this secret through such a change: name it in the file",
+            )
+        }));
+    }
+    refuse(&mistakes)?;
     Ok(steps)
 }
 
 fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinition>, sends_secrets: bool) -> Step<'a> {
     let (before, mut after) = (former.map(|former| &former.settings), wanted.settings.clone());
     // As in the API: a file that does not mention denied users admits none of them by accident.
-    match (before.and_then(|before| before.get("deny")), after.get("deny")) {
-        (Some(denied), None) => after["deny"] = denied.clone(),
-        (None, Some(Value::Array(none))) if none.is_empty() => {
-            drop(after.as_object_mut().map(|all| all.remove("deny")))
+    if let Some(members) = after.as_object_mut() {
+        match before.and_then(|before| before.get("deny")) {
+            Some(denied) => drop(members.entry("deny").or_insert_with(|| denied.clone())),
+            None => members.retain(|key, value| key != "deny" || texts(value).next().is_some()),
         }
-        _ => {}
     }
     let differs = |pointer: &str| before.is_some_and(|before| before.pointer(pointer) != after.pointer(pointer));
     let replaces = match id.kind {
@@ -88,14 +98,38 @@ fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinit
         };
         former.is_some_and(|former| former.secrets.contains(member) || id.kind == Kind::Jobs)
     };
-    let sends_all = sends_secrets || replaces || id.kind.recipient().iter().any(|pointer| differs(pointer));
+    let drops_secrets = replaces || id.kind.recipient().iter().any(|pointer| differs(pointer));
+    let sends_all = sends_secrets || drops_secrets;
     Step {
         id,
         before,
         replaces,
+        drops_secrets,
         secrets: Vec::from_iter(wanted.secrets.iter().filter(|(member, _)| sends_all || !is_set(member))),
         after: Some(after),
     }
+}
+
+/// A secret that the definition still needs, and that `step` does not send. One credential can take the place of another.
+fn lost_secret<'a>(step: &Step<'_>, stored: &'a Stored) -> Option<&'a Member> {
+    let after = step.after.as_ref()?;
+    let is_needed = |member: &&Member| match member[0].as_str() {
+        "headers" => false,
+        "mqtt" => after["mqtt"]["certificate"].is_string(),
+        "login_secret" => after["login_url"].is_string(),
+        _ => step.id.kind != Kind::Jobs || after["user"].is_string(),
+    };
+    let is_sent = |member: &Member| {
+        step.secrets
+            .iter()
+            .any(|(sent, _)| *sent == member || sent.len() + member.len() == 2)
+    };
+    stored
+        .get(step.id)?
+        .secrets
+        .iter()
+        .filter(is_needed)
+        .find(|member| !is_sent(member))
 }
 
 /// Whether `other` skips a filter that `settings` do not.
@@ -109,38 +143,7 @@ pub(super) fn texts(json: &Value) -> impl Iterator<Item = &str> {
     elements.iter().filter_map(Value::as_str)
 }
 
-/// The mistakes of definitions that name others which are not among the `existing` ones.
-fn unknown_names(wanted: &Wanted, existing: &BTreeSet<&Id>) -> Vec<String> {
-    let mut mistakes = Vec::new();
-    for (id, definition) in &wanted.definitions {
-        let (keys, kind, noun): (&[&str], _, _) = match id.kind {
-            Kind::Users | Kind::Issuers => (&["roles", "claim_roles"], Kind::Roles, "role"),
-            Kind::Jobs if definition.settings["paused"] == false => (&["database"], Kind::Databases, "database"),
-            Kind::Views => {
-                // Its database can be a subtree of one.
-                let contains = |name: &str, id: &Id| format!("{name}/").starts_with(&format!("{}/", id.name));
-                let exists = |name: &str| {
-                    existing
-                        .iter()
-                        .any(|id| id.kind == Kind::Databases && contains(name, id))
-                };
-                if texts(&definition.settings["database"]).all(exists) {
-                    continue;
-                }
-                (&["database"], Kind::Databases, "database")
-            }
-            Kind::Roles if id.name == ADMIN && initial_settings(id).as_ref() != Some(&definition.settings) => {
-                mistakes.push(wanted.at(id, &[], "this role cannot be changed; choose another name"));
-                continue;
-            }
-            _ => continue,
-        };
-        for key in keys {
-            for name in texts(&definition.settings[key]).filter(|name| !existing.contains(&kind.named(name))) {
-                let known = existing.iter().filter(|id| id.kind == kind).map(|id| id.name.as_str());
-                mistakes.push(wanted.at(id, &[(*key).to_owned()], unknown(noun, name, known)));
-            }
-        }
-    }
-    mistakes
+/// The roles of a user or an issuer.
+pub(super) fn role_names(account: &Value) -> impl Iterator<Item = &str> {
+    texts(&account["roles"]).chain(texts(&account["claim_roles"]))
 }

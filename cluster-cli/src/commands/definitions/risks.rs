@@ -1,4 +1,4 @@
-//! Recognises the steps that discard data, or end the caller's access.
+//! Recognises the steps that discard data, undo a precaution, or end the caller's access.
 
 use banyan_core::security::{ADMIN, ClusterRight, Rule};
 use serde_json::Value;
@@ -44,6 +44,18 @@ pub(super) fn loss(step: &Step<'_>) -> Option<&'static str> {
             Some("leaves the messages of its former session")
         }
         _ => None,
+    }
+}
+
+/// How `step` undoes what an operator or a restore has done in an emergency. A file that omits a key is enough for that.
+pub(super) fn relaxation(step: &Step<'_>) -> Option<&'static str> {
+    let (before, after) = (step.before?, step.after.as_ref()?);
+    let is_lifted = |key| before[key] == true && after[key] != true;
+    if is_lifted("paused") {
+        Some("resumes it")
+    } else {
+        let admits = is_lifted("disabled") || after["not_before"].as_u64() < before["not_before"].as_u64();
+        admits.then_some("admits logins that are refused at present")
     }
 }
 

@@ -1,9 +1,11 @@
 //! Sends the requests of one run.
 //!
 //! A run without credentials can create the first administrator, and from then on the cluster demands credentials. So that the run can
-//! end, and can be repeated, it then logs in as an administrator whose password the file names.
+//! end, and can be repeated, it then logs in as an administrator whose password the file names. It does the same after it has set the
+//! caller's own password.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use banyan_api::problem::{Problem, ProblemKind};
 use serde_json::Value;
@@ -21,6 +23,7 @@ pub(super) struct Session<'a> {
     /// Names and passwords.
     administrators: Vec<(&'a str, &'a Reference)>,
     logged_in: OnceLock<Client>,
+    was_admitted: AtomicBool,
 }
 
 impl<'a> Session<'a> {
@@ -29,6 +32,7 @@ impl<'a> Session<'a> {
             given,
             administrators: Vec::new(),
             logged_in: OnceLock::new(),
+            was_admitted: AtomicBool::new(false),
         }
     }
 
@@ -47,11 +51,16 @@ impl<'a> Session<'a> {
     /// Sends `call`, which is safe to repeat. The inner error is the refusal of a node.
     pub(super) fn send(&self, call: &Call<'_>) -> Result<Result<Value, Problem>, CliError> {
         let client = self.logged_in.get().unwrap_or(self.given);
+        let needs_login = |problem: &Problem| match problem.kind() {
+            Some(ProblemKind::InvalidCredentials) => self.was_admitted.load(Ordering::Relaxed),
+            kind => kind == Some(ProblemKind::CredentialsRequired),
+        };
         match Retrying::new(client).send(call)? {
-            Ok(body) => Ok(Ok(serde_json::from_slice(&body)?)),
-            Err(problem) if problem.kind() == Some(ProblemKind::CredentialsRequired) && self.log_in()? => {
-                self.send(call)
+            Ok(body) => {
+                self.was_admitted.store(true, Ordering::Relaxed);
+                Ok(Ok(serde_json::from_slice(&body)?))
             }
+            Err(problem) if needs_login(&problem) && self.log_in()? => self.send(call),
             Err(problem) => Ok(Err(problem)),
         }
     }

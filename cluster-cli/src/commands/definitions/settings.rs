@@ -11,13 +11,14 @@ use banyan_api::past::HistorySettings;
 use banyan_api::presence::PresenceSettings;
 use banyan_api::quota::Quota;
 use banyan_api::security::{IssuerSettings, Jwks, LOGIN_GRACE_S_DEFAULT, RoleSettings, SetMode, UserSettings};
-use banyan_api::sink::SinkSettings;
+use banyan_api::sink::{SinkMode, SinkSettings};
 use banyan_api::source::SourceSettings;
 use banyan_api::sync::DatabaseSettings;
 use banyan_api::url::{BrokerUrl, RemoteUrl};
 use banyan_api::view::ViewDefinition;
 use banyan_core::command::Presence;
 use banyan_core::keep::TopicTemplate;
+use banyan_core::limits::SINK_FILTERS_MAX;
 use banyan_core::security::{Mode, Rule, is_name, meet};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_core::{spelling, sync};
@@ -87,16 +88,18 @@ fn of_serde(error: &serde_path_to_error::Error<serde_json::Error>) -> Mistake {
         Segment::Seq { index } => Some(index.to_string()),
         Segment::Enum { .. } | Segment::Unknown => None,
     });
-    let text = error.inner().to_string();
+    let (member, text) = (Vec::from_iter(keys), error.inner().to_string());
     // serde quotes the given name, and then the known ones.
     let mut names = text.split('`').skip(1).step_by(2);
     let advice = match names.next() {
         Some(name) if text.starts_with("unknown field") => unknown("key", name, names),
         Some(name) if text.starts_with("unknown variant") => unknown("value", name, names),
         Some(name) if text.starts_with("missing field") => format!("add the key `{name}`"),
+        // The text quotes the value.
+        _ if member == ["headers"] => r#"write a table such as { X-Key = { file = "PATH" } }"#.to_owned(),
         _ => text.clone(),
     };
-    Mistake(keys.collect(), advice)
+    Mistake(member, advice)
 }
 
 /// The text for a `name` that is none of the `known` ones.
@@ -145,7 +148,8 @@ fn check_filter_and_skip(filter: &str, skip: &[String]) -> Checked {
 }
 
 fn check_filters(filters: &[String]) -> Checked {
-    require("filters", !filters.is_empty(), "write at least one")?;
+    let advice = format!("write 1 to {SINK_FILTERS_MAX}");
+    require("filters", (1..=SINK_FILTERS_MAX).contains(&filters.len()), &advice)?;
     check_each("filters", filters, TopicFilter::parse)
 }
 
@@ -212,10 +216,29 @@ impl Settings for SinkSettings {
     fn check(&self) -> Checked {
         match self.to.as_str() {
             // A node has the parser of libpq.
-            to if to.starts_with("postgres") => require("table", self.table.is_some(), "name the table")?,
+            to if to.starts_with("postgres") => {
+                let login = to
+                    .split_once("://")
+                    .and_then(|(_, rest)| rest.split('?').next()?.rsplit_once('@'));
+                let has_password = login.is_some_and(|(login, _)| login.contains(':')) || to.contains("password=");
+                require(
+                    "to",
+                    !has_password,
+                    "the URL is shown to others, so give `password` apart from it",
+                )?;
+                require("table", self.table.is_some(), "name the table")?;
+            }
             to if BrokerUrl::is_meant(to) => drop(check("to", BrokerUrl::parse(to))?),
             to => drop(check("to", RemoteUrl::parse_webhook(to))?),
         }
+        let is_in_bounds = self.batch_items.is_none_or(|items| items.get() <= 500 && !self.single);
+        require(
+            "batch_items",
+            is_in_bounds,
+            "write 1 to 500, and not together with `single`",
+        )?;
+        let advice = "a late write is never the state of its topic; omit this key, or use the mode messages";
+        require("send_late", !self.send_late || self.mode != SinkMode::State, advice)?;
         check_filters(&self.filters)
     }
 }
@@ -224,7 +247,8 @@ impl Settings for PresenceSettings {
     fn check(&self) -> Checked {
         let is_template = Presence::is_template(&check("topic", TopicName::parse(&self.topic))?);
         let advice = "write a topic in which whole levels after the first are %c, %u or %{NAME}";
-        require("topic", is_template, advice)
+        require("topic", is_template, advice)?;
+        require("keep_s", self.keep_s > 0, "write 1 or more")
     }
 }
 

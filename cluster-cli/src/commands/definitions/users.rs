@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 use super::execute::{self, RunOptions};
 use super::file::{Definition, Wanted, refuse};
 use super::kind::Kind;
-use super::plan;
+use super::plan::{self, texts};
 use super::secret::{Reference, new_password, write_privately};
 use super::session::Session;
 use super::stored::{self, Stored};
-use crate::cell::mark;
+use crate::cell::{is_json, mark};
 use crate::client::Client;
 use crate::commands::import::{TextRow, parse_encoding, text_rows};
 use crate::complain;
@@ -36,7 +36,7 @@ const COLUMNS: [(&str, &[&str]); 8] = [
 /// The column with the names is the first of these that the table has.
 const NAME_COLUMNS: [&str; 4] = ["username", "user", "login", "name"];
 /// A column with one of these in its name never becomes an attribute, because attributes are shown.
-const SECRET_WORDS: [&str; 7] = ["passw", "passphrase", "pwd", "kennwort", "secret", "token", "hash"];
+const SECRET_WORDS: &str = "passw passphrase pwd psk kennwort secret token hash credential apikey privatekey";
 
 /// Arguments of `user import`.
 #[derive(Debug, Args)]
@@ -109,7 +109,7 @@ impl Import {
         }
         mistakes.dedup();
         refuse(&mistakes)?;
-        // Also finds unknown roles, before a password is generated.
+        // Finds unknown roles before a password is generated.
         plan::steps(&wanted, &stored, false, |_| false)?;
         self.add_passwords(&mut wanted, &stored)?;
         let steps = plan::steps(&wanted, &stored, self.options.secrets, |_| false)?;
@@ -125,9 +125,9 @@ impl Import {
         if let Some((setting, _)) = COLUMNS.into_iter().find(is_named) {
             return Ok(Some(setting));
         }
-        let lower = column.to_lowercase();
+        let lower = column.to_lowercase().replace(['_', '-', ' '], "");
         let is_password = meant(column, ["password"]).is_some() || lower == "pass" || lower == "pw";
-        match is_password || SECRET_WORDS.iter().any(|word| lower.contains(word)) {
+        match is_password || SECRET_WORDS.split(' ').any(|word| lower.contains(word)) {
             true => Err(format!(
                 "the column `{column}` seems to be secret, and would be shown as an attribute: add --password-column or --skip with its name"
             )),
@@ -156,7 +156,7 @@ impl Import {
             lines: [(Vec::new(), row.number)].into(),
             ..Definition::default()
         };
-        let mut roles = Some(self.roles.clone()).filter(|roles| !roles.is_empty());
+        let mut roles = Vec::from_iter(texts(&user.settings["roles"]).map(str::to_owned));
         for (column, cell) in &row.cells {
             if is_same(column, name_column) || self.skip.iter().any(|skipped| is_same(skipped, column)) {
                 continue;
@@ -168,7 +168,7 @@ impl Import {
                     user.secrets
                         .insert(vec![key.to_owned()], Reference::Given(text.to_owned()));
                 }
-                (Some("roles"), _) => roles.get_or_insert_default().extend(list(cell)),
+                (Some("roles"), _) => roles = list(cell),
                 (Some(key @ ("client_ids" | "networks")), _) => user.settings[key] = text.map(list).into(),
                 (Some(key @ ("certificate" | "disabled")), _) => {
                     user.settings[key] = flag(cell)
@@ -176,17 +176,15 @@ impl Import {
                         .into();
                 }
                 (Some(key), _) => user.settings[key] = text.into(),
-                (None, Some(text)) => user.settings["attributes"][column] = text.into(),
-                (None, None) => drop(
-                    user.settings["attributes"]
-                        .as_object_mut()
-                        .map(|all| all.remove(column)),
-                ),
+                (None, _) if cell.starts_with('{') && is_json(cell) => {
+                    return Err(format!(
+                        "the column `{column}` has objects, but an attribute is a text: leave it out with --skip"
+                    ));
+                }
+                (None, _) => set_attribute(&mut user.settings["attributes"], column, text),
             }
         }
-        if let Some(roles) = roles {
-            user.settings["roles"] = roles.into();
-        }
+        user.settings["roles"] = [roles, self.roles.clone()].concat().into();
         wanted.add(id, user)
     }
 
@@ -226,6 +224,21 @@ impl Import {
         let written = written.and_then(|()| write_privately(path, table.get_ref()));
         written.map_err(|error| CliError::Failed(format!("{}: {error}", path.display())))
     }
+}
+
+/// The name of an attribute keeps the spelling that rules use already.
+fn set_attribute(attributes: &mut Value, column: &str, text: Option<&str>) {
+    let Some(attributes) = attributes.as_object_mut() else {
+        return;
+    };
+    let known = attributes
+        .keys()
+        .find(|name| !attributes.contains_key(column) && is_same(name, column));
+    let name = known.map_or(column, String::as_str).to_owned();
+    match text {
+        Some(text) => attributes.insert(name, text.into()),
+        None => attributes.remove(&name),
+    };
 }
 
 /// The passwords of an earlier run, by the names of their users.

@@ -23,6 +23,8 @@ pub(super) struct RowTexts {
     /// An object with one of these members is a row, and no wrapper.
     keys: Vec<String>,
     unwrapped: VecDeque<String>,
+    /// Whether it has found a row without a wrapper. Then an object that lacks the keys is a wrong row.
+    has_plain_rows: bool,
     /// Of the rows that it has returned.
     pub(super) count: u64,
 }
@@ -33,6 +35,7 @@ impl RowTexts {
             lines: Lines::new(input),
             keys,
             unwrapped: VecDeque::new(),
+            has_plain_rows: false,
             count: 0,
         }
     }
@@ -52,11 +55,9 @@ impl RowTexts {
                 Ok(row) => row.get(),
                 Err(error) => break Err(format!("it is not valid JSON: {error}")),
             };
-            let is_row = self.keys.iter().any(|key| member(row, key).is_some());
-            match &(!is_row)
-                .then(|| arrays_of_objects(row, WRAPPER_DEPTH_MAX))
-                .unwrap_or_default()[..]
-            {
+            self.has_plain_rows |= self.keys.iter().any(|key| member(row, key).is_some());
+            let depth = if self.has_plain_rows { 0 } else { WRAPPER_DEPTH_MAX };
+            match &arrays_of_objects(row, depth)[..] {
                 [rows] => self.unwrapped.extend(rows.iter().map(|row| row.get().to_owned())),
                 _ => break Ok(row.to_owned()),
             }
@@ -94,7 +95,7 @@ fn member<'a>(json: &'a str, name: &str) -> Option<&'a RawValue> {
 }
 
 fn arrays_of_objects(json: &str, depth: usize) -> Vec<Vec<&RawValue>> {
-    let values = members(json).into_iter().filter(|_| depth > 0);
+    let values = if depth > 0 { members(json) } else { Vec::new() }.into_iter();
     let arrays = values.flat_map(|(_, value)| match serde_json::from_str::<Vec<&RawValue>>(value.get()) {
         Ok(rows) if rows.first().is_some_and(|row| row.get().starts_with('{')) => vec![rows],
         Ok(_) => Vec::new(),

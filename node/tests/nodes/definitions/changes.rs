@@ -113,6 +113,44 @@ fn the_callers_own_access_ends_last_and_only_if_confirmed() {
 }
 
 #[test]
+fn the_caller_can_rename_its_role_and_get_a_new_password_in_one_run() {
+    let site = Site::new();
+    let file = |role| {
+        format!(
+            "[roles.{role}]\nrules = ['allow admin']\n{}",
+            ROOT.replace("admin", role)
+        )
+    };
+    site.apply(&file("old"), "--yes", 0);
+    let former = site.read("secrets/root");
+    site.write("former", &former);
+    std::fs::remove_file(site.folder.path().join("secrets/root")).unwrap();
+    let options = "--prune --secrets --login root --login-file former";
+    assert_contains(
+        &site.apply(&file("new"), options, 2).stdout,
+        "users.root  ! replaces its secret",
+    );
+    assert!(site.admits("root", former.trim()));
+    site.apply(&file("new"), &format!("{options} --yes"), 0);
+    site.apply(&file("new"), &format!("--prune --dry-run {AS_ROOT}"), 0);
+}
+
+#[test]
+fn what_an_operator_has_stopped_stays_stopped_unless_confirmed() {
+    let site = Site::new();
+    for (file, stop) in [
+        ("[users.ann]\n", "disabled = true"),
+        (
+            "[sinks.s]\nfilters = ['a']\nto = 'http://127.0.0.1:1/'\n",
+            "paused = true",
+        ),
+    ] {
+        site.apply(&format!("{file}{stop}"), "", 0);
+        assert_contains(&site.apply(file, "", 2).stdout, "  ! ");
+    }
+}
+
+#[test]
 fn secrets_are_sent_if_they_are_missing_or_have_another_recipient_or_on_request() {
     let site = Site::new();
     let file = "[users.ann]\npassword = { file = 'p' }\n\

@@ -84,10 +84,63 @@ fn each_mistake_has_its_line_and_nothing_changes() {
 }
 
 #[test]
-fn a_refusal_of_the_node_has_its_line_too() {
+fn conflicts_with_other_definitions_are_found_before_the_first_change() {
     let site = Site::new();
-    let file = "[histories.a]\nfilter = 'a/#'\nkeep_bytes = '1M'\n[histories.b]\nfilter = 'a/b'\nkeep_bytes = '1M'";
-    let ran = site.apply(file, "", 1);
-    assert_contains(&ran.stderr, "f.toml, line 4: histories.b: ");
+    let history = |name, filter| format!("[histories.{name}]\nfilter = '{filter}'\nkeep_bytes = '1M'\n");
+    let sink = "[sinks.s]\nfilters = ['a']\nto = 'http://127.0.0.1:1/'\n";
+    let rest = "token = { env = 'REMOTE_PASSWORD' }\n[databases.d]\n[roles.r]\nrules = []\n[users.ann]\nroles = ['r']";
+    site.apply(
+        &format!("{}{}{sink}{rest}", history("g", "g/#"), history("h", "h/#")),
+        "",
+        0,
+    );
+    let revision = site.revision();
+    for (text, options, expected) in [
+        (
+            history("h", "g/x"),
+            "",
+            "line 2: histories.h.filter: histories.g has some of its topics",
+        ),
+        (
+            format!("{sink}mode = 'state'"),
+            "",
+            "line 1: sinks.s.token: the cluster does not keep this secret",
+        ),
+        (sink.replace(":1/", ":1/b"), "", "line 1: sinks.s.token: "),
+        (
+            format!("{sink}headers = 'Key: hunter2'"),
+            "",
+            "line 4: sinks.s.headers: write a table",
+        ),
+        (
+            sink.replace("http://", "postgres://u:hunter2@"),
+            "",
+            "line 3: sinks.s.to: the URL is shown",
+        ),
+        (
+            "[databases.'d/e']".to_owned(),
+            "",
+            "it lies above or beneath databases.d",
+        ),
+        (
+            String::new(),
+            "--prune --except users",
+            "roles.r: it cannot be deleted, because users.ann has it",
+        ),
+        ("[security]\nmode = 'enforce'".to_owned(), "", "no administrator"),
+    ] {
+        let ran = site.apply(&text, &format!("--yes {options}"), 2);
+        assert_contains(&ran.stderr, expected);
+        assert!(!ran.stderr.contains("hunter2") && ran.stdout.is_empty());
+    }
+    assert_eq!(site.revision(), revision);
+    site.apply(&(history("g", "h/#") + &history("h", "g/#")), "--yes", 0);
+}
+
+#[test]
+fn a_refusal_of_the_node_has_its_line_too() {
+    let file = "[quotas.a]\ntopics = 1\n[histories.b]\nfilter = 'b/#'\nkeep_bytes = '1000000G'";
+    let ran = Site::new().apply(file, "", 1);
+    assert_contains(&ran.stderr, "f.toml, line 3: histories.b: ");
     assert_contains(&ran.stderr, "stopped after 1 of 2 changes");
 }

@@ -54,7 +54,7 @@ impl Site {
         let endpoint = format!("http://{}", self.node.server().http_addresses()[0]);
         command
             .env("BANYAN_ENDPOINT", endpoint)
-            .env("REMOTE_PASSWORD", "from a variable");
+            .env("REMOTE_PASSWORD", "from-a-variable");
         command
             .args(line.split_whitespace())
             .current_dir(&self.folder)
@@ -109,7 +109,7 @@ fn a_dump_gives_an_empty_cluster_the_same_definitions() {
     let dump = first.run(&format!("dump {AS_ROOT}"), 0).stdout;
     for secret in [
         first.read("secrets/root").trim(),
-        "from a variable",
+        "from-a-variable",
         "PRIVATE KEY",
         "whsec_",
     ] {

@@ -24,6 +24,7 @@ fn every_form_of_a_table_gives_the_same_users() {
     );
     for table in [
         "\u{feff}Devices of 2026\r\n\r\nUser Name;Role;city\r\n'007 ;\"everyone, device\";Köln\r\n",
+        "NAME,CITY\n007,Köln",
         " name | city\n------+------\n 007  | Köln\n(1 row)\n",
         "| name | city |\n|:-----|------|\n| 007 | Köln |\n",
         r#"[{"name":"007","roles":["everyone","device"],"disabled":false,"tenant":null}]"#,
@@ -89,6 +90,10 @@ fn a_wrong_row_stops_the_import_before_its_first_user() {
         ("name,city\na,x\nb,y,z", "row 3: the header has 2 cells"),
         ("name,disabled\na,maybe", "row 2: disabled: write true or false"),
         ("name,Passwort\na,hunter2", "`Passwort` seems to be secret"),
+        (
+            r#"[{"name":"a","auth":{"password":"hunter2"}}]"#,
+            "the column `auth` has objects",
+        ),
         ("serial,city\na,x", "--name-column"),
         ("[{\"name\":\"a\"},\n", "the array has no end"),
     ] {
@@ -108,5 +113,11 @@ fn more_users_than_a_page_are_imported_and_dumped() {
             .ends_with("…\n1,100 changes\n")
     );
     assert_eq!(site.run("user import t.csv", 0).stdout, "no changes\n");
+    site.write("t.csv", "name\nv1");
+    site.run("user import t.csv --role everyone", 0);
+    assert_eq!(
+        site.json("/v1/security/users/v1")["roles"],
+        json!(["device", "everyone"])
+    );
     assert_eq!(site.run("dump", 0).stdout.matches("[users.v").count(), 1_100);
 }

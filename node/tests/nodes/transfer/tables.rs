@@ -189,7 +189,7 @@ fn rows_of_other_programs_become_values() {
     let ran = run(
         &cluster,
         "import --topic e/{id}",
-        r#"[{"id":"a"},{"key":1},{"id":"a/b"},{"id":null},{"id":{}},5]"#,
+        r#"[{"id":"a"},{"key":[{"id":"c"}]},{"id":"a/b"},{"id":null},{"id":{}},5]"#,
         1,
     );
     for reason in [
