@@ -9,9 +9,10 @@ use tokio::process::Command;
 use super::PlaygroundError;
 use super::child::status_of;
 use super::plan::PlaygroundPlan;
-use super::secure::{ADMIN, kept_password};
+use super::secure::{ADMIN, authorization_header, kept_password, password_file};
 
-/// Returns whether the rules apply afterwards. `banyanctl` prints the changes, or the mistakes of the file.
+/// Returns whether the rules apply afterwards. If the file has replaced the password of the administrator, that is no longer kept.
+/// `banyanctl` prints the changes, or the mistakes of the file.
 pub(super) async fn apply(program: &Path, plan: &PlaygroundPlan, file: &Path) -> Result<bool, PlaygroundError> {
     let port = plan.nodes.first().ok_or(PlaygroundError::AllEnded)?.http_port;
     let password = kept_password(&plan.dir);
@@ -31,15 +32,23 @@ pub(super) async fn apply(program: &Path, plan: &PlaygroundPlan, file: &Path) ->
             "--apply needs banyanctl beside this program or in PATH: {error}"
         ))
     })?;
-    if let Some((mut input, password)) = child.stdin.take().zip(password) {
+    if let Some((mut input, password)) = child.stdin.take().zip(password.as_ref()) {
         // If it has ended already, its status says why.
         let _ = input.write_all(format!("{password}\n").as_bytes()).await;
     }
     if !child.wait().await?.success() {
         return Err(PlaygroundError::Usage(format!("{} was not applied", file.display())));
     }
-    let request = "GET /v1/histories HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n";
-    Ok(matches!(status_of(port, request).await, Ok(401)))
+    let is_refused = async |login: &str| {
+        let request = format!("GET /v1/histories HTTP/1.0\r\nHost: 127.0.0.1\r\n{login}\r\n");
+        matches!(status_of(port, &request).await, Ok(401))
+    };
+    if let Some(password) = password
+        && is_refused(&authorization_header(&password)).await
+    {
+        std::fs::remove_file(password_file(&plan.dir))?;
+    }
+    Ok(plan.tls.is_some() || is_refused("").await)
 }
 
 fn banyanctl(program: &Path) -> Command {

@@ -275,10 +275,9 @@ impl Cluster {
         }
         let banyanctl = report::banyanctl(&self.program);
         let console = report::console(&self.plan, self.has_demo);
-        let password = match self.plan.tls {
-            Some(_) => Some(secure::enforce(&self.plan).await?),
-            None => None,
-        };
+        if self.plan.tls.is_some() {
+            secure::enforce(&self.plan).await?;
+        }
         let mut is_enforced = false;
         if let Some(file) = &self.definitions {
             let applying = definitions::apply(&self.program, &self.plan, file);
@@ -287,7 +286,9 @@ impl Cluster {
             };
             is_enforced = applied?;
         }
-        if let Some(password) = password {
+        if self.plan.tls.is_some() {
+            let password =
+                secure::kept_password(&self.plan.dir).unwrap_or_else(|| "PASSWORD_FROM_YOUR_FILE".to_owned());
             say(&console);
             say(&report::secured(&self.plan, &pids, &password, &banyanctl));
         } else {

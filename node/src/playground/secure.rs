@@ -50,7 +50,7 @@ impl Certificates {
     }
 }
 
-fn password_file(dir: &Path) -> PathBuf {
+pub(super) fn password_file(dir: &Path) -> PathBuf {
     dir.join("admin-password")
 }
 
@@ -65,8 +65,8 @@ pub(super) fn authorization_header(password: &str) -> String {
     format!("Authorization: Basic {credentials}\r\n")
 }
 
-/// Creates the administrator and lets the rules apply. Returns its password.
-pub(super) async fn enforce(plan: &PlaygroundPlan) -> Result<String, PlaygroundError> {
+/// Creates the administrator and lets the rules apply. Keeps its password in a file.
+pub(super) async fn enforce(plan: &PlaygroundPlan) -> Result<(), PlaygroundError> {
     let failed = |error: io::Error| PlaygroundError::File {
         path: plan.dir.clone(),
         error: error.to_string(),
@@ -93,6 +93,5 @@ pub(super) async fn enforce(plan: &PlaygroundPlan) -> Result<String, PlaygroundE
     }
     private::create(&password_file(&plan.dir))
         .and_then(|mut file| file.write_all(password.as_bytes()))
-        .map_err(failed)?;
-    Ok(password)
+        .map_err(failed)
 }
