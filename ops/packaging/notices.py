@@ -16,7 +16,7 @@ from typing import TypedDict
 ROOT = Path(__file__).resolve().parents[2]
 NOTICE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 # These crates are published without the licence file of their project, which the other crate contains.
-SAME_PROJECT = {"rquickjs-core": "rquickjs", "rquickjs-sys": "rquickjs"}
+SAME_PROJECT = {"mimalloc": "libmimalloc-sys", "rquickjs-core": "rquickjs", "rquickjs-sys": "rquickjs"}
 
 
 class Crate(TypedDict):
