@@ -35,7 +35,7 @@ async function startRelay(target) {
   const server = createServer((client) => {
     const node = connect(target, '127.0.0.1')
     client.pipe(node)
-    node.on('data', (bytes) => relay.isMuted || client.write(bytes))
+    node.on('data', (/** @type {Uint8Array} */ bytes) => relay.isMuted || client.write(bytes))
     client.on('error', () => node.destroy())
     node.on('error', () => client.destroy()).on('close', () => client.destroy())
   })
