@@ -94,7 +94,10 @@ await step('a Job applies the definitions after each upgrade, unless the pods ar
 })
 
 await step('the values of an earlier chart can be reused', async () => {
-  assert.equal(await render('serviceAccount=null,affinity=null,commonLabels=null,definitions=null,tls.publicCa=null'), await render(''))
+  assert.equal(
+    await render('serviceAccount=null,affinity=null,commonLabels=null,definitions=null,tls.publicCa=null'),
+    await render(''),
+  )
 })
 
 await step('wrong values are refused with their remedy', async () => {

@@ -158,7 +158,9 @@ pub(crate) enum HandshakeError {
         "node {0} has lost its data and must not continue under its id: without a list of nodes, replace it with `banyanctl member add --replace ID`"
     )]
     DataGone(u64),
-    #[error("node {0} runs on an earlier copy of its data: without a list of nodes, replace it with `banyanctl member add --replace {0}`")]
+    #[error(
+        "node {0} runs on an earlier copy of its data: without a list of nodes, replace it with `banyanctl member add --replace {0}`"
+    )]
     RolledBack(u64),
     #[error("the other side does not speak the peer protocol")]
     Unexpected,
