@@ -1,7 +1,6 @@
 //! The changes that `apply` makes to a cluster that has definitions.
 
-use std::io::{BufRead, BufReader};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use banyan_testing::client::ANSWER_TIMEOUT;
 use banyan_testing::wait::until;
@@ -177,29 +176,34 @@ fn denied_users_stay_denied_unless_the_file_has_the_list() {
     site.apply(issuer, "--dry-run", 0);
     site.apply(&format!("{issuer}deny = []"), "", 0);
     site.apply(&format!("{issuer}deny = []"), "--dry-run", 0);
-    assert!(!site.run("dump", 0).stdout.contains("v1"));
+    assert!(!site.run("dump", 0).stdout.contains("deny = "));
 }
 
 #[test]
 fn a_run_that_is_killed_is_finished_by_the_next() {
     let site = Site::new();
-    let users = String::from_iter((0..400).map(|number| format!("[users.v{number}]\nroles = ['r']\n")));
+    let users = String::from_iter((100..200).map(|number| format!("[users.v{number}]\nroles = ['r']\n")));
+    let users = users.replace("v150]", "v150]\npassword = { file = 'pipe' }");
     let file = format!("{HISTORY}{ROOT}{users}[roles.r]\nrules = []\n[security]\nmode = 'enforce'");
     site.write("f.toml", &file);
+    let pipe = site.folder.path().join("pipe");
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let mut child = site
         .command("apply f.toml --yes")
-        .stdout(Stdio::piped())
+        .stdout(Stdio::null())
         .spawn()
         .unwrap();
-    let output = BufReader::new(child.stdout.take().unwrap());
-    let reader = std::thread::spawn(|| output.lines().count());
+    // The check of the file reads this. The change of the user reads again, and waits.
+    site.write("pipe", "password");
     let user_count = || site.node.service().authenticator().rules().directory().users().len();
-    until("the first administrator", ANSWER_TIMEOUT, || {
-        (user_count() > 1).then_some(())
+    until("half of the users", ANSWER_TIMEOUT, || {
+        (user_count() > 50).then_some(())
     });
     child.kill().unwrap();
-    assert!(!child.wait().unwrap().success() && reader.join().is_ok() && user_count() < 401);
+    assert!(!child.wait().unwrap().success() && user_count() < 101);
+    std::fs::remove_file(pipe).unwrap();
+    site.write("pipe", "password");
     site.apply(&file, "--yes", 0);
-    assert_eq!(user_count(), 401);
+    assert!(user_count() == 101 && site.admits("v150", "password"));
     site.apply(&file, "--dry-run --prune", 0);
 }
