@@ -443,7 +443,7 @@ test('a role, a user and a token are created, and a refusal is found before the 
   await enter(dialog(page), { Roles: 'plant' }, 'Save')
   await see(page, 'someone else has changed this')
   await press(page, 'Save')
-  await page.getByRole('row', { name: 'ana enabled plant password' }).waitFor()
+  await page.getByRole('row', { name: /^ana enabled plant\W+password/ }).waitFor()
   await create(page, 'security/users', 'user', { Name: 'root', Password: PASSWORD, Roles: 'admin' })
   await signIn(page, { User: 'root', Password: PASSWORD })
   await create(page, 'security/tokens', 'token', { User: 'ana', Rules: 'allow read #' }, 'Create')
