@@ -202,4 +202,7 @@ fn rows_of_other_programs_become_values() {
         assert_contains(&ran.stderr, reason);
     }
     assert_eq!(records(&cluster, 0).len(), 3);
+    // Single dashes are cells, and no line of a drawn table.
+    run(&cluster, "import --topic f/{id}", "id|a|b\n-|-|-\n", 0);
+    assert_eq!(records(&cluster, 0).len(), 4);
 }

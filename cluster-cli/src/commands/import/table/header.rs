@@ -95,7 +95,8 @@ impl Header {
     /// Whether `row` is a line or the footer of a table as psql, mysql and Markdown draw it.
     pub(super) fn is_decoration(&self, row: &ByteRecord) -> bool {
         let text = row.as_slice().trim_ascii();
-        let is_line = text.iter().all(|byte| b"-+=: ".contains(byte)) && text.windows(3).any(|part| part == b"---");
+        let has_dashes = |cell: &[u8]| cell.windows(3).any(|part| part == b"---");
+        let is_line = text.iter().all(|byte| b"-+=: ".contains(byte)) && row.iter().any(has_dashes);
         let is_count = row.len() == 1 && text.starts_with(b"(") && (text.ends_with(b" rows)") || text == b"(1 row)");
         self.delimiter == b'|' && (is_line || is_count)
     }
