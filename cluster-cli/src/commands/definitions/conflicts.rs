@@ -108,13 +108,13 @@ impl Outcome<'_> {
             Kind::Databases => {
                 let (other, _) =
                     others.find(|(other, _)| is_beneath(&id.name, &other.name) || is_beneath(&other.name, &id.name))?;
-                Some((None, format!("it lies above or beneath {other}: keep one of both")))
+                Some((None, format!("it lies above or beneath {other}: keep one of them")))
             }
             Kind::Histories => {
                 let (other, _) = others.find(|(_, other)| share_topics([settings, other]))?;
                 Some((
                     Some("filter"),
-                    format!("{other} has some of its topics: let one of both skip them"),
+                    format!("{other} has some of its topics: let one of them skip them"),
                 ))
             }
             _ => None,

@@ -130,7 +130,8 @@ impl Run<'_> {
         })
     }
 
-    /// Also moves the steps to the end after which the caller may be refused.
+    /// Also orders the steps about security: an account is deleted only once its successor exists, and a step that may end the
+    /// caller's access comes last.
     fn assess<'s>(&self, steps: Vec<Step<'s>>) -> Result<Assessed<'s>, CliError> {
         let me: Me = serde_json::from_value(self.session.send(&Call::get("/v1/security/me"))??)?;
         let status: SecurityStatus = serde_json::from_value(self.session.send(&Call::get(Kind::Security.route()))??)?;
@@ -150,7 +151,7 @@ impl Run<'_> {
         };
         let mut steps = Vec::from_iter(steps.into_iter().map(|step| {
             let renewal = renews_secret(&step)
-                .then_some("replaces its secret by a random one, because the file of that is missing");
+                .then_some("replaces its secret by a random one, because the secret's file is missing");
             let risk = lockout(&step)
                 .or(renewal)
                 .or_else(|| risks::loss(&step))

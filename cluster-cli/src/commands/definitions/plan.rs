@@ -23,7 +23,7 @@ pub(super) struct Step<'a> {
     pub(super) secrets: Vec<(&'a Member, &'a Reference)>,
 }
 
-/// The steps in their order. The cluster does not show secrets, so one that it has counts as equal, unless `sends_secrets`.
+/// The steps, deletions first. The cluster does not show secrets, so one that it has counts as equal, unless `sends_secrets`.
 pub(super) fn steps<'a>(
     wanted: &'a Wanted,
     stored: &'a Stored,
@@ -54,13 +54,8 @@ pub(super) fn steps<'a>(
         )
     });
     let is_change = |step: &Step<'_>| step.before != step.after.as_ref() || !step.secrets.is_empty();
-    let mut steps = Vec::from_iter(pruned.chain(set).filter(is_change));
-    // A new history may overlap a deleted one, but an account is deleted only once its successor exists.
-    steps.sort_by_key(|step| match step.id.kind {
-        Kind::Security => 2,
-        Kind::Roles | Kind::Issuers | Kind::Users if step.after.is_none() => 1,
-        _ => 0,
-    });
+    // A new history may overlap a deleted one.
+    let steps = Vec::from_iter(pruned.chain(set).filter(is_change));
     let mut mistakes = conflicts::find(&steps, wanted, stored);
     for step in steps.iter().filter(|step| step.drops_secrets) {
         mistakes.extend(lost_secret(step, stored).map(|member| {
@@ -119,10 +114,11 @@ fn lost_secret<'a>(step: &Step<'_>, stored: &'a Stored) -> Option<&'a Member> {
         "login_secret" => after["login_url"].is_string(),
         _ => step.id.kind != Kind::Jobs || after["user"].is_string(),
     };
+    let is_credential = |member: &Member| member.len() == 1;
     let is_sent = |member: &Member| {
         step.secrets
             .iter()
-            .any(|(sent, _)| *sent == member || sent.len() + member.len() == 2)
+            .any(|(sent, _)| *sent == member || is_credential(sent) && is_credential(member))
     };
     stored
         .get(step.id)?

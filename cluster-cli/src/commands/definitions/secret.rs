@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 /// How a reference is written.
-pub(super) const FORM: &str = r#"{ file = "PATH" } or { env = "NAME" }"#;
+const FORM: &str = r#"{ file = "PATH" } or { env = "NAME" }"#;
 /// Characters of a generated secret.
 const GENERATED_LENGTH: usize = 32;
 

@@ -255,7 +255,7 @@ impl Settings for PresenceSettings {
 impl Settings for KeepSettings {
     fn check(&self) -> Checked {
         check("to", self.to.as_deref().map(TopicTemplate::parse).transpose())?;
-        let advice = "events have no value to merge with; omit one of both";
+        let advice = "events have no value to merge with; omit one of them";
         require("merge", !(self.merge && self.events), advice)?;
         check_filter_and_skip(&self.filter, &self.skip)
     }

@@ -147,7 +147,7 @@ impl Import {
             .get(&id)
             .and_then(|earlier| earlier.lines.values().next())
         {
-            return Err(at(&format!("{id} is in row {earlier} too: remove one of both")));
+            return Err(at(&format!("{id} is in row {earlier} too: remove one of them")));
         }
         let mut user = Definition {
             settings: stored
