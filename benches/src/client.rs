@@ -111,12 +111,17 @@ impl Client {
             .map_err(|_| ClientError::Timeout)?
     }
 
-    /// As [`connect`](Self::connect) with MQTT 5.0 and `login`; waits as long as it takes.
-    pub(crate) async fn log_in(address: &str, client_id: &str, login: Login) -> Result<Self, ClientError> {
+    /// As [`connect_session`](Self::connect_session) with MQTT 5.0 and `login`; waits as long as it takes.
+    pub(crate) async fn log_in(
+        address: &str,
+        client_id: &str,
+        session: Session,
+        login: Login,
+    ) -> Result<Self, ClientError> {
         let connect = Connect {
             user_name: login.user_name,
             password: login.password,
-            ..connect_packet(ProtocolVersion::V5, client_id, Session::CLEAN)
+            ..connect_packet(ProtocolVersion::V5, client_id, session)
         };
         Self::handshake(address, None, connect).await
     }

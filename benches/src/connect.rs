@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::client::{Client, ClientError, Login};
+use crate::client::{Client, ClientError, Login, Session};
 use crate::report::rounded;
 
 /// Arguments of `banyan-bench connect`.
@@ -131,7 +131,12 @@ async fn connect(
 ) -> Result<(TcpStream, u64), ClientError> {
     let mut repetitions = 0;
     loop {
-        match timeout(patience, Client::log_in(address, client_id, login.clone())).await {
+        match timeout(
+            patience,
+            Client::log_in(address, client_id, Session::CLEAN, login.clone()),
+        )
+        .await
+        {
             Ok(Ok(client)) => return Ok((client.into_socket(), repetitions)),
             Err(_) | Ok(Err(ClientError::Closed)) if repetitions < REPETITIONS_MAX => repetitions += 1,
             Err(_) => return Err(ClientError::Timeout),

@@ -157,6 +157,13 @@ impl Message {
     }
 }
 
+/// A document of `bytes`, at least [`DOCUMENT_BYTES_MIN`], for the write `serial` to the topic number `topic`.
+pub(crate) fn document(topic: u32, serial: u64, bytes: usize) -> Bytes {
+    let mut payload = Vec::from(noise::payload(&[], bytes));
+    write_document(topic, serial, &mut payload);
+    payload.into()
+}
+
 /// Turns `payload` into a document: one of 200 sites by topic, and a name and a value that differ with each write.
 fn write_document(topic: u32, serial: u64, payload: &mut [u8]) {
     let scattered = serial.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;

@@ -57,6 +57,8 @@ fn running_ns(schedstat: &str) -> Option<u64> {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct MachineTime {
     busy: u64,
+    /// The part of `busy` in which the host of a virtual machine has run something else.
+    stolen: u64,
     total: u64,
 }
 
@@ -76,8 +78,14 @@ impl MachineTime {
         let idle = times.get(3)? + times.get(4)?;
         Some(Self {
             busy: total - idle,
+            stolen: times.get(7).copied().unwrap_or(0),
             total,
         })
+    }
+
+    /// The part of all processors, 0 to 1, that the host has taken away since `before`.
+    pub(super) fn stolen_since(self, before: Self) -> f64 {
+        self.stolen.saturating_sub(before.stolen) as f64 / self.total.saturating_sub(before.total).max(1) as f64
     }
 
     /// The part of all processors, 0 to 1, that has been busy since `before` with other things than those that took
@@ -122,6 +130,8 @@ mod tests {
         let own = Duration::from_secs(50) / clock_ticks_per_second() as u32;
         assert!((after.others_since(before, own) - 0.2).abs() < 1e-6);
         assert_eq!(after.others_since(before, own * 10), 0.0);
+        let robbed = MachineTime::parse("cpu  150 0 100 900 0 0 0 50 0 0").unwrap();
+        assert_eq!((robbed.stolen_since(before), after.stolen_since(before)), (0.25, 0.0));
         assert_eq!(MachineTime::parse("intr 1 2 3"), None);
     }
 

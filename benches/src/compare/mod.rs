@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `fleet`, `throughput`, `single`, `topics`, `tree`, `sessions`, `failover`, `latency` | the kinds of work |
+//! | `deployment`, `features`, `fleet`, `throughput`, `single`, `topics`, `tree`, `sessions`, `failover`, `latency` | the kinds of work |
 //! | `options` | arguments, and the programs that they select |
 //! | `session` | the running systems, and the end on a signal |
 //! | `rounds` | measuring in turns |
@@ -13,7 +13,7 @@
 //! | `process` | server processes, their ports and their end |
 //! | `requests`, `nats`, `etcd` | the protocols beside MQTT, as far as a measurement needs them |
 //! | `http` | single requests |
-//! | `cpu`, `probe`, `bare` | CPU time of a process; speed of disk and network; the least that three members take |
+//! | `cpu`, `usage`, `probe`, `bare` | CPU time of a process; its memory and disk; speed of disk and network; the least that three members take |
 //! | `spread`, `text`, `plot` | medians and ratios; tables; pictures |
 //!
 //! A machine is never equally fast twice. Every round therefore measures all systems one after another, in alternating
@@ -21,8 +21,10 @@
 
 mod bare;
 mod cpu;
+mod deployment;
 mod etcd;
 mod failover;
+mod features;
 mod fleet;
 mod http;
 mod idle;
@@ -45,6 +47,7 @@ mod text;
 mod throughput;
 mod topics;
 mod tree;
+mod usage;
 
 use measurement::{Request, Shape};
 pub(crate) use options::Options;
@@ -61,6 +64,8 @@ pub(crate) async fn run(options: Options) -> Result<String, String> {
         Work::Put => throughput(Shape::of_http(Request::Put)).await,
         Work::Get => throughput(Shape::of_http(Request::Get)).await,
         Work::Fleet(fleet) => text(&fleet::run(&common, &systems, fleet).await?, common.json),
+        Work::Features(features) => text(&features::run(&common, &systems, features).await?, common.json),
+        Work::Deployment(deployment) => text(&deployment::run(&common, &systems, deployment).await?, common.json),
         Work::Single => text(&single::run(&common, &systems).await?, common.json),
         Work::Topics(topics) => text(&topics::run(&common, &systems, topics).await?, common.json),
         Work::Tree(tree) => text(&tree::run(&common, &systems, tree).await?, common.json),

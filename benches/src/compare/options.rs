@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 
+use super::deployment::DeploymentOptions;
+use super::features::FeatureOptions;
 use super::fleet::FleetOptions;
 use super::latency::LatencyOptions;
 use super::process;
@@ -37,6 +39,11 @@ pub(super) enum Work {
     Get,
     /// Thousands of devices with one message in flight each, and the workers of a shared subscription.
     Fleet(FleetOptions),
+    /// CPU time and disk writes that a history and a view add to a write.
+    Features(FeatureOptions),
+    /// The highest rate that lasts with users, sessions, a history, a view, workers and live queries, beside Mosquitto with
+    /// PostgreSQL. Takes about a quarter of an hour for each system and round.
+    Deployment(DeploymentOptions),
     /// Latency of one write at a time, in relation to disk and network.
     Single,
     /// Writes per second and memory with more and more topics.
@@ -56,19 +63,23 @@ impl Work {
     fn systems(&self) -> &'static [Kind] {
         match self {
             Self::Write | Self::Single | Self::Topics(_) | Self::Latency(_) => Kind::value_variants(),
-            Self::Fleet(_) | Self::Sessions(_) | Self::Tree(_) => &[Kind::Banyan, Kind::Mosquitto],
+            Self::Fleet(_) | Self::Deployment(_) | Self::Sessions(_) | Self::Tree(_) => {
+                &[Kind::Banyan, Kind::Mosquitto]
+            }
+            Self::Features(_) => &[Kind::Banyan],
             Self::Put | Self::Get => &[Kind::Banyan, Kind::Redis],
             Self::Failover => &[Kind::Banyan, Kind::Etcd],
         }
     }
 
-    /// The systems and rounds that are measured unless options select others: about ten minutes at most.
+    /// The systems and rounds that are measured unless options select others: about ten minutes, unless its help names more.
     fn defaults(&self) -> (&'static [Kind], u32) {
         match self {
             Self::Write | Self::Single | Self::Put | Self::Get => (self.systems(), 12),
             Self::Topics(_) => (&[Kind::Banyan, Kind::Mosquitto], 6),
             Self::Fleet(_) | Self::Sessions(_) => (&[Kind::Banyan, Kind::Mosquitto], 6),
-            Self::Tree(_) => (self.systems(), 3),
+            Self::Features(_) | Self::Tree(_) => (self.systems(), 3),
+            Self::Deployment(_) => (self.systems(), 1),
             Self::Failover => (&[Kind::Banyan], 20),
             Self::Latency(_) => (Kind::value_variants(), 2),
         }
@@ -82,11 +93,11 @@ pub(super) struct Common {
     /// the PATH].
     #[arg(long, global = true, value_name = "LABEL=PATH", value_parser = parse_build)]
     banyan: Vec<Build>,
-    /// Systems to compare, separated by commas [default: all; put, get: banyan,redis; fleet, topics, tree, sessions: banyan,mosquitto; failover: banyan].
+    /// Systems to compare, separated by commas [default: all; put, get: banyan,redis; fleet, deployment, topics, tree, sessions: banyan,mosquitto; features, failover: banyan].
     /// Those that are not installed are skipped.
     #[arg(long, global = true, value_delimiter = ',', value_enum)]
     systems: Vec<Kind>,
-    /// Number of rounds; each measures every system once [default: 12; fleet, topics, sessions: 6; tree: 3; failover: 20; latency: 2].
+    /// Number of rounds; each measures every system once [default: 12; fleet, topics, sessions: 6; features, tree: 3; deployment: 1; failover: 20; latency: 2].
     #[arg(long, global = true, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rounds: Option<u32>,
     /// Seconds of each measurement.
@@ -235,7 +246,7 @@ fn parse_build(text: &str) -> Result<Build, String> {
     })
 }
 
-fn parse_seconds(text: &str) -> Result<Duration, String> {
+pub(super) fn parse_seconds(text: &str) -> Result<Duration, String> {
     let seconds = text
         .parse()
         .ok()

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
+use bytes::Bytes;
 use rustls::ClientConfig;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -91,7 +92,7 @@ async fn in_order(tasks: JoinSet<Result<(usize, Client), ClientError>>) -> Resul
 }
 
 /// A message of QoS 1.
-pub(super) fn message(topic: String, retain: bool) -> Publish {
+pub(in crate::compare) fn message(topic: String, retain: bool, payload: Bytes) -> Publish {
     Publish {
         dup: false,
         qos: QoS::AtLeastOnce,
@@ -102,8 +103,13 @@ pub(super) fn message(topic: String, retain: bool) -> Publish {
         topic_alias: None,
         subscription_ids: Vec::new(),
         metadata: Metadata::empty(),
-        payload: noise::payload(&[], PAYLOAD_BYTES),
+        payload,
     }
+}
+
+/// A message of QoS 1 with the usual payload.
+pub(super) fn usual_message(topic: String, retain: bool) -> Publish {
+    message(topic, retain, noise::payload(&[], PAYLOAD_BYTES))
 }
 
 /// The messages of all running clients.
@@ -195,7 +201,8 @@ async fn run(
     }
 }
 
-fn acknowledgement(packet: &Packet) -> Result<(), ClientError> {
+/// Fails unless `packet` is a successful PUBACK.
+pub(in crate::compare) fn acknowledgement(packet: &Packet) -> Result<(), ClientError> {
     match packet {
         Packet::PubAck(ack) if ack.reason.is_failure() => Err(ClientError::Refused(ack.reason)),
         Packet::PubAck(_) => Ok(()),
@@ -210,14 +217,19 @@ pub(crate) async fn publish(
     topics: impl Iterator<Item = String>,
     retain: bool,
 ) -> Result<(), ClientError> {
+    publish_all(client, topics.map(|topic| usual_message(topic, retain))).await
+}
+
+/// Publishes `messages` at once, and waits for the acknowledgements.
+pub(in crate::compare) async fn publish_all(
+    client: &mut Client,
+    messages: impl Iterator<Item = Publish>,
+) -> Result<(), ClientError> {
     let mut in_flight = 0;
-    for topic in topics {
+    for message in messages {
         in_flight += 1;
         let packet_id = Some(in_flight);
-        client.send(&Packet::Publish(Box::new(Publish {
-            packet_id,
-            ..message(topic, retain)
-        })));
+        client.send(&Packet::Publish(Box::new(Publish { packet_id, ..message })));
     }
     client.flush()?;
     while in_flight > 0 {

@@ -103,7 +103,7 @@ pub(super) struct Report {
 
 /// Measures all systems in turns.
 pub(super) async fn run(common: &Common, systems: &[Candidate], options: &FleetOptions) -> Result<Report, String> {
-    raise_open_files(u64::from(options.devices) + SPARE_FILES)?;
+    raise_open_files(options.devices)?;
     let mut systems: Vec<Candidate> = systems.iter().flat_map(|system| options.forms(system)).collect();
     // The speed of a shared machine changes within seconds, so builds of the same size are measured one after another.
     systems.sort_by_key(|system| std::cmp::Reverse(system.members));
@@ -129,8 +129,9 @@ pub(super) async fn run(common: &Common, systems: &[Candidate], options: &FleetO
     })
 }
 
-/// Lets this program, and the servers that it starts, open `needed` files.
-fn raise_open_files(needed: u64) -> Result<(), String> {
+/// Lets this program, and the servers that it starts, open enough files for so many `devices`.
+pub(super) fn raise_open_files(devices: u32) -> Result<(), String> {
+    let needed = u64::from(devices) + SPARE_FILES;
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     if let Some(maximum) = maximum.filter(|maximum| *maximum < needed) {
         return Err(format!(

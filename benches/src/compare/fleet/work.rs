@@ -9,7 +9,7 @@ use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use super::FleetOptions;
-use super::devices::{self, Connecting, Counts, Running, message};
+use super::devices::{self, Connecting, Counts, Running, usual_message};
 use crate::client::{Client, ClientError};
 use crate::compare::cpu::CpuMeter;
 use crate::compare::http;
@@ -251,7 +251,7 @@ impl Fleet<'_> {
 
     /// Each device publishes to its own topic below `parent`, again and again.
     fn publish(&mut self, parent: &str, retain: bool, counts: &Rc<Counts>) -> Running {
-        let own = |number| Some(message(format!("{parent}/{number}"), retain));
+        let own = |number| Some(usual_message(format!("{parent}/{number}"), retain));
         Running::start(std::mem::take(&mut self.devices), own, counts)
     }
 
