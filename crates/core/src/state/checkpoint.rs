@@ -108,6 +108,8 @@ impl State {
         let definitions = Definitions::read(&*snapshot)?;
         let mut state = Self {
             layer: Layered::new(base),
+            cached_records: super::topic_cache::record_cache(0),
+            largest_value_bytes: 0,
             read_ahead: BTreeMap::new(),
             recent: RecentPositions::new(position.revision),
             checkpointed: position.applied,

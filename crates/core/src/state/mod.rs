@@ -228,12 +228,12 @@ pub use self::transaction::{PatchError, StepResult, Transacted};
 pub use self::trim::Retention;
 pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
 use crate::feature::FeatureLevel;
-use crate::keyspace::OriginRow;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::receipt::ReceiptTotals;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
-use crate::store::Layered;
+use crate::keyspace::{OriginRow, TopicRecord};
+use crate::store::{Layered, Notes};
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
 ///
@@ -241,6 +241,10 @@ use crate::store::Layered;
 pub struct State {
     /// The rows: the changes since the last checkpoint, above the store.
     layer: Layered<rows::StoredRecord>,
+    /// The records of topics that have a history, as far as they fit.
+    cached_records: Notes<TopicRecord>,
+    /// The size of the largest value that has had a note since the state was opened, bytes.
+    largest_value_bytes: u64,
     /// The topics that were read for the next entry, by their stored form.
     read_ahead: BTreeMap<Bytes, rows::Current>,
     /// The rows of the indexes by position that are not in the store yet.
@@ -327,6 +331,12 @@ impl State {
     #[must_use]
     pub const fn topic_count(&self) -> u64 {
         self.position.topic_count
+    }
+
+    /// The session of the client.
+    #[must_use]
+    pub fn session(&self, client_id: &[u8]) -> Option<Arc<Session>> {
+        self.sessions.get(client_id)
     }
 
     /// Number of messages stored in rows of their own.

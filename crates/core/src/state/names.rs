@@ -15,7 +15,7 @@ use crate::keyspace::meta::NAMES_KEY;
 use crate::keyspace::name::NameList;
 use crate::keyspace::name_search::NameIndex;
 use crate::keyspace::topic::STORED_SEPARATOR;
-use crate::store::{Direction, LayeredSnapshot, StoreError, StoreSnapshot};
+use crate::store::{Direction, LayeredSnapshot, RowState, StoreError, StoreSnapshot};
 
 /// The first key whose name may be missing from the index; `None` if the index is complete.
 pub(super) fn read_unindexed(snapshot: &dyn StoreSnapshot) -> Result<Option<Bytes>, StoreError> {
@@ -36,8 +36,9 @@ impl State {
         if self.position.feature_level < HAS_NAMES {
             return;
         }
+        let state = if is_present { RowState::Value } else { RowState::Removed };
         for list in NameList::all_of(stored_topic) {
-            list.with_key(row, stored_topic, |key| self.layer.set_key(key, is_present));
+            list.with_key(row, stored_topic, |key| self.layer.append(&key.concat(), state, &[]));
         }
         let level_count = stored_topic.split(|byte| *byte == STORED_SEPARATOR).count();
         self.scratch.work.add(name_work(stored_topic.len(), level_count));

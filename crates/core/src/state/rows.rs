@@ -10,7 +10,8 @@
 //! - a superseded record is stored as a message if a session waits for it (see [`super::messages`]);
 //! - a write enters the history of its topic, as a deletion does in [`State::bury`] (see [`super::history`]);
 //! - a record counts in the quotas above it (see [`super::quotas`]);
-//! - what was read ahead of a topic is forgotten when the topic changes (see [`super::lookups`]).
+//! - what was read ahead of a topic is forgotten when the topic changes (see [`super::lookups`]), and so is its cached record (see
+//!   [`super::topic_cache`]).
 
 use bytes::Bytes;
 
@@ -178,15 +179,23 @@ impl State {
         }
         let mut hashes = Vec::with_capacity(batch.count());
         for_each_key(batch, |_, hash| hashes.push(hash));
+        if self.cached_records.count() > 0 {
+            self.cached_records.preload(&hashes);
+        }
         self.layer.preload(hashes);
     }
 
     /// The record of the topic with `key`, which has one. Counts as work.
     pub(super) fn record(&mut self, key: &TopicKey) -> Result<TopicRecord, ApplyError> {
-        let value = self.layer.get(&key.bytes)?;
-        let value = value.ok_or(FormatError::new("topic record", "is missing"))?;
-        self.scratch.work.add(value.len());
-        Ok(TopicRecord::parse(value)?)
+        let record = match self.cached_records.get(&key.bytes, key.hash) {
+            Some(record) => record.clone(),
+            None => {
+                let value = self.layer.get(&key.bytes)?;
+                TopicRecord::parse(value.ok_or(FormatError::new("topic record", "is missing"))?)?
+            }
+        };
+        self.scratch.work.add(record.as_bytes().len());
+        Ok(record)
     }
 
     /// Makes `record` the value of `topic`, whose state is `current`.
@@ -198,8 +207,9 @@ impl State {
         record: &TopicRecord,
     ) -> Result<(), ApplyError> {
         self.read_ahead.remove(key.stored());
-        self.record_change(topic, &key, current, || Version::current(record.clone()))?;
+        let has_history = self.record_change(topic, &key, current, || Version::current(record.clone()))?;
         let new = StoredRecord::of(&key, record);
+        self.largest_value_bytes = self.largest_value_bytes.max(new.head.content_bytes());
         self.use_quotas(topic, &key, current, Some(&new.head));
         let (old_hash, expired_at_us) = match current {
             Current::Record(old) => {
@@ -229,6 +239,7 @@ impl State {
             }
         }
         self.position.topics_digest.replace_hash(old_hash, Some(new.row_hash()));
+        self.cache_record(&key, has_history.then_some(record));
         let kept = self.layer.put_hot(key.bytes, key.hash, record.as_bytes().clone(), new);
         self.recent.push_record(&new.head, kept.slice(1..));
         Ok(())
@@ -255,6 +266,7 @@ impl State {
                 self.position.topics_digest.replace_hash(Some(old.row_hash()), None);
                 self.position.topic_count -= 1;
                 self.index_name(KeyKind::Topic, &stored, false);
+                self.cache_record(key, None);
                 self.layer.delete(&key.bytes);
             }
             Current::Tombstone(old) => self.drop_tombstone(&stored, old),

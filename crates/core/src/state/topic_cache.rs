@@ -3,6 +3,9 @@
 //! A write fills the cache for its topic, but looking a topic up costs tens of times as much as reading it in a range. So after a start a
 //! [`CacheLoad`] reads all topics, chunk by chunk between entries. It stops as soon as it sees that they do not fit: the remaining
 //! room is left to those that are written.
+//!
+//! A history needs the whole record that a write replaces. So the records of its topics are cached too, as they are written, in a
+//! quarter of the memory. That requires the notes of all topics to fit into the rest, since those save more reads for each byte.
 
 use std::sync::Arc;
 
@@ -11,12 +14,28 @@ use bytes::Bytes;
 use super::rows::{StoredRecord, TopicKey};
 use super::{ApplyError, State};
 use crate::keyspace::{KeyKind, TopicRecord};
-use crate::store::{Direction, StoreSnapshot};
+use crate::store::{Direction, Notes, StoreSnapshot};
+use crate::topic::TopicName;
 
 /// Limits the time for which a chunk occupies the state.
 const CHUNK_TOPICS: usize = 1024;
 /// Limits the memory of a chunk, whose keys may keep the blocks with their values.
 const CHUNK_BYTES: usize = 4 * 1024 * 1024;
+
+/// Records get this fraction of the cache.
+const RECORDS_SHARE: usize = 4;
+/// Memory of a cached record in addition to its bytes: its reference count, and the rounding of its size.
+const RECORD_OVERHEAD_BYTES: usize = 64;
+
+/// See [`State::has_large_values`].
+const LARGE_VALUE_BYTES: u64 = 64 * 1024;
+
+/// An empty cache of records, as part of a topic cache of `bytes_max`.
+pub(super) fn record_cache(bytes_max: usize) -> Notes<TopicRecord> {
+    Notes::weighing(bytes_max / RECORDS_SHARE, |record| {
+        record.as_bytes().len() + RECORD_OVERHEAD_BYTES
+    })
+}
 
 /// The next chunk of topics for the cache. It is [read](Self::read) on any thread, then passed to [`State::continue_cache_load`].
 pub struct CacheLoad {
@@ -62,6 +81,23 @@ impl State {
     /// Limits the memory for what writes need to know of the topics that they replace. Affects only their speed.
     pub fn set_topic_cache_bytes(&mut self, bytes_max: usize) {
         self.layer.cache_notes(bytes_max);
+        self.cached_records = record_cache(bytes_max);
+    }
+
+    /// Replaces the cached record of the topic with `key`. `record` is its new one, if the next write will need that.
+    pub(super) fn cache_record(&mut self, key: &TopicKey, record: Option<&TopicRecord>) {
+        let record = record.filter(|_| {
+            let capacity = self.layer.note_capacity(key.bytes.len());
+            self.position.topic_count <= (capacity - capacity / RECORDS_SHARE) as u64
+        });
+        if record.is_some() || self.cached_records.count() > 0 {
+            self.cached_records.set(&key.bytes, key.hash, record.cloned());
+        }
+    }
+
+    /// Frees the cached records.
+    pub(super) fn forget_records(&mut self) {
+        self.cached_records = record_cache(self.topic_cache_bytes());
     }
 
     /// The limit from [`set_topic_cache_bytes`](Self::set_topic_cache_bytes).
@@ -74,6 +110,20 @@ impl State {
     #[must_use]
     pub fn cached_topic_count(&self) -> u64 {
         self.layer.note_count() as u64
+    }
+
+    /// Whether the cache may know of a value whose replacement is much more work than a short command suggests.
+    #[must_use]
+    pub const fn has_large_values(&self) -> bool {
+        self.largest_value_bytes >= LARGE_VALUE_BYTES
+    }
+
+    /// The size of the value of `topic` if the cache has it, and otherwise 0. Replicas differ in this.
+    #[must_use]
+    pub fn known_value_bytes(&self, topic: &TopicName) -> usize {
+        let key = TopicKey::of(topic);
+        let note = self.layer.note(&key.bytes, key.hash);
+        note.map_or(0, |record| record.head.content_bytes() as usize)
     }
 
     /// The first chunk of topics for the cache; `None` if it has all.
@@ -98,6 +148,7 @@ impl State {
         self.layer
             .preload(load.topics.iter().map(|(key, _)| key.hash).collect());
         for (key, record) in load.topics {
+            self.largest_value_bytes = self.largest_value_bytes.max(record.head.content_bytes());
             self.layer.note_base_row(&key.bytes, key.hash, record);
         }
         self.cache_load_from(after_last.into(), load.keys)

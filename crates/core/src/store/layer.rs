@@ -1,4 +1,4 @@
-//! One layer of changes, ordered, hashed, of strips or of unsorted keys.
+//! One layer of changes, ordered, hashed, of strips or of sorted runs.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use super::Direction;
 use super::head::SearchKey;
 use super::hot::{HotRow, RowsInOrder, SealedRows};
 use super::ordered_row::OrderedRow;
+use super::runs::{RunRange, RunRow, SortedRun, SortedRuns};
 use super::strips::{StripRow, StripRows, Strips};
-use super::unsorted::{KeyChange, KeyChanges, UnsortedKeys};
 
 /// A changed key with its value, in any kind of layer.
 #[derive(Debug, Clone, Copy)]
@@ -21,7 +21,7 @@ pub(crate) enum LayerRow<'a> {
     Ordered(&'a OrderedRow),
     Hot(&'a HotRow),
     Strip(StripRow<'a>),
-    Key(KeyChange<'a>),
+    Run((&'a SortedRun, RunRow<'a>)),
 }
 
 impl<'a> LayerRow<'a> {
@@ -30,7 +30,7 @@ impl<'a> LayerRow<'a> {
             Self::Ordered(row) => row.key(),
             Self::Hot(row) => &row.key,
             Self::Strip(row) => row.key(),
-            Self::Key(change) => change.key,
+            Self::Run((_, row)) => row.key(),
         }
     }
 
@@ -40,7 +40,7 @@ impl<'a> LayerRow<'a> {
             Self::Ordered(row) => row.value(),
             Self::Hot(row) => row.value.as_deref(),
             Self::Strip(row) => Some(row.value()),
-            Self::Key(change) => change.is_present.then_some(&[]),
+            Self::Run((_, row)) => row.value(),
         }
     }
 
@@ -48,7 +48,7 @@ impl<'a> LayerRow<'a> {
     pub(crate) fn to_value(self) -> Option<Bytes> {
         match self {
             Self::Hot(row) => row.value.clone(),
-            Self::Key(change) => change.is_present.then(Bytes::new),
+            Self::Run((run, row)) => row.value().map(|value| run.share(value)),
             Self::Ordered(_) | Self::Strip(_) => self.to_pair().map(|(_, value)| value),
         }
     }
@@ -59,7 +59,7 @@ impl<'a> LayerRow<'a> {
             Self::Ordered(row) => row.to_pair(),
             Self::Hot(row) => row.value.clone().map(|value| (row.key.clone(), value)),
             Self::Strip(row) => Some(row.to_pair()),
-            Self::Key(change) => self.to_value().map(|value| (Bytes::copy_from_slice(change.key), value)),
+            Self::Run((run, row)) => self.to_value().map(|value| (run.share(row.key()), value)),
         }
     }
 }
@@ -72,7 +72,7 @@ pub(super) enum Layer {
     Ordered(OrderedRows),
     Hashed(Arc<SealedRows>),
     Strips(Strips),
-    Keys(Arc<UnsortedKeys>),
+    Runs(SortedRuns),
 }
 
 impl Layer {
@@ -82,38 +82,38 @@ impl Layer {
             Self::Ordered(rows) => rows.get(&SearchKey::new(key)).map(LayerRow::Ordered),
             Self::Hashed(rows) => rows.get(key, hash).map(LayerRow::Hot),
             Self::Strips(strips) => strips.get(key).map(LayerRow::Strip),
-            Self::Keys(_) => None,
+            Self::Runs(runs) => runs.get(key, hash).map(LayerRow::Run),
         }
     }
 
-    /// The rows with `lower <= key < upper`.
-    pub(super) fn range(&self, lower: &[u8], upper: Option<&[u8]>) -> LayerRange<'_> {
-        match self {
+    /// The rows with `lower <= key < upper`: one range, or one for each run, the uppermost first.
+    pub(super) fn ranges(&self, lower: &[u8], upper: Option<&[u8]>) -> impl Iterator<Item = LayerRange<'_>> {
+        let (range, runs) = match self {
             Self::Ordered(rows) => {
                 let upper = upper.map(SearchKey::new).map_or(Bound::Unbounded, Bound::Excluded);
-                LayerRange::Ordered(rows.range((Bound::Included(SearchKey::new(lower)), upper)))
+                let rows = rows.range((Bound::Included(SearchKey::new(lower)), upper));
+                (Some(LayerRange::Ordered(rows)), &[][..])
             }
-            Self::Hashed(rows) => LayerRange::Hashed(rows.range(lower, upper)),
-            Self::Strips(strips) => LayerRange::Strips(strips.range(lower, upper)),
-            Self::Keys(keys) => LayerRange::Keys(keys.range(lower, upper)),
-        }
+            Self::Hashed(rows) => (Some(LayerRange::Hashed(rows.range(lower, upper))), &[][..]),
+            Self::Strips(strips) => (Some(LayerRange::Strips(strips.range(lower, upper))), &[][..]),
+            Self::Runs(runs) => (None, runs.within(lower, upper)),
+        };
+        let runs = runs.iter().map(move |run| LayerRange::Run(run.range(lower, upper)));
+        range.into_iter().chain(runs)
     }
 
     /// The number of rows that the next range may have to sort.
     pub(super) fn unsorted(&self) -> usize {
         match self {
-            Self::Ordered(_) | Self::Strips(_) => 0,
+            Self::Ordered(_) | Self::Strips(_) | Self::Runs(_) => 0,
             Self::Hashed(rows) => rows.unsorted(),
-            Self::Keys(keys) => keys.unsorted(),
         }
     }
 
     /// Sorts them without waiting for another thread, and without letting one wait.
     pub(super) fn sort_aside(&self) {
-        match self {
-            Self::Ordered(_) | Self::Strips(_) => {}
-            Self::Hashed(rows) => rows.sort_aside(),
-            Self::Keys(keys) => keys.sort_aside(),
+        if let Self::Hashed(rows) = self {
+            rows.sort_aside();
         }
     }
 }
@@ -123,7 +123,7 @@ pub(super) enum LayerRange<'a> {
     Ordered(RangedIter<'a, OrderedRow, DefaultSharedPtr>),
     Hashed(RowsInOrder<'a>),
     Strips(StripRows<'a>),
-    Keys(KeyChanges<'a>),
+    Run(RunRange<'a>),
 }
 
 impl<'a> LayerRange<'a> {
@@ -132,7 +132,7 @@ impl<'a> LayerRange<'a> {
             Self::Ordered(rows) => step(rows, direction).map(LayerRow::Ordered),
             Self::Hashed(rows) => step(rows, direction).map(LayerRow::Hot),
             Self::Strips(rows) => step(rows, direction).map(LayerRow::Strip),
-            Self::Keys(keys) => step(keys, direction).map(LayerRow::Key),
+            Self::Run(rows) => step(rows, direction).map(LayerRow::Run),
         }
     }
 }

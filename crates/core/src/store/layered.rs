@@ -4,8 +4,8 @@
 //!   put_hot ──────► hot rows          a hash table
 //!   put, delete ──► ordered rows      a persistent map
 //!   put_strip ────► strips            new rows side by side
-//!   set_key ──────► unsorted keys     one buffer
-//!                   sealed layers     earlier rows of these four kinds since the last freeze; usually none
+//!   append ───────► sorted runs       buffers that are merged as they grow
+//!                   sealed layers     earlier rows of the first three kinds since the last freeze; usually none
 //!                   frozen layers     being written to the store as one checkpoint
 //!                   base              the store
 //!   get, range ──►  the uppermost layer that contains the key decides
@@ -42,15 +42,20 @@ use super::layer::{Layer, LayerRow, OrderedRows};
 use super::merge::{LayerRows, Merge};
 use super::notes::Notes;
 use super::ordered_row::{OrderedRow, RowState, SEPARATE_OVERHEAD_BYTES};
+use super::runs::{OpenRun, SortedRuns};
 use super::strips::{Strip, Strips};
-use super::unsorted::UnsortedKeys;
-use super::{Direction, MemoryStore, RangeIter, Store, StoreError, StoreSnapshot, WriteBatch, preloaded};
+use super::{
+    Direction, MemoryStore, RangeIter, SortedChanges, Store, StoreError, StoreSnapshot, TakeRow, WriteBatch, preloaded,
+};
 
 /// Every read passes all layers, so from this many sealed ones on a checkpoint is due.
 const SEALED_LAYERS_MANY: usize = 16;
 
 /// Fewer rows are not worth a strip.
 const STRIP_ROWS_MIN: usize = 4;
+
+/// Runs are merged up to this size by default, bytes, which takes a millisecond or two.
+const MERGED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Numbers of hot rows.
 #[derive(Debug, Clone, Copy)]
@@ -82,12 +87,14 @@ pub struct Layered<N = ()> {
     notes: Notes<N>,
     ordered: OrderedRows,
     strips: Strips,
-    keys: UnsortedKeys,
+    open_run: OpenRun,
+    runs: SortedRuns,
+    merged_bytes_max: usize,
     /// The sealed and the frozen layers, the uppermost first.
     below: Arc<[Layer]>,
     /// How many of those are frozen; `None` without a checkpoint in progress.
     frozen_count: Option<usize>,
-    /// Memory of all changes that are not frozen, except `keys`.
+    /// Memory of all changes that are not frozen, except those in runs.
     active_bytes: usize,
     base: Arc<dyn Store>,
     /// A snapshot of the base, created when it was opened or last thawed: creating one can cost more than the rest of a
@@ -108,7 +115,9 @@ impl<N> Layered<N> {
             notes: Notes::new(0),
             ordered: OrderedRows::new(),
             strips: Strips::default(),
-            keys: UnsortedKeys::default(),
+            open_run: OpenRun::default(),
+            runs: SortedRuns::default(),
+            merged_bytes_max: MERGED_BYTES_MAX,
             below: Arc::default(),
             frozen_count: None,
             active_bytes: 0,
@@ -121,6 +130,11 @@ impl<N> Layered<N> {
     /// From now on, keeps the notes of rows in about `bytes_max` of memory.
     pub fn cache_notes(&mut self, bytes_max: usize) {
         self.notes = Notes::new(bytes_max);
+    }
+
+    /// From now on, merges runs up to `bytes_max`, which must be below 4 GiB. Reads then search fewer runs, but a write may take longer.
+    pub const fn merge_runs_up_to(&mut self, bytes_max: usize) {
+        self.merged_bytes_max = bytes_max;
     }
 
     /// The limit from [`cache_notes`](Self::cache_notes).
@@ -144,15 +158,20 @@ impl<N> Layered<N> {
     /// The store cannot be read.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.read_count.add(1);
-        let changed = self.change(key, hash_of_key(key));
+        let hash = hash_of_key(key);
+        if let Some(row) = self.open_run.get(key, hash) {
+            return Ok(row.value().map(Bytes::copy_from_slice));
+        }
+        let changed = self.change(key, hash);
         changed.map_or_else(|| self.base.get(key), |row| Ok(row.to_value()))
     }
 
-    /// As [`Layer::get`], for all layers.
+    /// As [`Layer::get`], for all layers but the open run.
     fn change(&self, key: &[u8], hash: u64) -> Option<LayerRow<'_>> {
         (self.hot.get(key, hash).map(LayerRow::Hot))
             .or_else(|| self.ordered.get(&SearchKey::new(key)).map(LayerRow::Ordered))
             .or_else(|| self.strips.get(key).map(LayerRow::Strip))
+            .or_else(|| self.runs.get(key, hash).map(LayerRow::Run))
             .or_else(|| self.below.iter().find_map(|layer| layer.get(key, hash)))
     }
 
@@ -283,10 +302,28 @@ impl<N> Layered<N> {
         key
     }
 
-    /// Adds or removes the key that consists of `parts`, with an empty value. Much cheaper than [`put`](Self::put), but such a key must
-    /// not be written in another way, and is only read by the ranges of a [`snapshot`](Self::snapshot).
-    pub fn set_key(&mut self, parts: &[&[u8]], is_present: bool) {
-        self.keys.push(parts, is_present);
+    /// Sets or removes `key`, as `state` says. Much cheaper than [`put`](Self::put) for many keys in no order, but such a key must not be
+    /// written in another way. A [`RowState::New`] key must not have a value.
+    pub fn append(&mut self, key: &[u8], state: RowState, value: &[u8]) {
+        debug_assert!(state != RowState::New || self.get(key) == Ok(None));
+        self.open_run.append(key, state, value);
+        if self.open_run.is_full() {
+            self.close_run();
+        }
+    }
+
+    /// Lets a [`settled_snapshot`](Self::settled_snapshot) show all rows that were [appended](Self::append).
+    pub fn close_run(&mut self) {
+        if self.open_run.bytes() > 0 {
+            // Each run stays more than one and a half times as large as the next, so there are few.
+            let may_merge = |later, earlier| 2 * earlier <= 3 * later && later + earlier <= self.merged_bytes_max;
+            self.runs.push(std::mem::take(&mut self.open_run), may_merge);
+        }
+    }
+
+    /// Merges all runs, so that the next checkpoint has no removal of a key that was new since the last.
+    pub fn merge_runs(&mut self) {
+        self.runs.push(std::mem::take(&mut self.open_run), |_, _| true);
     }
 
     /// Removes `key`, whether it exists or not.
@@ -344,7 +381,7 @@ impl<N> Layered<N> {
         state
     }
 
-    /// Moves the hot rows and the unsorted keys to the ordered rows.
+    /// Moves the hot rows to the ordered rows.
     fn fold(&mut self) {
         self.cache_hot_notes();
         let mut hot = std::mem::take(&mut self.hot);
@@ -357,15 +394,9 @@ impl<N> Layered<N> {
         }
         hot.clear();
         self.hot = hot;
-        for change in std::mem::take(&mut self.keys).changes() {
-            self.insert(match change.is_present {
-                true => OrderedRow::new(change.key, RowState::Value, &Bytes::new()),
-                false => OrderedRow::removed(change.key),
-            });
-        }
     }
 
-    /// Turns all active rows into layers that no longer change.
+    /// Turns the active rows, except those of runs, into layers that no longer change.
     fn seal(&mut self) {
         self.cache_hot_notes();
         let next = HotRows::with_capacity(self.hot.rows().len());
@@ -376,9 +407,7 @@ impl<N> Layered<N> {
         let hot = (!hot.rows().is_empty()).then(|| Layer::Hashed(Arc::new(SealedRows::new(hot))));
         let ordered = (!ordered.is_empty()).then_some(Layer::Ordered(ordered));
         let strips = (!self.strips.is_empty()).then(|| Layer::Strips(std::mem::take(&mut self.strips)));
-        self.active_bytes += self.keys.bytes();
-        let keys = (self.keys.count() > 0).then(|| Layer::Keys(Arc::new(std::mem::take(&mut self.keys))));
-        let layers = [hot, keys, ordered, strips]
+        let layers = [hot, ordered, strips]
             .into_iter()
             .flatten()
             .chain(self.below.iter().cloned());
@@ -388,7 +417,8 @@ impl<N> Layered<N> {
     /// A snapshot of the current state; later changes do not affect it. Takes time for the hot rows since the last snapshot,
     /// but only for a limited number of them.
     pub fn snapshot(&mut self) -> LayeredSnapshot {
-        match self.hot.rows().len().max(self.keys.count()) <= self.limits.folded {
+        self.close_run();
+        match self.hot.rows().len() <= self.limits.folded {
             true => self.fold(),
             false => self.seal(),
         }
@@ -403,12 +433,13 @@ impl<N> Layered<N> {
         snapshot
     }
 
-    /// As [`snapshot`](Self::snapshot), except that rows written by [`put_hot`](Self::put_hot) or [`set_key`](Self::set_key) may be
+    /// As [`snapshot`](Self::snapshot), except that rows written by [`put_hot`](Self::put_hot) or [`append`](Self::append) may be
     /// outdated or missing. O(1).
     pub fn settled_snapshot(&self) -> LayeredSnapshot {
         LayeredSnapshot {
             ordered: Layer::Ordered(self.ordered.clone()),
             strips: (!self.strips.is_empty()).then(|| Layer::Strips(self.strips.clone())),
+            runs: (!self.runs.is_empty()).then(|| Layer::Runs(self.runs.clone())),
             below: Arc::clone(&self.below),
             base: Arc::clone(&self.base_snapshot),
             read_count: self.read_count.clone(),
@@ -417,7 +448,7 @@ impl<N> Layered<N> {
 
     /// Approximate memory of the changes since the last freeze, bytes: keys, values, and a fixed amount per entry.
     pub fn active_bytes(&self) -> usize {
-        self.active_bytes + self.keys.bytes()
+        self.active_bytes + self.open_run.bytes() + self.runs.bytes()
     }
 
     /// Whether so many layers are sealed that a checkpoint should be written.
@@ -425,7 +456,7 @@ impl<N> Layered<N> {
         self.below.len() - self.frozen_count.unwrap_or(0) >= SEALED_LAYERS_MANY
     }
 
-    /// Freezes all changes since the last freeze. Sorts nothing, but moves the notes of the first hot rows to the cache.
+    /// Freezes all changes since the last freeze. Sorts only the open run, and moves the notes of the first hot rows to the cache.
     ///
     /// # Panics
     /// If a layer is already frozen.
@@ -435,6 +466,12 @@ impl<N> Layered<N> {
             "a layer is already frozen: thaw its checkpoint first"
         );
         self.seal();
+        self.close_run();
+        if !self.runs.is_empty() {
+            self.active_bytes += self.runs.bytes();
+            let runs = Layer::Runs(std::mem::take(&mut self.runs));
+            self.below = std::iter::once(runs).chain(self.below.iter().cloned()).collect();
+        }
         self.frozen_count = Some(self.below.len());
         FrozenLayer {
             layers: Arc::clone(&self.below),
@@ -505,14 +542,20 @@ impl FrozenLayer {
     /// The changed keys in order, with their current values.
     pub(crate) fn changes(&self) -> impl Iterator<Item = LayerRow<'_>> {
         sort_aside(&self.layers);
-        let ranges = self.layers.iter().map(|layer| layer.range(&[], None));
+        let ranges = self.layers.iter().flat_map(|layer| layer.ranges(&[], None));
         let rows = LayerRows::new(ranges, Direction::Ascending);
         preloaded(rows, |row| [Some(row.key()), row.value()])
     }
+}
 
-    /// Memory of the changes, bytes; see [`Layered::active_bytes`].
-    pub fn bytes(&self) -> usize {
+impl SortedChanges for FrozenLayer {
+    /// See [`Layered::active_bytes`].
+    fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    fn for_each(&self, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
+        self.changes().try_for_each(|row| take(row.key(), row.value()))
     }
 }
 
@@ -521,6 +564,7 @@ impl FrozenLayer {
 pub struct LayeredSnapshot {
     ordered: Layer,
     strips: Option<Layer>,
+    runs: Option<Layer>,
     below: Arc<[Layer]>,
     base: Arc<dyn StoreSnapshot>,
     read_count: ReadCount,
@@ -542,6 +586,7 @@ impl LayeredSnapshot {
     fn layers(&self) -> impl Iterator<Item = &Layer> {
         std::iter::once(&self.ordered)
             .chain(&self.strips)
+            .chain(&self.runs)
             .chain(self.below.iter())
     }
 }
@@ -556,7 +601,7 @@ impl StoreSnapshot for LayeredSnapshot {
 
     fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {
         let base = self.base.range(lower, upper, direction);
-        let layers = LayerRows::new(self.layers().map(|layer| layer.range(lower, upper)), direction);
+        let layers = LayerRows::new(self.layers().flat_map(|layer| layer.ranges(lower, upper)), direction);
         match layers.is_empty() {
             true => Box::new(self.read_count.of(base)),
             false => Box::new(self.read_count.of(Merge::new(layers, base))),

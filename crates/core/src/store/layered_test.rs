@@ -51,14 +51,15 @@ fn counted_bytes<N>(layered: &Layered<N>) -> usize {
     let bytes = |row| match row {
         LayerRow::Ordered(row) => row.bytes(),
         LayerRow::Hot(row) => hot_bytes(&row.key, row.value.as_ref()),
-        LayerRow::Strip(_) | LayerRow::Key(_) => 0,
+        LayerRow::Strip(_) | LayerRow::Run(_) => 0,
     };
     let strip_bytes = sealed.iter().map(|layer| match layer {
         Layer::Strips(strips) => strips.bytes(),
         _ => 0,
     });
     let row_bytes = in_layers.chain(hot.map(LayerRow::Hot)).map(bytes);
-    row_bytes.chain(strip_bytes).sum::<usize>() + layered.strips.bytes()
+    let run_bytes = layered.open_run.bytes() + layered.runs.counted_bytes();
+    row_bytes.chain(strip_bytes).sum::<usize>() + layered.strips.bytes() + run_bytes
 }
 
 /// The note of a row is its value, so that tests can compare it.
@@ -189,29 +190,36 @@ fn many_hot_rows_are_sorted_only_by_a_range_that_may_contain_them() {
 }
 
 #[test]
-fn the_last_change_of_an_unsorted_key_decides_whether_it_is_folded_or_sealed() {
-    let (mut layered, mut model) = (layered(), Model::new());
-    layered.limits.folded = 10;
-    for (round, count) in [4, 30, 7, 25, 40, 3].into_iter().enumerate() {
-        for step in 0..count {
-            let (key, is_present) = (key(step * 5 % 12), (usize::from(step) + round) % 5 < 3);
-            layered.set_key(&[&key], is_present);
-            match is_present {
-                true => model.insert(key, Bytes::new()),
-                false => model.remove(&key),
-            };
-        }
-        let (snapshot, lower, upper) = (layered.snapshot(), key(3), key(8));
-        for (lower, upper, direction) in [
-            (&[][..], None, Direction::Ascending),
-            (&lower[..], Some(&upper[..]), Direction::Descending),
-        ] {
-            assert_eq!(
-                rows(&snapshot, lower, upper, direction),
-                expected(&model, lower, upper, direction)
-            );
-        }
+fn appended_rows_that_come_and_go_are_not_written() {
+    let mut layered = layered();
+    for number in 0..9 {
+        layered.append(&key(number), RowState::New, b"x");
     }
+    layered.append(&key(0), RowState::Removed, b"");
+    layered.close_run();
+    layered.append(&key(1), RowState::Removed, b"");
+    layered.append(&key(20), RowState::Removed, b"");
+    layered.append(&key(20), RowState::New, b"x");
+    layered.append(&key(20), RowState::Removed, b"");
+    layered.merge_runs();
+    let kept = (2..9).map(|number| (key(number), Some(value("x"))));
+    let expected = Vec::from_iter(kept.chain([(key(20), None)]));
+    assert_eq!(layered.freeze().to_batch(), expected);
+}
+
+#[test]
+fn runs_stay_few_with_a_snapshot_after_each_row_and_small_without() {
+    let mut layered = layered();
+    let mut append = |numbers: std::ops::Range<u32>, value: &[u8], has_snapshots: bool| {
+        for number in numbers {
+            layered.append(&number.reverse_bits().to_be_bytes(), RowState::New, value);
+            has_snapshots.then(|| layered.snapshot());
+        }
+        (layered.runs.within(&[], None).len(), layered.active_bytes())
+    };
+    assert!(append(0..1_000, b"", true).0 <= 10);
+    let (count, bytes) = append(1_000..1_500, &[0; 40_000], false);
+    assert!((bytes / MERGED_BYTES_MAX + 1..=2 * bytes / MERGED_BYTES_MAX + 10).contains(&count));
 }
 
 #[test]
@@ -369,6 +377,8 @@ enum Step {
     PutNew(u8, u8),
     PutStrip(u8, usize, u8),
     Delete(u8),
+    /// Appends a value, or a removal, of a key that no other step writes.
+    Append(u8, Option<u8>),
     Freeze,
     Write,
     Thaw,
@@ -382,6 +392,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         8 => (0..40_u8, any::<u8>()).prop_map(|(key, value)| Step::PutNew(key, value)),
         8 => (0..40_u8).prop_map(Step::Delete),
         6 => (0..40_u8, 1..7_usize, any::<u8>()).prop_map(|(key, count, value)| Step::PutStrip(key, count, value)),
+        16 => (40..52_u8, any::<Option<u8>>()).prop_map(|(key, value)| Step::Append(key, value)),
         1 => Just(Step::Freeze),
         1 => Just(Step::Write),
         1 => Just(Step::Thaw),
@@ -394,14 +405,16 @@ proptest! {
     #[test]
     fn behaves_as_one_map(
         steps in steps(),
-        bounds in prop::collection::vec((0..44_u8, prop::option::of(0..44_u8)), 1..6),
+        bounds in prop::collection::vec((0..56_u8, prop::option::of(0..56_u8)), 1..6),
         notes_bytes_max in 0..2000_usize,
         (folded, hot_rows) in (0..8_usize, 1..12_usize),
+        merged_bytes_max in 0..600_usize,
     ) {
         let store = MemoryStore::new();
         let mut layered = Layered::<Bytes>::new(Arc::new(store.clone()));
         layered.cache_notes(notes_bytes_max);
         layered.limits = HotLimits { folded, rows: hot_rows };
+        layered.merge_runs_up_to(merged_bytes_max);
         let mut model = Model::new();
         let mut frozen: Option<(FrozenLayer, Model)> = None;
         let mut written = false;
@@ -442,6 +455,14 @@ proptest! {
                     layered.delete(&key(number));
                     model.remove(&key(number));
                 }
+                Step::Append(number, Some(content)) => {
+                    let is_new = model.insert(key(number), Bytes::from(vec![content])).is_none() && content % 4 > 0;
+                    layered.append(&key(number), if is_new { RowState::New } else { RowState::Value }, &[content]);
+                }
+                Step::Append(number, None) => {
+                    layered.append(&key(number), RowState::Removed, &[]);
+                    model.remove(&key(number));
+                }
                 Step::Freeze if !layered.is_frozen() => {
                     frozen = Some((layered.freeze(), model.clone()));
                     written = false;
@@ -467,7 +488,7 @@ proptest! {
             prop_assert_eq!(layered.active_bytes(), counted_bytes(&layered));
             let noted = (0..40).filter_map(|number| note(&layered, &key(number)));
             prop_assert_eq!(layered.note_count(), noted.count());
-            for number in 0..40 {
+            for number in 0..52 {
                 let noted = note(&layered, &key(number));
                 prop_assert_eq!(layered.get(&key(number)).unwrap(), model.get(&key(number)).cloned());
                 prop_assert!(noted.is_none() || noted.as_ref() == model.get(&key(number)));
@@ -475,7 +496,7 @@ proptest! {
         }
         snapshots.push((layered.snapshot(), model.clone()));
         for (snapshot, model) in &snapshots {
-            for number in 0..44 {
+            for number in 0..56 {
                 prop_assert_eq!(snapshot.get(&key(number)).unwrap(), model.get(&key(number)).cloned());
             }
             for direction in [Direction::Ascending, Direction::Descending] {

@@ -49,16 +49,16 @@ impl<'a> LayerRows<'a> {
 
     /// Advances the range with the index `at`, and moves it back to its place. Layers often have different kinds of keys, so that
     /// mostly takes one comparison, however many there are.
-    fn advance(&mut self, mut at: usize) {
+    fn advance(&mut self, at: usize) {
         match self.ranges[at].rest.next(self.direction) {
             Some(next) => self.ranges[at].head = next,
             None => return drop(self.ranges.remove(at)),
         }
-        while let [range, following, ..] = &mut self.ranges[at..]
+        if let [range, following, rest @ ..] = &self.ranges[at..]
             && range.compare(following, self.direction).is_gt()
         {
-            std::mem::swap(range, following);
-            at += 1;
+            let passed = 1 + rest.partition_point(|other| range.compare(other, self.direction).is_gt());
+            self.ranges[at..=at + passed].rotate_left(1);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A cache for the notes of rows.
 //!
-//! With a note, a write need not read the row that it replaces, which in a large store costs more than the rest of the write. The cache
-//! contains no values, so it holds many more rows than the store's block cache does in the same memory.
+//! With a note, a write need not read the row that it replaces, which in a large store costs more than the rest of the write. A note
+//! that leaves out the value lets the cache hold many more rows than the store's block cache does in the same memory.
 //!
 //! It consists of small parts, so that growing one delays no write noticeably. A full part keeps what it has: devices report in turns, and
 //! with more of them than places, each note that made room for a newer one would be gone before its next use. After many refusals the part
@@ -25,9 +25,11 @@ const EMPTY_SLOTS_SHARE: usize = 4;
 const TABLE_BYTES_PER_KEY: usize = 8;
 
 /// Notes by key. Every `hash` is [`hash_of_key`] of its key.
-pub(super) struct Notes<N> {
+pub(crate) struct Notes<N> {
     parts: Vec<Part<N>>,
     bytes_max: usize,
+    /// The memory that a note has outside its slot, bytes.
+    weigh: fn(&N) -> usize,
     /// Notes in all parts.
     count: usize,
 }
@@ -40,6 +42,8 @@ struct Part<N> {
     keys: Vec<u8>,
     /// Slots with a note: the others stay for a while, for the return of their notes.
     note_count: usize,
+    /// The weight of those notes, bytes.
+    weight: usize,
     refusals: usize,
 }
 
@@ -58,10 +62,16 @@ impl<N> Slot<N> {
 impl<N> Notes<N> {
     /// An empty cache that grows to about `bytes_max`.
     pub(super) fn new(bytes_max: usize) -> Self {
+        Self::weighing(bytes_max, |_| 0)
+    }
+
+    /// As [`new`](Self::new), for notes that own further memory.
+    pub(crate) fn weighing(bytes_max: usize, weigh: fn(&N) -> usize) -> Self {
         let count = bytes_max.div_ceil(PART_BYTES).clamp(1, PARTS_MAX);
         Self {
             parts: std::iter::repeat_with(Part::new).take(count).collect(),
             bytes_max,
+            weigh,
             count: 0,
         }
     }
@@ -70,7 +80,7 @@ impl<N> Notes<N> {
         self.bytes_max
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.count
     }
 
@@ -79,32 +89,40 @@ impl<N> Notes<N> {
         self.bytes_max / (Part::<N>::SLOT_BYTES + key_bytes)
     }
 
-    pub(super) fn get(&self, key: &[u8], hash: u64) -> Option<&N> {
+    pub(crate) fn get(&self, key: &[u8], hash: u64) -> Option<&N> {
         let part = &self.parts[self.part_of(hash)];
         part.slots[part.find(key, hash)?].note.as_ref()
     }
 
     /// Replaces the note of `key`. Afterwards the cache has `note` or none, never an earlier one.
-    pub(super) fn set(&mut self, key: &[u8], hash: u64, note: Option<N>) {
+    pub(crate) fn set(&mut self, key: &[u8], hash: u64, note: Option<N>) {
         let (at, bytes_max) = (self.part_of(hash), self.bytes_max / self.parts.len());
-        let part = &mut self.parts[at];
+        let (part, weigh) = (&mut self.parts[at], self.weigh);
         self.count -= part.note_count;
-        match part.find(key, hash) {
-            Some(slot) => part.replace(slot, note),
-            None if note.is_none() => {}
-            None => {
+        let slot = part.find(key, hash);
+        if let Some(former) = slot.and_then(|slot| part.slots[slot].note.take()) {
+            part.note_count -= 1;
+            part.weight -= weigh(&former);
+        }
+        if let Some(note) = note {
+            if slot.is_none() {
                 part.drop_empty_slots_if_many();
-                match part.bytes() + Part::<N>::SLOT_BYTES + key.len() > bytes_max {
-                    true => part.refuse(),
-                    false => part.add(key, hash, note),
-                }
+            }
+            let (weight, slot_bytes) = (weigh(&note), slot.map_or(Part::<N>::SLOT_BYTES + key.len(), |_| 0));
+            if part.bytes() + slot_bytes + weight > bytes_max {
+                part.refuse();
+            } else {
+                let slot = slot.unwrap_or_else(|| part.add_slot(key, hash));
+                part.slots[slot].note = Some(note);
+                part.note_count += 1;
+                part.weight += weight;
             }
         }
         self.count += part.note_count;
     }
 
     /// As [`Layered::preload`](super::Layered::preload).
-    pub(super) fn preload(&self, hashes: &[u64]) {
+    pub(crate) fn preload(&self, hashes: &[u64]) {
         let find = |hash: &u64| {
             let part = &self.parts[self.part_of(*hash)];
             part.table.find(*hash, |_| true).map(|slot| (part, slot))
@@ -131,12 +149,13 @@ impl<N> Part<N> {
             slots: Vec::new(),
             keys: Vec::new(),
             note_count: 0,
+            weight: 0,
             refusals: 0,
         }
     }
 
     fn bytes(&self) -> usize {
-        self.slots.len() * Self::SLOT_BYTES + self.keys.len()
+        self.slots.len() * Self::SLOT_BYTES + self.keys.len() + self.weight
     }
 
     fn find(&self, key: &[u8], hash: u64) -> Option<usize> {
@@ -144,25 +163,20 @@ impl<N> Part<N> {
         self.table.find(hash, has_key).map(|slot| *slot as usize)
     }
 
-    fn replace(&mut self, slot: usize, note: Option<N>) {
-        self.note_count += usize::from(note.is_some());
-        let former = std::mem::replace(&mut self.slots[slot].note, note);
-        self.note_count -= usize::from(former.is_some());
-    }
-
-    fn add(&mut self, key: &[u8], hash: u64, note: Option<N>) {
+    /// Adds a slot without a note, and returns its index.
+    fn add_slot(&mut self, key: &[u8], hash: u64) -> usize {
         let hash_of_slot = |slot: &u32| hash_of_key(self.slots[*slot as usize].key(&self.keys));
         self.table.insert_unique(hash, self.slots.len() as u32, hash_of_slot);
         reserve_sparingly(&mut self.keys, key.len());
         reserve_sparingly(&mut self.slots, 1);
-        self.note_count += 1;
         let key_start = self.keys.len() as u32;
         self.keys.extend_from_slice(key);
         self.slots.push(Slot {
             key_start,
             key_end: self.keys.len() as u32,
-            note,
+            note: None,
         });
+        self.slots.len() - 1
     }
 
     /// Keeps the memory in proportion to the notes, although keys come and go.
@@ -170,10 +184,12 @@ impl<N> Part<N> {
         if self.slots.len() - self.note_count <= self.slots.len() / EMPTY_SLOTS_SHARE {
             return;
         }
-        let Self { slots, keys, .. } = std::mem::replace(self, Self::new());
-        for slot in slots.into_iter().filter(|slot| slot.note.is_some()) {
-            let key = slot.key(&keys);
-            self.add(key, hash_of_key(key), slot.note);
+        let former = std::mem::replace(self, Self::new());
+        (self.note_count, self.weight) = (former.note_count, former.weight);
+        for slot in former.slots.into_iter().filter(|slot| slot.note.is_some()) {
+            let key = slot.key(&former.keys);
+            let at = self.add_slot(key, hash_of_key(key));
+            self.slots[at].note = slot.note;
         }
     }
 
@@ -263,6 +279,18 @@ mod tests {
             notes.set(&key, hash_of_key(&key), note);
             assert_eq!(notes.get(&key, hash_of_key(&key)).copied(), note);
         }
+    }
+
+    #[test]
+    fn the_weight_of_notes_counts_and_one_that_is_too_heavy_leaves_none() {
+        let mut notes = Notes::weighing(2 * BYTES_PER_KEY + 100, |note: &u64| *note as usize);
+        let mut set = |number: u8, weight| {
+            let key = [number; 8];
+            notes.set(&key, hash_of_key(&key), Some(weight));
+            notes.get(&key, hash_of_key(&key)).is_some()
+        };
+        let kept = [(1, 60), (2, 41), (2, 40), (1, 61), (2, 100)].map(|(number, weight)| set(number, weight));
+        assert_eq!(kept, [true, false, true, false, true]);
     }
 
     #[test]

@@ -22,13 +22,24 @@ pub(super) const SEPARATE_OVERHEAD_BYTES: usize = 160;
 
 /// Whether a key has a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RowState {
+pub enum RowState {
     /// It has one.
     Value,
     /// It has one, and does not exist below this layer: if it is removed, the row is dropped.
     New,
     /// It is removed.
     Removed,
+}
+
+impl RowState {
+    /// The inverse of `as u8`.
+    pub(super) const fn of_byte(byte: u8) -> Self {
+        match byte {
+            0 => Self::Value,
+            1 => Self::New,
+            _ => Self::Removed,
+        }
+    }
 }
 
 /// A changed key with its value. Rows are compared by their keys alone. Cheap to clone.
@@ -89,7 +100,7 @@ impl OrderedRow {
 
     pub(super) fn state(&self) -> RowState {
         match &self.body {
-            Body::Packed(packed) => [RowState::Value, RowState::New, RowState::Removed][usize::from(packed[0])],
+            Body::Packed(packed) => RowState::of_byte(packed[0]),
             Body::Large(row) => row.state,
         }
     }

@@ -182,6 +182,7 @@ impl State {
             }
             (Some(history), None) => {
                 history.is_deleted = true;
+                self.forget_records();
                 return Outcome::Deleted { revision };
             }
         }

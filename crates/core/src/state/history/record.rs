@@ -6,7 +6,7 @@ use crate::position::MessagePosition;
 use crate::state::digest::{RowSum, row_hash};
 use crate::state::rows::{Current, TopicKey};
 use crate::state::{ApplyError, Outcome, State};
-use crate::store::Direction;
+use crate::store::{Direction, RowState};
 use crate::topic::TopicName;
 
 /// Number of versions of one timestamp with which a late write is compared. A client could create any number of them.
@@ -15,16 +15,16 @@ const TWINS_MAX: usize = 16;
 const PAGE_CHANGES_MAX: usize = 64;
 
 impl State {
-    /// Records that `version` replaces `current`, the state of `topic`.
+    /// Records that `version` replaces `current`, the state of `topic`. Returns whether the topic has a history.
     pub(in crate::state) fn record_change(
         &mut self,
         topic: &TopicName,
         key: &TopicKey,
         current: &Current,
         version: impl FnOnce() -> Version,
-    ) -> Result<(), ApplyError> {
+    ) -> Result<bool, ApplyError> {
         let Some(at) = self.definitions.histories.covering(topic) else {
-            return Ok(());
+            return Ok(false);
         };
         let version = version();
         if current.timestamp_us() != self.plausible_timestamp_us(current) {
@@ -36,7 +36,7 @@ impl State {
             ..Version::current(record)
         });
         self.append_change(at, topic, &version, replaced.as_ref());
-        Ok(())
+        Ok(true)
     }
 
     /// Records a write or delete that has changed nothing, if its `outcome` is that it has lost by its timestamp. Returns that outcome.
@@ -63,6 +63,7 @@ impl State {
 
     /// Whether the history has the same write or delete already.
     fn has_twin(&mut self, at: usize, topic: &TopicName, version: &Version) -> Result<bool, ApplyError> {
+        self.layer.close_run();
         let (store, time_us) = (self.layer.settled_snapshot(), version.stamp.timestamp_us);
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
         for other in stored_versions(&store, topic, stamps, Direction::Descending).take(TWINS_MAX) {
@@ -95,7 +96,7 @@ impl State {
             let (key, value) = (past_key(topic, stored.stamp), stored.encode());
             change.version_bytes += (key.len() + value.len()) as u32;
             change.version_digest.replace_row(&key, None, Some(&value));
-            self.layer.put_new(&key, value);
+            self.layer.append(&key, RowState::New, &value);
         }
         self.scratch.unwritten_changes.entry(at).or_default().push(change);
     }

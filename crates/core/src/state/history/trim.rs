@@ -11,7 +11,7 @@ use crate::limits::HISTORY_CHUNK_CHANGES_MAX;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::{ApplyError, State};
-use crate::store::{Direction, StoreSnapshot};
+use crate::store::{Direction, RowState, StoreSnapshot};
 
 /// A history may exceed `keep_bytes` by this fraction of it before entries trim it themselves.
 const OVERFLOW_DIVISOR: u64 = 32;
@@ -173,7 +173,8 @@ impl State {
             history.changes -= 1;
             history.bytes -= change.bytes();
             for stamp in change.versions() {
-                self.layer.delete_old(&past_key(&change.topic, stamp));
+                self.layer
+                    .append(&past_key(&change.topic, stamp), RowState::Removed, &[]);
             }
             false
         });
