@@ -21,14 +21,19 @@
 //! | `completion`, `answers` | responses to waiting clients |
 //! | [`measure`] | durations and outcomes of commands |
 //! | [`message`] | events between nodes, which bypass the log |
+//! | `queued`, `lanes` | commands that wait to be packed, and which of them overtake others |
 //! | `rejection` | rejected batches |
 //! | `stream` | the stream itself, without its task: packing, order, resend, outcomes |
 //! | this one | the task that drives it |
 
 mod answers;
 mod completion;
+mod lanes;
+#[cfg(test)]
+mod lanes_test;
 pub mod measure;
 pub mod message;
+mod queued;
 mod rejection;
 mod stream;
 #[cfg(test)]
@@ -63,7 +68,8 @@ use tokio::time::Instant;
 pub use self::answers::{Answers, News};
 pub use self::completion::{Completion, ProposeError, Reply, RequestId};
 use self::measure::WriteCounts;
-use self::stream::{Queued, Reserved, Stream};
+use self::queued::{Queued, Reserved, ordered_sender};
+use self::stream::Stream;
 
 /// Maximum bytes of commands that wait to be packed; further commands are refused at once.
 const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -194,6 +200,7 @@ impl Origin {
                     access: access.cloned(),
                     completion,
                     reserved,
+                    task: tokio::task::try_id(),
                     received,
                     deadline,
                 });
@@ -204,7 +211,7 @@ impl Origin {
                 return;
             }
             _ => {
-                queue.cut_off.extend(stream::ordered_sender(&command));
+                queue.cut_off.extend(ordered_sender(&command));
                 too_low
                     .as_deref()
                     .unwrap_or("too many commands are waiting on this node")
@@ -307,6 +314,7 @@ impl Pending {
             stream: Stream::new(
                 self.origin.shared.node_id,
                 nonce,
+                Box::new(Arc::clone(&replica)),
                 Arc::clone(&self.origin.shared.counts),
                 self.origin.shared.telemetry.clone(),
             ),

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use banyan_core::authorize::Sight;
-use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Operation};
+use banyan_core::command::{Batch, BatchBuilder, BatchId, Operation};
 use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
@@ -18,7 +17,9 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::completion::{Completion, ProposeError};
+use crate::lanes::{Lanes, Outlook};
 use crate::measure::{BatchCounts, Notable, Waiter, WriteCounts};
+use crate::queued::{Queued, Reserved, ordered_sender};
 
 /// Maximum number of batches that are sealed and not yet applied here. One is on its way to the leader, one is being
 /// committed, one is being applied: more would only make batches smaller.
@@ -32,108 +33,18 @@ const CHEAP_BYTES: usize = 16 * 1024;
 /// Rate at which the leader is expected to commit bytes that have arrived, bytes per millisecond.
 const COMMIT_BYTES_PER_MS: usize = 4 * 1024;
 
-/// A `Progress` of at least this many messages goes ahead of the commands of other connections.
-const OVERTAKING_MESSAGES_MIN: usize = 32;
-/// Such commands take half of each batch at most, on average, so that writes always advance. Bytes.
-const OVERTAKING_BYTES_PER_BATCH: usize = BATCH_BYTES_TARGET / 2;
-/// The most that they take at once: the members of a group get their messages from the same entry, and answer at the same time.
-const OVERTAKING_BYTES_MAX: usize = 4 * OVERTAKING_BYTES_PER_BATCH;
-/// What one message adds to a `Progress` at most, bytes.
-const PROGRESS_MESSAGE_BYTES: usize = 16;
-
 /// Why a command is refused that would otherwise overtake an earlier one.
 pub const FOLLOWS_DROPPED: &str = "an earlier command of this connection was dropped";
 /// Why the outcome of a command is unknown although it was applied.
 const SKIPPED_BY_SNAPSHOT: &str = "a snapshot was installed meanwhile";
-
-/// A command that waits to be packed.
-#[derive(Debug)]
-pub struct Queued {
-    pub command: Command,
-    /// The rights of its client; `None` if it comes from this node.
-    pub access: Option<Arc<Access>>,
-    pub completion: Completion,
-    /// Its share of the limit for waiting bytes.
-    pub reserved: Reserved,
-    /// When the command arrived.
-    pub received: Instant,
-    /// When its client must have a response.
-    pub deadline: Instant,
-}
-
-impl Queued {
-    /// Whether it must not take effect without the earlier commands of one of these connections.
-    fn is_of_any(&self, fences: &BTreeSet<u64>) -> bool {
-        ordered_sender(&self.command).is_some_and(|fence| fences.contains(&fence))
-    }
-
-    /// The approximate size of a command that may overtake others; `None` for any other.
-    fn overtaking_bytes(&self) -> Option<usize> {
-        let Operation::Progress(progress) = &self.command.operation else {
-            return None;
-        };
-        let count = progress.sent.len() + progress.done.len() + progress.received.len() + progress.settled.len();
-        (count >= OVERTAKING_MESSAGES_MIN).then_some(count * PROGRESS_MESSAGE_BYTES)
-    }
-
-    fn fence(&self) -> Option<u64> {
-        self.command.sender.map(|sender| sender.fence)
-    }
-
-    fn give_up(self, reason: &str, counts: &WriteCounts) {
-        let waiter = Waiter::new(&self.command.operation, self.completion, self.received);
-        waiter.give_up(ProposeError::Unavailable(reason.to_owned()), counts);
-    }
-}
-
-/// The connection whose later commands must not take effect if `command` is dropped. A command whose failure the client
-/// is notified of, and the end of a connection, leave no gap.
-pub fn ordered_sender(command: &Command) -> Option<u64> {
-    let in_place = matches!(
-        command.operation,
-        Operation::Subscribe(_) | Operation::Unsubscribe(_) | Operation::Disconnect(_)
-    );
-    command.sender.filter(|_| !in_place).map(|sender| sender.fence)
-}
-
-/// Bytes that count as waiting until this is dropped.
-#[derive(Debug)]
-pub struct Reserved {
-    bytes: usize,
-    total: Arc<AtomicUsize>,
-}
-
-impl Reserved {
-    /// Nothing, for a command that was accepted before.
-    fn none() -> Self {
-        Self {
-            bytes: 0,
-            total: Arc::default(),
-        }
-    }
-
-    /// Adds `bytes` to `total`, unless that would exceed `bytes_max`.
-    pub fn try_new(bytes: usize, total: &Arc<AtomicUsize>, bytes_max: usize) -> Option<Self> {
-        let grow = |waiting: usize| waiting.checked_add(bytes).filter(|sum| *sum <= bytes_max);
-        total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).ok()?;
-        Some(Self {
-            bytes,
-            total: Arc::clone(total),
-        })
-    }
-}
-
-impl Drop for Reserved {
-    fn drop(&mut self) {
-        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
-    }
-}
 
 struct InFlight {
     sequence: u64,
     batch: Bytes,
     /// The number of its commands.
     count: usize,
+    /// That of its [heavy](crate::lanes) commands, bytes.
+    weight: usize,
     sealed: Instant,
     /// Whether a leader may have the batch.
     handed: bool,
@@ -178,10 +89,8 @@ pub struct Stream {
     nonce: u64,
     state: StreamState,
     next_sequence: u64,
-    /// The commands that wait to be packed, in the order of their deadlines.
-    queue: VecDeque<Queued>,
-    /// Size of the commands that have overtaken others, less their share of the batches since.
-    overtaking_bytes: usize,
+    /// The commands that wait to be packed.
+    lanes: Lanes,
     /// Commands that came back to be authorized again. They go before all others, once no more can come back.
     returned: VecDeque<Queued>,
     in_flight: VecDeque<InFlight>,
@@ -193,14 +102,19 @@ pub struct Stream {
 
 impl Stream {
     /// A stream that will be opened with `nonce`.
-    pub fn new(node_id: u64, nonce: u64, counts: Arc<WriteCounts>, telemetry: Telemetry) -> Self {
+    pub fn new(
+        node_id: u64,
+        nonce: u64,
+        outlook: Box<dyn Outlook>,
+        counts: Arc<WriteCounts>,
+        telemetry: Telemetry,
+    ) -> Self {
         Self {
             node_id,
             nonce,
             state: StreamState::Closed,
             next_sequence: 0,
-            queue: VecDeque::new(),
-            overtaking_bytes: 0,
+            lanes: Lanes::new(outlook),
             returned: VecDeque::new(),
             in_flight: VecDeque::new(),
             moved_at: None,
@@ -222,25 +136,8 @@ impl Stream {
     }
 
     /// Adds commands to the waiting ones.
-    ///
-    /// A busy subscriber has one `Progress` under way, and gets its next messages only after that. Behind the writes of thousands of
-    /// publishers it would receive less, the more they publish. So it goes ahead, but never of a command of its own connection: a
-    /// worker's acknowledgement must not take effect without the result that it has published before.
     pub fn enqueue(&mut self, commands: impl IntoIterator<Item = Queued>) {
-        for mut queued in commands {
-            let has_room = self.overtaking_bytes < OVERTAKING_BYTES_MAX;
-            let Some(bytes) = queued.overtaking_bytes().filter(|_| has_room) else {
-                self.queue.push_back(queued);
-                continue;
-            };
-            let own = self.queue.iter().rposition(|earlier| earlier.fence() == queued.fence());
-            let place = own.map_or(0, |own| own + 1);
-            if let Some(overtaken) = self.queue.get(place) {
-                queued.deadline = queued.deadline.min(overtaken.deadline);
-                self.overtaking_bytes += bytes;
-            }
-            self.queue.insert(place, queued);
-        }
+        commands.into_iter().for_each(|queued| self.lanes.push(queued));
     }
 
     /// Seals the next batch, if one may be sent at `now`. `log_now_us` is the estimated log time at `now`; `rules` the
@@ -263,23 +160,18 @@ impl Stream {
             if first.deadline <= now {
                 return None;
             }
-            let later = std::mem::replace(&mut self.queue, std::mem::take(&mut self.returned));
-            self.queue.extend(later);
+            self.lanes.push_first(std::mem::take(&mut self.returned));
         }
-        let deadline = self.queue.front()?.deadline;
-        let waiting = self.queue.iter().take(BATCH_COMMANDS_MAX);
-        let waiting_bytes: usize = waiting.map(|queued| queued.reserved.bytes).sum();
-        let mut builder = BatchBuilder::with_capacity(waiting_bytes.min(BATCH_BYTES_TARGET));
-        let mut waiters = Vec::with_capacity(self.queue.len().min(BATCH_COMMANDS_MAX));
+        let weight_before = self.in_flight.iter().map(|in_flight| in_flight.weight).sum();
+        let (lane, deadline) = self.lanes.begin_batch(now, weight_before)?;
+        let (mut builder, mut weight) = (BatchBuilder::with_capacity(self.lanes.batch_bytes(lane)), weight_before);
+        let mut waiters = Vec::with_capacity(self.lanes.count().min(BATCH_COMMANDS_MAX));
         let commands_max = match simulation::is_triggered(FaultPoint::SmallBatch) {
             true => 1,
             false => BATCH_COMMANDS_MAX,
         };
         while builder.len() < commands_max && builder.bytes() < BATCH_BYTES_TARGET {
-            let Some(queued) = self
-                .queue
-                .pop_front_if(|queued| queued.deadline <= deadline + DEADLINE_SPREAD_MAX)
-            else {
+            let Some(queued) = self.lanes.pop(lane, now, deadline + DEADLINE_SPREAD_MAX, &mut weight) else {
                 break;
             };
             let Queued {
@@ -316,7 +208,6 @@ impl Stream {
             // All were refused.
             return self.next_batch(now, log_now_us, rules);
         }
-        self.overtaking_bytes = self.overtaking_bytes.saturating_sub(OVERTAKING_BYTES_PER_BATCH);
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         let left_us = u64::try_from(deadline.saturating_duration_since(now).as_micros()).unwrap_or(u64::MAX);
@@ -333,6 +224,7 @@ impl Stream {
             sequence,
             batch: batch.clone(),
             count: waiters.len(),
+            weight: weight - weight_before,
             sealed: now,
             handed: false,
             waiters,
@@ -364,6 +256,7 @@ impl Stream {
                 access,
                 completion,
                 reserved: Reserved::none(),
+                task: None,
                 received,
                 deadline: returned.deadline,
             };
@@ -420,7 +313,7 @@ impl Stream {
     /// Number of commands that wait for their result.
     pub fn waiting(&self) -> usize {
         let in_flight: usize = self.in_flight.iter().map(|in_flight| in_flight.waiters.len()).sum();
-        self.queue.len() + self.returned.len() + in_flight
+        self.lanes.count() + self.returned.len() + in_flight
     }
 
     /// Records that all batches in flight were sent at `now`.
@@ -588,11 +481,11 @@ impl Stream {
     #[must_use]
     pub fn expire(&mut self, now: Instant) -> BTreeSet<u64> {
         let mut cut_off = BTreeSet::new();
-        for queue in [&mut self.returned, &mut self.queue] {
-            while let Some(queued) = queue.pop_front_if(|queued| queued.deadline <= now) {
-                cut_off.extend(ordered_sender(&queued.command));
-                queued.give_up("no leader accepted it in time", &self.counts);
-            }
+        while let Some(queued) =
+            (self.returned.pop_front_if(|queued| queued.deadline <= now)).or_else(|| self.lanes.pop_expired(now))
+        {
+            cut_off.extend(ordered_sender(&queued.command));
+            queued.give_up("no leader accepted it in time", &self.counts);
         }
         if let Some(mut unhanded) = self.in_flight.pop_back_if(|last| !last.handed && last.deadline <= now) {
             let batch = Batch::parse(unhanded.batch.clone()).expect("this node has sealed it");
@@ -616,14 +509,11 @@ impl Stream {
         for in_flight in &mut self.in_flight {
             in_flight.cut_off.extend(fences);
         }
-        for queue in [&mut self.returned, &mut self.queue] {
-            let (given_up, kept) = std::mem::take(queue)
-                .into_iter()
-                .partition(|queued| queued.is_of_any(fences));
-            *queue = kept;
-            for queued in Vec::from(given_up) {
-                queued.give_up(FOLLOWS_DROPPED, &self.counts);
-            }
+        let is_cut_off = |queued: &Queued| queued.is_of_any(fences);
+        let returned: VecDeque<_>;
+        (returned, self.returned) = std::mem::take(&mut self.returned).into_iter().partition(is_cut_off);
+        for queued in returned.into_iter().chain(self.lanes.take_all(is_cut_off)) {
+            queued.give_up(FOLLOWS_DROPPED, &self.counts);
         }
     }
 }

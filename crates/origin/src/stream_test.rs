@@ -18,12 +18,34 @@ use tokio::time::Instant;
 
 use crate::STALL;
 use crate::completion::{Completion, ProposeError, Reply};
-use crate::stream::{IN_FLIGHT_MAX, Queued, Reserved, Stream};
+use crate::lanes::Outlook;
+use crate::queued::{Queued, Reserved};
+use crate::stream::{IN_FLIGHT_MAX, Stream};
 
-const NODE: u64 = 7;
-const NONCE: u64 = 99;
+pub(crate) const NODE: u64 = 7;
+pub(crate) const NONCE: u64 = 99;
 
-fn command(deadline: Instant) -> (Queued, oneshot::Receiver<Reply>) {
+/// The topics below `large` have 4 MiB, and each client has the connection 1.
+#[derive(Default)]
+pub(crate) struct FixedOutlook {
+    pub(crate) is_storage_behind: bool,
+}
+
+impl Outlook for FixedOutlook {
+    fn value_bytes(&self, topic: &TopicName) -> usize {
+        usize::from(topic.as_str().starts_with("large/")) << 22
+    }
+
+    fn fence_of(&self, _client_id: &[u8]) -> Option<u64> {
+        Some(1)
+    }
+
+    fn is_storage_behind(&self) -> bool {
+        self.is_storage_behind
+    }
+}
+
+pub(crate) fn command(deadline: Instant) -> (Queued, oneshot::Receiver<Reply>) {
     let operation = Operation::Put(Put {
         topic: TopicName::parse("a").expect("a topic"),
         payload: Bytes::from("1"),
@@ -43,6 +65,7 @@ fn command(deadline: Instant) -> (Queued, oneshot::Receiver<Reply>) {
             access: None,
             completion,
             reserved,
+            task: None,
             received: deadline,
             deadline,
         },
@@ -50,7 +73,7 @@ fn command(deadline: Instant) -> (Queued, oneshot::Receiver<Reply>) {
     )
 }
 
-fn opened(incarnation: u64) -> OriginOpened {
+pub(crate) fn opened(incarnation: u64) -> OriginOpened {
     OriginOpened {
         node_id: NODE,
         nonce: NONCE,
@@ -60,12 +83,18 @@ fn opened(incarnation: u64) -> OriginOpened {
 }
 
 fn open_stream() -> Stream {
-    let mut stream = Stream::new(NODE, NONCE, Arc::default(), Telemetry::default());
+    let mut stream = Stream::new(
+        NODE,
+        NONCE,
+        Box::<FixedOutlook>::default(),
+        Arc::default(),
+        Telemetry::default(),
+    );
     assert!(stream.on_opened(&opened(3)));
     stream
 }
 
-fn taken(sequence: u64, outcomes: Vec<Outcome>) -> BatchOutcome {
+pub(crate) fn taken(sequence: u64, outcomes: Vec<Outcome>) -> BatchOutcome {
     BatchOutcome {
         id: BatchId {
             node_id: NODE,
@@ -95,7 +124,13 @@ fn send_one(stream: &mut Stream) -> (Bytes, oneshot::Receiver<Reply>) {
 
 #[test]
 fn nothing_is_sealed_before_the_stream_is_open() {
-    let mut stream = Stream::new(NODE, NONCE, Arc::default(), Telemetry::default());
+    let mut stream = Stream::new(
+        NODE,
+        NONCE,
+        Box::<FixedOutlook>::default(),
+        Arc::default(),
+        Telemetry::default(),
+    );
     let (queued, _reply) = command(later());
     stream.enqueue(vec![queued]);
     assert!(stream.next_batch(Instant::now(), 0, 0).is_none());

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use banyan_core::keyspace::OriginRow;
-use banyan_core::state::{Definitions, State, StateSnapshot};
+use banyan_core::state::{Definitions, Session, State, StateSnapshot};
 use banyan_core::store::StoreError;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -117,6 +117,14 @@ impl StateLock {
         match &*self.slot.lock() {
             StateSlot::Present(state) => state.origin(node_id),
             StateSlot::Lent(before) => Ok(before.snapshot.origin(node_id).copied()),
+        }
+    }
+
+    /// The session of a client after the last complete entry.
+    pub(crate) fn session(&self, client_id: &[u8]) -> Option<Arc<Session>> {
+        match &*self.slot.lock() {
+            StateSlot::Present(state) => state.session(client_id),
+            StateSlot::Lent(before) => before.snapshot.session(client_id),
         }
     }
 

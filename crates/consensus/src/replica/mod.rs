@@ -22,6 +22,7 @@ use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
 use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_core::store::Store;
+use banyan_core::topic::TopicName;
 use banyan_peer::{DataLossCheck, Peers};
 use banyan_runtime::tasks::Tasks;
 use banyan_storage::log::EntryId;
@@ -129,6 +130,20 @@ impl Replica {
     #[must_use]
     pub fn has_defined_consumers(&self) -> bool {
         self.shared.has_defined_consumers.load(Ordering::Relaxed)
+    }
+
+    /// See [`State::known_value_bytes`](banyan_core::state::State::known_value_bytes). Takes no lock, and is 0, while no value is large.
+    #[must_use]
+    pub fn large_value_bytes(&self, topic: &TopicName) -> usize {
+        let has_any = self.shared.has_large_values.load(Ordering::Relaxed);
+        let state = has_any.then(|| self.shared.state.try_lock()).flatten();
+        state.map_or(0, |state| state.known_value_bytes(topic))
+    }
+
+    /// The fence of the current connection of `client_id`, as far as this node has applied.
+    #[must_use]
+    pub fn fence_of(&self, client_id: &[u8]) -> Option<u64> {
+        Some(self.shared.state.session(client_id)?.connection?.fence)
     }
 
     /// The keep rules that this node has applied; `None` if there are none.

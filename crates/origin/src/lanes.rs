@@ -1,0 +1,252 @@
+//! The order in which waiting commands are packed.
+//!
+//! Commands wait in the order of their arrival, which is also that of their deadlines, with two exceptions:
+//!
+//! - A *heavy* command, which writes or replaces a large value, waits in a lane of its own. So do the later commands that are
+//!   [tied](Tie) to one in that lane. All others overtake it, and it overtakes none.
+//! - A busy subscriber has one `Progress` under way, and gets its next messages only after that. Behind the writes of thousands of
+//!   publishers it would receive less, the more they publish. So it goes ahead, but never of a command of its own connection: a
+//!   worker's acknowledgement must not take effect without the result that it has published before.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use banyan_consensus::Replica;
+use banyan_core::command::Operation;
+use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
+use banyan_core::topic::TopicName;
+use tokio::task;
+use tokio::time::Instant;
+
+use crate::queued::Queued;
+
+/// The *weight* of a command is the size of what it writes and replaces. From this weight on it is heavy, bytes.
+const HEAVY_BYTES_MIN: usize = 8 * 1024;
+/// No further heavy command is packed while this weight is in flight. A light one waits for no more than that, and the last one.
+const WEIGHT_IN_FLIGHT_MAX: usize = 1024 * 1024;
+/// While storage is behind, a command of this weight waits for up to half of its time: apply would have to stop all writes for it.
+const PATIENT_BYTES_MIN: usize = 256 * 1024;
+
+/// The `Progress` commands that go ahead take half of each batch at most, on average, so that writes always advance. Bytes.
+const OVERTAKING_BYTES_PER_BATCH: usize = BATCH_BYTES_TARGET / 2;
+/// The most that they take at once: the members of a group get their messages from the same entry, and answer at the same time.
+const OVERTAKING_BYTES_MAX: usize = 4 * OVERTAKING_BYTES_PER_BATCH;
+
+/// What the lanes ask of this node's state.
+pub trait Outlook: Send {
+    /// The size of the value of `topic`; may be 0 if it is small, or not known without a read.
+    fn value_bytes(&self, topic: &TopicName) -> usize;
+    /// The fence of the client's current connection.
+    fn fence_of(&self, client_id: &[u8]) -> Option<u64>;
+    /// See [`Replica::is_storage_behind`].
+    fn is_storage_behind(&self) -> bool;
+}
+
+impl Outlook for Arc<Replica> {
+    fn value_bytes(&self, topic: &TopicName) -> usize {
+        self.large_value_bytes(topic)
+    }
+
+    fn fence_of(&self, client_id: &[u8]) -> Option<u64> {
+        Replica::fence_of(self, client_id)
+    }
+
+    fn is_storage_behind(&self) -> bool {
+        Replica::is_storage_behind(self)
+    }
+}
+
+/// Commands that have one of these in common keep their order.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Tie {
+    /// The connection with this fence has sent it, or is taken over by it.
+    Connection(u64),
+    /// It has no connection, and this task has proposed it, as for the items of one request.
+    Task(Option<task::Id>),
+    /// It publishes to this topic. A client of QoS 0 may have left long before its write is applied.
+    Topic(TopicName),
+}
+
+/// The source of a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lane {
+    Light,
+    Heavy,
+}
+
+/// A command in the heavy lane.
+struct Held {
+    queued: Queued,
+    weight: usize,
+    ties: [Option<Tie>; 2],
+}
+
+/// The commands that wait to be packed.
+pub struct Lanes {
+    outlook: Box<dyn Outlook>,
+    light: VecDeque<Queued>,
+    heavy: VecDeque<Held>,
+    /// The ties of the heavy lane, with their numbers.
+    ties: BTreeMap<Tie, usize>,
+    /// Size of the commands that have gone ahead of others, less their share of the batches since.
+    overtaking_bytes: usize,
+    /// The lane of the last batch.
+    last: Lane,
+}
+
+/// The topic of a put, a delete or an event, and whether it replaces the value there.
+fn target(operation: &Operation) -> Option<(&TopicName, bool)> {
+    match operation {
+        Operation::Put(put) => Some((&put.topic, true)),
+        Operation::Delete(delete) => Some((&delete.topic, true)),
+        Operation::Event(event) => Some((&event.topic, false)),
+        Operation::Attributed(attributed) => target(&attributed.message),
+        _ => None,
+    }
+}
+
+impl Lanes {
+    pub fn new(outlook: Box<dyn Outlook>) -> Self {
+        Self {
+            outlook,
+            light: VecDeque::new(),
+            heavy: VecDeque::new(),
+            ties: BTreeMap::new(),
+            overtaking_bytes: 0,
+            last: Lane::Light,
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        self.light.len() + self.heavy.len()
+    }
+
+    pub fn push(&mut self, queued: Queued) {
+        let operation = &queued.command.operation;
+        let replaced = target(operation).filter(|(_, replaces)| *replaces);
+        let weight = operation.written_bytes() + replaced.map_or(0, |(topic, _)| self.outlook.value_bytes(topic));
+        if weight < HEAVY_BYTES_MIN && self.heavy.is_empty() {
+            return self.push_light(queued);
+        }
+        let subject = match operation {
+            Operation::Connect(connect) => self.outlook.fence_of(&connect.client_id).map(Tie::Connection),
+            _ => target(operation).map(|(topic, _)| Tie::Topic(topic.clone())),
+        };
+        let ties = [
+            Some(queued.fence().map_or(Tie::Task(queued.task), Tie::Connection)),
+            subject,
+        ];
+        if weight < HEAVY_BYTES_MIN && !ties.iter().flatten().any(|tie| self.ties.contains_key(tie)) {
+            return self.push_light(queued);
+        }
+        for tie in ties.iter().flatten() {
+            *self.ties.entry(tie.clone()).or_default() += 1;
+        }
+        self.heavy.push_back(Held { queued, weight, ties });
+    }
+
+    fn push_light(&mut self, mut queued: Queued) {
+        let has_room = self.overtaking_bytes < OVERTAKING_BYTES_MAX;
+        let Some(bytes) = queued.overtaking_bytes().filter(|_| has_room) else {
+            return self.light.push_back(queued);
+        };
+        let own = self.light.iter().rposition(|earlier| earlier.fence() == queued.fence());
+        let place = own.map_or(0, |own| own + 1);
+        if let Some(overtaken) = self.light.get(place) {
+            queued.deadline = queued.deadline.min(overtaken.deadline);
+            self.overtaking_bytes += bytes;
+        }
+        self.light.insert(place, queued);
+    }
+
+    /// Puts `returned` commands before all others. Their deadlines may become earlier, since those keep the heavy lane behind them.
+    pub fn push_first(&mut self, returned: VecDeque<Queued>) {
+        for mut queued in returned.into_iter().rev() {
+            let held = self.heavy.front().map(|held| held.queued.deadline);
+            queued.deadline = held.map_or(queued.deadline, |held| held.min(queued.deadline));
+            self.light.push_front(queued);
+        }
+    }
+
+    /// Whether the first command of the heavy lane may be packed at `now`, with `weight` in flight.
+    fn is_heavy_ready(&self, now: Instant, weight: usize) -> bool {
+        self.heavy.front().is_some_and(|held| {
+            let Queued { received, deadline, .. } = held.queued;
+            let is_patient = held.weight >= PATIENT_BYTES_MIN && now < received + (deadline - received) / 2;
+            weight < WEIGHT_IN_FLIGHT_MAX
+                && self.light.front().is_none_or(|light| light.deadline > deadline)
+                && !(is_patient && self.outlook.is_storage_behind())
+        })
+    }
+
+    /// Chooses the lane of the next batch; if both are ready, they take turns. Also returns the deadline of its first command.
+    pub fn begin_batch(&mut self, now: Instant, weight_in_flight: usize) -> Option<(Lane, Instant)> {
+        let is_heavy =
+            (self.light.is_empty() || self.last == Lane::Light) && self.is_heavy_ready(now, weight_in_flight);
+        let (lane, first) = match is_heavy {
+            true => (Lane::Heavy, &self.heavy.front()?.queued),
+            false => (Lane::Light, self.light.front()?),
+        };
+        self.last = lane;
+        self.overtaking_bytes = self.overtaking_bytes.saturating_sub(OVERTAKING_BYTES_PER_BATCH);
+        Some((lane, first.deadline))
+    }
+
+    /// The approximate size of a batch from `lane`, bytes.
+    pub fn batch_bytes(&self, lane: Lane) -> usize {
+        let light = self
+            .light
+            .iter()
+            .take(BATCH_COMMANDS_MAX)
+            .map(|queued| queued.reserved.bytes());
+        match lane {
+            Lane::Light => light.sum::<usize>().min(BATCH_BYTES_TARGET),
+            Lane::Heavy => BATCH_BYTES_TARGET,
+        }
+    }
+
+    /// The next command of `lane`, unless its deadline is after `latest` or it must wait. Adds a heavy one to `weight_in_flight`.
+    pub fn pop(&mut self, lane: Lane, now: Instant, latest: Instant, weight_in_flight: &mut usize) -> Option<Queued> {
+        if lane == Lane::Light {
+            return self.light.pop_front_if(|queued| queued.deadline <= latest);
+        }
+        let is_ready = self.is_heavy_ready(now, *weight_in_flight);
+        let held = self
+            .heavy
+            .pop_front_if(|held| is_ready && held.queued.deadline <= latest)?;
+        *weight_in_flight += held.weight;
+        Some(self.release(held))
+    }
+
+    /// A command whose deadline has passed at `now`.
+    pub fn pop_expired(&mut self, now: Instant) -> Option<Queued> {
+        self.light.pop_front_if(|queued| queued.deadline <= now).or_else(|| {
+            let held = self.heavy.pop_front_if(|held| held.queued.deadline <= now)?;
+            Some(self.release(held))
+        })
+    }
+
+    /// Removes all commands that `must_go`.
+    pub fn take_all(&mut self, must_go: impl Fn(&Queued) -> bool) -> VecDeque<Queued> {
+        let (mut taken, held): (VecDeque<_>, VecDeque<_>);
+        (taken, self.light) = std::mem::take(&mut self.light).into_iter().partition(&must_go);
+        (held, self.heavy) = std::mem::take(&mut self.heavy)
+            .into_iter()
+            .partition(|held| must_go(&held.queued));
+        taken.extend(held.into_iter().map(|held| self.release(held)));
+        taken
+    }
+
+    fn release(&mut self, Held { queued, ties, .. }: Held) -> Queued {
+        for tie in ties.into_iter().flatten() {
+            if let Entry::Occupied(mut count) = self.ties.entry(tie) {
+                match count.get() {
+                    1 => drop(count.remove()),
+                    _ => *count.get_mut() -= 1,
+                }
+            }
+        }
+        queued
+    }
+}
