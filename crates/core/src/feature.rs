@@ -46,7 +46,7 @@ pub const LEVELS: [LevelInfo; 6] = [
     LevelInfo {
         level: FeatureLevel(6),
         version: "0.5",
-        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service; users have fair shares of stored and unacknowledged messages, idempotency keys and tokens; tenants; quotas; policies of groups for a filter; limits of subscriptions and connects; messages name their user; keep rules; links to other brokers; patches that make the first value; presence by user",
+        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service; users have fair shares of stored and unacknowledged messages, idempotency keys and tokens; tenants; quotas; policies of groups for a filter; limits of subscriptions and connects; messages name their user; keep rules; links to other brokers; patches that make the first value; presence by user; large histories have partitions",
     },
 ];
 
@@ -223,6 +223,9 @@ pub const PATCHES_CREATE: FeatureLevel = FeatureLevel(6);
 
 /// The topic of presence can depend on the user, and connections of the libraries have none.
 pub const PLACES_PRESENCE: FeatureLevel = FeatureLevel(6);
+
+/// A large history stores its versions in partitions.
+pub const PARTITIONS_HISTORIES: FeatureLevel = FeatureLevel(6);
 
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,7 +12,8 @@ use std::sync::{Arc, OnceLock};
 use banyan_core::keyspace::meta::{POSITION_KEY, StatePosition};
 use banyan_core::state::{founding_id, founding_position};
 use banyan_core::store::{
-    Direction, MemoryStore, OnDamage, RangeIter, Replacement, Scrub, Store, StoreError, StoreSnapshot, WriteBatch,
+    Direction, MemoryStore, OnDamage, PartitionId, RangeIter, Replacement, Scrub, Store, StoreError, StoreSnapshot,
+    WriteBatch,
 };
 use banyan_storage::{IndexStores, StoreOpenError, Stores};
 use bytes::Bytes;
@@ -198,12 +199,18 @@ impl Store for SimStore {
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
         self.check_power()?;
+        // A crash may leave the partitions of a write without the rest.
+        let (early, batch): (WriteBatch, _) = batch
+            .into_iter()
+            .partition(|(key, _)| PartitionId::of_key(key).is_some());
         let batches = match self.bug {
             Some(bug) => bug.write(&self.store, batch),
             None => vec![batch],
         };
-        batches
+        Some(early)
+            .filter(|early| !early.is_empty())
             .into_iter()
+            .chain(batches)
             .try_for_each(|batch| self.step(Point::Checkpoint, || self.store.write(batch)))
     }
 

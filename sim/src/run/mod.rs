@@ -127,6 +127,8 @@ fn run_here(config: &RunConfig, pulse: &Pulse) -> Outcome {
     thread::enable_fault_points(&config.plan);
     bugs::plant(config.bug);
     banyan_core::state::force_interruptions(config.plan.knobs.interrupts_batches);
+    // No history of a run is large enough for partitions.
+    banyan_core::state::force_partitions(!config.plan.seed.is_multiple_of(3));
     thread::first_panic();
     let mut run = Run::new(config, trace.clone(), pulse);
     let result = catch_unwind(AssertUnwindSafe(|| run.whole()));

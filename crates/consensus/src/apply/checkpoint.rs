@@ -164,7 +164,7 @@ pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<
     // The previous one took longer than filling this layer. At a low priority, apply would soon have to wait.
     let is_late = frozen.bytes() >= shared.checkpoint_bytes.saturating_add(shared.checkpoint_bytes / 4);
     let write = move || {
-        store.write_sorted(&frozen).map_err(|error| error.to_string())?;
+        frozen.write_to(&*store).map_err(|error| error.to_string())?;
         mark.write(applied.index).map_err(|error| error.to_string())?;
         Ok::<_, String>(frozen)
     };

@@ -52,11 +52,13 @@ pub enum KeyKind {
     Secret = 0x41,
     /// Histories and their changes.
     History = 0x50,
+    /// The earlier values of large histories.
+    Partition = crate::store::PARTITION_KIND,
 }
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::Meta,
         Self::Origin,
         Self::Member,
@@ -81,6 +83,7 @@ impl KeyKind {
         Self::Sync,
         Self::Secret,
         Self::History,
+        Self::Partition,
     ];
 
     /// The kind with this byte.

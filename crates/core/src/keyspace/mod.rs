@@ -30,6 +30,7 @@
 //! | 0x40 Sync | table (u8), and its key | databases, documents, attachments | a database has them | [`sync`] |
 //! | 0x41 Secret | name of a job, sink or issuer | its credentials | it has some | [`sync`] |
 //! | 0x50 History | table (u8), and its key | definitions, changes, earlier values | a history has them | [`history`] |
+//! | 0x51 Partition | history (u64), partition (u64), topic, timestamp and position | earlier values | a large history has them | [`history`] |
 //!
 //! A *stored topic* is a topic name with `/` as 0x00; see [`topic`] for the reason. [`scan`] reads topics by filter,
 //! prefix and range; [`plan`] determines the rows that a filter must visit.

@@ -18,7 +18,10 @@ use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, StatePosition};
 use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::{FormatError, KeyKind, OriginRow};
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
-use crate::store::{Direction, FrozenLayer, Layered, SortedChanges, Store, StoreError, TakeRow, WriteBatch, batch_of};
+use crate::store::{
+    Direction, FrozenLayer, Layered, PARTITION_KIND, PartitionId, SortedChanges, Store, StoreError, TakeRow,
+    WriteBatch, batch_of,
+};
 
 /// The store does not contain a valid state. The node must not start.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -51,9 +54,20 @@ pub struct FrozenState {
     pub applied: Option<AppliedId>,
     layer: FrozenLayer,
     stale: StalePositions,
+    /// All that the state still has, in order.
+    partitions: Vec<PartitionId>,
 }
 
 impl FrozenState {
+    /// Writes it to `store`, and then drops the partitions that the state no longer has.
+    ///
+    /// # Errors
+    /// Any failure is final for the store.
+    pub fn write_to(&self, store: &dyn Store) -> Result<(), StoreError> {
+        store.write_sorted(self)?;
+        store.retain_partitions(&self.partitions)
+    }
+
     /// A copy of the changes.
     ///
     /// # Panics
@@ -70,8 +84,19 @@ impl SortedChanges for FrozenState {
         self.layer.bytes()
     }
 
+    fn partitions(&self) -> Vec<PartitionId> {
+        self.partitions.clone()
+    }
+
     fn for_each(&self, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
-        self.stale.for_each_with(&self.layer, take)
+        let is_dropped = |partition| self.partitions.binary_search(&partition).is_err();
+        self.stale.for_each_with(
+            &self.layer,
+            &mut |key, value| match PartitionId::of_key(key).is_some_and(is_dropped) {
+                true => Ok(()),
+                false => take(key, value),
+            },
+        )
     }
 }
 
@@ -92,7 +117,12 @@ impl State {
         let snapshot = base.snapshot();
         let position = match snapshot.get(&POSITION_KEY)? {
             Some(row) => StatePosition::parse(&row)?,
-            None => match snapshot.range(&[], None, Direction::Ascending).next().transpose()? {
+            // Partitions may be left of a first checkpoint that was interrupted.
+            None => match snapshot
+                .range(&[], Some(&[PARTITION_KIND]), Direction::Ascending)
+                .next()
+                .transpose()?
+            {
                 Some(_) => return Err(OpenError::NoPosition),
                 None => StatePosition::default(),
             },
@@ -141,7 +171,7 @@ impl State {
         Ok(state)
     }
 
-    /// Begins a checkpoint of the current state. The caller writes it with [`Store::write_sorted`], on any
+    /// Begins a checkpoint of the current state. The caller writes it with [`FrozenState::write_to`], on any
     /// thread, then calls [`thaw`](Self::thaw). Applying continues meanwhile.
     ///
     /// # Panics
@@ -165,6 +195,7 @@ impl State {
             applied: self.position.applied,
             layer: self.layer.freeze(),
             stale: self.recent.freeze(self.position.revision),
+            partitions: self.definitions.histories.stored_partitions(),
         }
     }
 

@@ -20,7 +20,7 @@ fn filter(text: &str) -> TopicFilter {
     text.parse().unwrap()
 }
 
-fn define(name: &str, topics: &str, skip: &[&str], keep_changes: u64) -> ChangeHistory {
+pub(super) fn define(name: &str, topics: &str, skip: &[&str], keep_changes: u64) -> ChangeHistory {
     let definition = HistoryDefinition {
         filter: filter(topics),
         skip: skip.iter().copied().map(filter).collect(),
@@ -41,7 +41,7 @@ fn list(snapshot: &StateSnapshot, text: &str, direction: Direction) -> Vec<(Topi
     rows
 }
 
-fn versions(node: &mut Harness, name: &str) -> Vec<Version> {
+pub(super) fn versions(node: &mut Harness, name: &str) -> Vec<Version> {
     let (past, current) = (node.state.snapshot().past(None).unwrap(), node.get(name));
     past.versions(
         &topic(name),
@@ -98,8 +98,9 @@ proptest! {
     fn the_past_equals_what_was_recorded(
         steps in prop::collection::vec((0..10_u8, 0..16_usize, 0..40_u64), 150),
         keep_changes in 20..200_u64,
+        partitioned_from in 0..200_usize,
     ) {
-        check_past(&steps, keep_changes, &[]);
+        check_past(&steps, keep_changes, &[], partitioned_from);
     }
 
     #[test]
@@ -108,12 +109,14 @@ proptest! {
         steps in prop::collection::vec((0..10_u8, 0..16_usize, 0..40_u64), 150),
         keep_changes in 60..200_u64,
         resets in prop::collection::vec(5..150_usize, 1..4),
+        partitioned_from in 0..200_usize,
     ) {
-        check_past(&steps, keep_changes, &resets);
+        check_past(&steps, keep_changes, &resets, partitioned_from);
     }
 
     #[test]
-    fn every_order_of_arrival_leaves_the_same_values(order in Just(vec![1, 2, 2, 3, 4, 4, 5, 5, 6]).prop_shuffle()) {
+    fn every_order_of_arrival_leaves_the_same_values(order in Just(vec![1, 2, 2, 3, 4, 4, 5, 5, 6]).prop_shuffle(), is_partitioned: bool) {
+        force_partitions(is_partitioned);
         let mut node = Harness::new();
         node.batch(&[define("h", "#", &[], 99).into()]);
         for time in order {
@@ -124,8 +127,8 @@ proptest! {
     }
 }
 
-/// Log time is ahead for the five steps before each of `resets`.
-fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64, resets: &[usize]) {
+/// Log time is ahead for the five steps before each of `resets`. Versions go to partitions from the step `partitioned_from` on.
+fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64, resets: &[usize], partitioned_from: usize) {
     let mut node = Harness::new();
     node.verifies = false;
     node.state.tombstone_bounds = TombstoneBounds {
@@ -140,6 +143,7 @@ fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64, resets: &[usize]) {
     let is_kept = |topic: &TopicName| !["a/skip", "a!"].contains(&topic.as_str());
     let (mut states, mut log) = (BTreeMap::new(), Vec::new());
     for (at, step) in steps.iter().enumerate() {
+        force_partitions(at >= partitioned_from);
         let right_us = START_US + 1_000_000 * (at as u64 + 1);
         if resets.contains(&at) {
             node.now_us = right_us - 1;

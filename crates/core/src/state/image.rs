@@ -4,7 +4,7 @@
 //! | kinds | in the image | why |
 //! |---|---|---|
 //! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt, Sync, Presence | yes | the digest includes them |
-//! | History | unless it is [left out](StateSnapshot::without_histories) | the digest includes it |
+//! | History, Partition | unless it is [left out](StateSnapshot::without_histories) | the digest includes it |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
 //! | Name | no | the new cluster [builds it](super::names) while it serves |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
@@ -34,7 +34,7 @@ use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::security::SecurityRow;
 use crate::keyspace::tombstone::tombstone_age_key;
 use crate::keyspace::{FormatError, KeyKind, OriginRow, Tombstone, TopicRecord, history};
-use crate::store::{Direction, StoreError, StoreSnapshot, WriteBatch};
+use crate::store::{StoreError, WriteBatch};
 
 /// The part of an image to which the rows of a kind belong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +71,7 @@ const fn part_of(kind: KeyKind) -> Part {
         | KeyKind::Receipt
         | KeyKind::Presence
         | KeyKind::History
+        | KeyKind::Partition
         | KeyKind::Sync => Part::Sessions,
         KeyKind::Meta | KeyKind::Name | KeyKind::Change | KeyKind::Expiry | KeyKind::TombstoneAge | KeyKind::Secret => {
             Part::Left
@@ -129,7 +130,7 @@ impl StateSnapshot {
         let after = after.unwrap_or_default();
         let (mut rows, mut bytes) = (Vec::new(), 0);
         for kind in KeyKind::ALL {
-            let (lower, upper) = kind.range();
+            let (_, upper) = kind.range();
             if upper[..] <= *after
                 || part_of(kind) == Part::Left
                 || kind == KeyKind::History && self.definitions.histories.have_no_rows()
@@ -137,10 +138,7 @@ impl StateSnapshot {
                 continue;
             }
             let in_memory = (kind == KeyKind::Origin).then(|| self.origin_rows());
-            let stored = in_memory.is_none().then(|| {
-                let lower = lower.as_slice().max(after);
-                self.store.range(lower, Some(&upper), Direction::Ascending)
-            });
+            let stored = in_memory.is_none().then(|| self.rows_of(kind, after));
             let found = in_memory.into_iter().flatten().chain(stored.into_iter().flatten());
             for row in found {
                 let (key, value) = row?;
@@ -326,7 +324,7 @@ fn validate(key: &Bytes, value: &Bytes) -> Result<(), ImageError> {
         },
         Some(KeyKind::Security) => drop(SecurityRow::parse(key, value)?),
         Some(KeyKind::Presence) => presence::validate(key, value)?,
-        Some(KeyKind::History) => history::validate(key, value)?,
+        Some(KeyKind::History | KeyKind::Partition) => history::validate(key, value)?,
         Some(KeyKind::Keep) => drop(KeepRow::parse(key, value)?),
         Some(KeyKind::Quota) => drop(QuotaRow::parse(key, value)?),
         Some(KeyKind::Defaults) => drop(parse_defaults(key, value)?),

@@ -176,6 +176,8 @@ mod image_test;
 #[cfg(test)]
 mod model_test;
 #[cfg(test)]
+mod partition_test;
+#[cfg(test)]
 mod session_model_test;
 #[cfg(test)]
 mod shared_test;
@@ -204,7 +206,9 @@ pub use self::expire::TombstoneBounds;
 pub use self::fates::{Displaced, Dropped, Fates};
 pub use self::founding::{founding_id, founding_position};
 pub use self::group::Group;
-pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, Reverted};
+pub use self::history::{
+    Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, Reverted, force_partitions,
+};
 pub use self::image::{ImageError, ImageSum, push_indexed};
 pub use self::interest::BacklogSize;
 pub use self::interruptions::{force_interruptions, is_interruption_forced};

@@ -24,7 +24,7 @@ use crate::keyspace::topic::stored_topic;
 use crate::keyspace::{KeyKind, OriginRow, Tombstone, TopicRecord, topic_key};
 use crate::position::MessagePosition;
 use crate::security::Credential;
-use crate::store::{Direction, LayeredSnapshot, SearchKey, StoreError, StoreSnapshot, TreeKey};
+use crate::store::{Direction, LayeredSnapshot, RangeIter, SearchKey, StoreError, StoreSnapshot, TreeKey};
 use crate::topic::TopicName;
 
 /// Reading the changes of this many revisions takes a few milliseconds, if they are in memory.
@@ -117,7 +117,7 @@ const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
 /// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, quotas, keep rules, views, receipts,
 /// databases, presence and histories.
-const OF_SESSIONS: [KeyKind; 15] = [
+const OF_SESSIONS: [KeyKind; 16] = [
     KeyKind::Member,
     KeyKind::Security,
     KeyKind::Defaults,
@@ -133,6 +133,7 @@ const OF_SESSIONS: [KeyKind; 15] = [
     KeyKind::Sync,
     KeyKind::Presence,
     KeyKind::History,
+    KeyKind::Partition,
 ];
 
 impl StateSnapshot {
@@ -308,13 +309,21 @@ impl StateSnapshot {
 
     fn add_rows(&self, sum: &mut u128, kinds: &[KeyKind]) -> Result<(), StoreError> {
         for kind in kinds {
-            let (lower, upper) = kind.range();
-            for row in self.store.range(&lower, Some(&upper), Direction::Ascending) {
+            for row in self.rows_of(*kind, &[]) {
                 let (key, value) = row?;
                 sum.replace_row(&key, None, Some(&value));
             }
         }
         Ok(())
+    }
+
+    /// The stored rows of `kind` from the key `lower` on.
+    pub(super) fn rows_of(&self, kind: KeyKind, lower: &[u8]) -> RangeIter<'_> {
+        let (first, upper) = kind.range();
+        match kind {
+            KeyKind::Partition => self.partition_rows(lower),
+            _ => self.store.range(lower.max(&first), Some(&upper), Direction::Ascending),
+        }
     }
 
     fn topic_rows(&self) -> Arc<dyn StoreSnapshot> {

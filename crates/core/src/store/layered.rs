@@ -54,8 +54,8 @@ const SEALED_LAYERS_MANY: usize = 16;
 /// Fewer rows are not worth a strip.
 const STRIP_ROWS_MIN: usize = 4;
 
-/// Runs are merged up to this size by default, bytes, which takes a millisecond or two.
-const MERGED_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Runs are merged up to this size by default, bytes, which takes about a millisecond.
+const MERGED_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// Numbers of hot rows.
 #[derive(Debug, Clone, Copy)]
@@ -317,13 +317,13 @@ impl<N> Layered<N> {
         if self.open_run.bytes() > 0 {
             // Each run stays more than one and a half times as large as the next, so there are few.
             let may_merge = |later, earlier| 2 * earlier <= 3 * later && later + earlier <= self.merged_bytes_max;
-            self.runs.push(std::mem::take(&mut self.open_run), may_merge);
+            self.runs.push(self.open_run.take(), may_merge);
         }
     }
 
     /// Merges all runs, so that the next checkpoint has no removal of a key that was new since the last.
     pub fn merge_runs(&mut self) {
-        self.runs.push(std::mem::take(&mut self.open_run), |_, _| true);
+        self.runs.push(self.open_run.take(), |_, _| true);
     }
 
     /// Removes `key`, whether it exists or not.

@@ -15,6 +15,7 @@ mod memory;
 mod merge;
 mod notes;
 mod ordered_row;
+mod partition;
 mod runs;
 mod scrub;
 mod sorted;
@@ -29,8 +30,9 @@ pub(crate) use self::head::{SearchKey, TreeKey};
 pub use self::hot::{hash_of_key, seed_key_hashes};
 pub use self::layered::{FrozenLayer, Layered, LayeredSnapshot};
 pub use self::memory::MemoryStore;
-pub(crate) use self::notes::Notes;
+pub use self::notes::Notes;
 pub use self::ordered_row::RowState;
+pub use self::partition::{PARTITION_KIND, PartitionId};
 pub use self::scrub::{SCRUB_STEP_BYTES, Scrub};
 pub use self::sorted::{SortedBatch, SortedChanges, TakeRow};
 pub(crate) use self::sorted::{batch_of, preloaded};
@@ -88,7 +90,8 @@ pub trait Store: Send + Sync {
     /// A snapshot of the current state. Cheap; until it is dropped, the data it shows cannot be reclaimed.
     fn snapshot(&self) -> std::sync::Arc<dyn StoreSnapshot>;
 
-    /// Writes `batch` atomically and durably: after this returns, the whole batch survives a power loss.
+    /// Writes `batch` atomically and durably: after this returns, the whole batch survives a power loss. Only the rows of
+    /// [partitions](PartitionId) may become durable earlier than the rest.
     ///
     /// # Errors
     /// Any failure is final for the store.
@@ -100,6 +103,25 @@ pub trait Store: Send + Sync {
     /// As `write`.
     fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
         self.write(batch_of(changes)?)
+    }
+
+    /// Drops all partitions but those in `kept`. Existing snapshots keep showing them.
+    ///
+    /// # Errors
+    /// As `write`.
+    fn retain_partitions(&self, kept: &[PartitionId]) -> Result<(), StoreError> {
+        let (snapshot, mut removals) = (self.snapshot(), WriteBatch::new());
+        for row in snapshot.range(&[PARTITION_KIND], None, Direction::Ascending) {
+            let (key, _) = row?;
+            if PartitionId::of_key(&key).is_some_and(|partition| !kept.contains(&partition)) {
+                removals.push((key, None));
+            }
+        }
+        if removals.is_empty() {
+            Ok(())
+        } else {
+            self.write(removals)
+        }
     }
 
     /// Starts to build a complete replacement of the contents; the current contents stay in use.

@@ -25,7 +25,7 @@ const EMPTY_SLOTS_SHARE: usize = 4;
 const TABLE_BYTES_PER_KEY: usize = 8;
 
 /// Notes by key. Every `hash` is [`hash_of_key`] of its key.
-pub(crate) struct Notes<N> {
+pub struct Notes<N> {
     parts: Vec<Part<N>>,
     bytes_max: usize,
     /// The memory that a note has outside its slot, bytes.
@@ -65,8 +65,8 @@ impl<N> Notes<N> {
         Self::weighing(bytes_max, |_| 0)
     }
 
-    /// As [`new`](Self::new), for notes that own further memory.
-    pub(crate) fn weighing(bytes_max: usize, weigh: fn(&N) -> usize) -> Self {
+    /// An empty cache that grows to about `bytes_max`, for notes that own further memory. `weigh` returns its size in bytes.
+    pub fn weighing(bytes_max: usize, weigh: fn(&N) -> usize) -> Self {
         let count = bytes_max.div_ceil(PART_BYTES).clamp(1, PARTS_MAX);
         Self {
             parts: std::iter::repeat_with(Part::new).take(count).collect(),
@@ -89,13 +89,14 @@ impl<N> Notes<N> {
         self.bytes_max / (Part::<N>::SLOT_BYTES + key_bytes)
     }
 
-    pub(crate) fn get(&self, key: &[u8], hash: u64) -> Option<&N> {
+    /// The note of `key`, if it was kept.
+    pub fn get(&self, key: &[u8], hash: u64) -> Option<&N> {
         let part = &self.parts[self.part_of(hash)];
         part.slots[part.find(key, hash)?].note.as_ref()
     }
 
     /// Replaces the note of `key`. Afterwards the cache has `note` or none, never an earlier one.
-    pub(crate) fn set(&mut self, key: &[u8], hash: u64, note: Option<N>) {
+    pub fn set(&mut self, key: &[u8], hash: u64, note: Option<N>) {
         let (at, bytes_max) = (self.part_of(hash), self.bytes_max / self.parts.len());
         let (part, weigh) = (&mut self.parts[at], self.weigh);
         self.count -= part.note_count;

@@ -14,8 +14,9 @@ use hashbrown::hash_table::Entry;
 use super::hot::hash_of_key;
 use super::ordered_row::RowState;
 
-/// An open run of this size is closed, bytes. It is sorted within the processor's cache.
-const OPEN_BYTES_MAX: usize = 256 * 1024;
+/// An open run is closed at this size in bytes, or at this number of rows. Sorting it then takes a millisecond or two.
+const OPEN_BYTES_MAX: usize = 1536 * 1024;
+const OPEN_ROWS_MAX: usize = 8 * 1024;
 /// A row begins with its [`RowState`], and the lengths of its key (u16) and its value (u32).
 const HEADER_BYTES: usize = 7;
 /// Memory of a row in addition to its header, key and value, bytes: its place in the order and in the hash table.
@@ -128,8 +129,18 @@ impl OpenRun {
         find(&self.rows, &self.table, key, hash)
     }
 
+    /// Returns its rows, and begins again. After a full run it expects another, and so need not grow.
+    pub(super) fn take(&mut self) -> Self {
+        let mut next = Self::default();
+        if self.is_full() {
+            next.rows.reserve(self.rows.len().min(OPEN_BYTES_MAX) * 9 / 8);
+            next.table = HashTable::with_capacity(self.table.len());
+        }
+        std::mem::replace(self, next)
+    }
+
     pub(super) fn is_full(&self) -> bool {
-        self.rows.len() >= OPEN_BYTES_MAX
+        self.rows.len() >= OPEN_BYTES_MAX || self.table.len() >= OPEN_ROWS_MAX
     }
 
     /// Its approximate memory, bytes.
@@ -137,7 +148,8 @@ impl OpenRun {
         self.rows.len() + self.table.len() * ROW_OVERHEAD_BYTES
     }
 
-    fn close(self) -> SortedRun {
+    fn close(mut self) -> SortedRun {
+        self.rows.shrink_to_fit();
         let keyed = |start: &u32| (RunRow::at(&self.rows, *start).key, *start);
         let mut keys: Vec<_> = self.table.iter().map(keyed).collect();
         keys.sort_unstable_by_key(|(key, _)| *key);
@@ -187,7 +199,12 @@ impl SortedRun {
 
     /// The rows with `lower <= key < upper`.
     pub(super) fn range(&self, lower: &[u8], upper: Option<&[u8]>) -> RunRange<'_> {
-        let count_below = |starts: &[u32], bound| starts.partition_point(|start| self.row(*start).key < bound);
+        // Most runs have no key near a bound.
+        let count_below = |starts: &[u32], bound| match starts {
+            [first, ..] if bound <= self.row(*first).key => 0,
+            [.., last] if self.row(*last).key < bound => starts.len(),
+            _ => starts.partition_point(|start| self.row(*start).key < bound),
+        };
         let starts = &self.starts[count_below(&self.starts, lower)..];
         let starts = starts[..upper.map_or(starts.len(), |upper| count_below(starts, upper))].iter();
         RunRange { run: self, starts }

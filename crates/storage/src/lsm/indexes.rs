@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
 use banyan_core::store::{
-    Direction, RangeIter, Replacement, Scrub, SortedBatch, Store, StoreError, StoreSnapshot, WriteBatch,
+    Direction, RangeIter, Replacement, Scrub, SortedBatch, SortedChanges, Store, StoreError, StoreSnapshot, WriteBatch,
 };
 use bytes::Bytes;
 use fjall::config::PinningPolicy;
@@ -150,6 +150,10 @@ impl Store for IndexStore {
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
+        self.write_sorted(&SortedBatch::from(batch))
+    }
+
+    fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
         let lsm = &self.0.lsm;
         if lsm.disk_space() >= LARGE_BYTES {
             self.0.smoothing.get_or_init(|| smoothing_of(lsm, FILES_SHARE));
@@ -157,7 +161,7 @@ impl Store for IndexStore {
         if lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
             lsm.major_compact().map_err(store_error)?;
         }
-        ingest::write(lsm, &SortedBatch::from(batch))?;
+        ingest::write(lsm, changes)?;
         let removals = compaction::removal_count(lsm);
         if removals >= REMOVALS_MIN && removals * ROWS_PER_REMOVAL >= lsm.approximate_len() as u64 {
             lsm.major_compact().map_err(store_error)?;

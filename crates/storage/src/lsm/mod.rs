@@ -4,7 +4,7 @@
 //! Raft log is the only write-ahead log. Data that the store loses in a crash is rebuilt from it, because the log is
 //! purged only up to a checkpoint whose sync has returned.
 //!
-//! The contents are in the fjall keyspace (here: *lsm*) `state-N`. The lsm `store` contains the current N under the key
+//! The contents are in the fjall keyspace (here: *lsm*) `state-N`, except their partitions. The lsm `store` contains the current N under the key
 //! `current`. A replacement (an installed snapshot) is loaded into `state-N+1` and becomes current by one synced write
 //! of `current`. The former contents are removed when their last snapshot is dropped, or by the first write after a
 //! restart.
@@ -19,24 +19,28 @@ mod ingest;
 mod journal_format;
 mod journals;
 mod leftovers;
+mod partitions;
+mod replacement;
 mod scrub;
 mod smoothing;
 mod snapshot;
 mod torn;
 mod workers;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::store::{
-    OnDamage, Replacement, Scrub, SortedBatch, SortedChanges, Store, StoreError, StoreSnapshot, WriteBatch,
+    OnDamage, PartitionId, Replacement, Scrub, SortedBatch, SortedChanges, Store, StoreError, StoreSnapshot, WriteBatch,
 };
 use banyan_runtime::blocking;
 use bytes::Bytes;
 use fjall::compaction::Leveled;
 use fjall::config::CompressionPolicy;
 use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use lsm_tree::AbstractTree;
 use parking_lot::{Mutex, RwLock};
 use rustix::process::{Resource, getrlimit};
 use tokio::time::Instant;
@@ -45,6 +49,8 @@ use self::compaction::Compaction;
 use self::error::{DamageReport, opening_error, store_error};
 pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
+use self::partitions::{ContentsSnapshot, Diverted, Partitions, lsm_of, partition_named};
+use self::replacement::LsmReplacement;
 use self::scrub::FindLsm;
 use self::smoothing::Smoothing;
 use self::snapshot::LsmSnapshot;
@@ -52,11 +58,6 @@ use crate::{StoreOpenError, Stores};
 
 const CURRENT_KEY: &[u8] = b"current";
 const STORE_LSM: &str = "store";
-/// Smallest and largest size of each file that a replacement is written to, in bytes. The files are small enough that
-/// the log's syncs hardly wait for theirs, and large enough that a large state does not have too many of them.
-const LOAD_FILE_BYTES: (usize, usize) = (4 * 1024 * 1024, 64 * 1024 * 1024);
-/// The next file has this fraction of the size loaded so far, within [`LOAD_FILE_BYTES`].
-const LOAD_FILE_SHARE: usize = 64;
 /// Number of new tables that start a compaction. Each has keys from all over the state, so a compaction rewrites the whole level below;
 /// on the other hand, a range reads all new tables. The sizes of the levels are multiples of it.
 const TABLES_PER_COMPACTION: u8 = 12;
@@ -74,24 +75,32 @@ pub struct LsmStore {
     /// only read, `current` may not be on disk yet ([`rewrite_journals`]).
     abandoned: Mutex<Vec<Keyspace>>,
     /// Earlier snapshots that may still be read. They are dropped here, so that no reader has to delete their tables.
-    retired: Mutex<Vec<Arc<LsmSnapshot>>>,
+    retired: Mutex<Vec<Arc<ContentsSnapshot>>>,
 }
 
 #[derive(Clone)]
 struct Current {
     generation: u64,
     lsm: Keyspace,
+    partitions: Arc<Partitions>,
     /// Renewed by each write.
-    snapshot: Arc<LsmSnapshot>,
+    snapshot: Arc<ContentsSnapshot>,
     compaction: Arc<Compaction>,
     _smoothing: Arc<Smoothing>,
 }
 
 impl Current {
-    fn new(database: &Database, generation: u64, lsm: Keyspace, damage: &DamageReport) -> Self {
+    fn new(
+        database: &Database,
+        generation: u64,
+        lsm: Keyspace,
+        partitions: Arc<Partitions>,
+        damage: &DamageReport,
+    ) -> Self {
         Self {
             generation,
-            snapshot: snapshot_of(database, &lsm, damage),
+            snapshot: snapshot_of(database, &lsm, &partitions, damage),
+            partitions,
             compaction: Arc::new(Compaction::new(lsm.clone())),
             _smoothing: Arc::new(smoothing_of(&lsm, FILES_SHARE)),
             lsm,
@@ -99,10 +108,16 @@ impl Current {
     }
 }
 
-fn snapshot_of(database: &Database, lsm: &Keyspace, damage: &DamageReport) -> Arc<LsmSnapshot> {
+fn snapshot_of(
+    database: &Database,
+    lsm: &Keyspace,
+    partitions: &Partitions,
+    damage: &DamageReport,
+) -> Arc<ContentsSnapshot> {
     // Tables that fit are cached soon after the start, when all rows are read to check their digest.
     let cached_bytes = database.cache_capacity().min(CACHED_BYTES_MAX);
-    Arc::new(LsmSnapshot::new(database, lsm, cached_bytes).reporting_to(damage))
+    let main = LsmSnapshot::new(database, lsm, cached_bytes).reporting_to(damage);
+    Arc::new(ContentsSnapshot::new(main, partitions, damage))
 }
 
 impl LsmStore {
@@ -136,18 +151,22 @@ impl LsmStore {
                     .map_err(|_| StoreOpenError::Damaged("the name of the current contents is invalid".to_owned()))?,
             ),
         };
-        let current = state_name(generation);
         let mut names = database.list_keyspace_names();
-        names.retain(|name| name.as_ref() != STORE_LSM && name.as_ref() != current.as_str());
+        names.retain(|name| name.as_ref() != STORE_LSM && !is_of_contents(name, generation));
         let abandoned = names
             .iter()
             .map(|name| database.keyspace(name, KeyspaceCreateOptions::default))
             .collect::<Result<_, _>>()
             .map_err(open_error)?;
-        let lsm = database.keyspace(&current, state_options).map_err(open_error)?;
+        let lsm = database
+            .keyspace(&state_name(generation), state_options)
+            .map_err(open_error)?;
+        let partitions = Arc::new(Partitions::open(&database, generation).map_err(open_error)?);
         let damage = DamageReport::default();
         Ok(Self {
-            current: Arc::new(RwLock::new(Current::new(&database, generation, lsm, &damage))),
+            current: Arc::new(RwLock::new(Current::new(
+                &database, generation, lsm, partitions, &damage,
+            ))),
             directory: directory.to_owned(),
             damage,
             database,
@@ -167,8 +186,8 @@ impl LsmStore {
 
     /// Replaces the snapshot of `contents`, which must not be written meanwhile.
     fn renew_snapshot(&self, contents: Current) {
-        let snapshot = snapshot_of(&self.database, &contents.lsm, &self.damage);
-        let seqno = snapshot.seqno();
+        let snapshot = snapshot_of(&self.database, &contents.lsm, &contents.partitions, &self.damage);
+        let seqno = snapshot.main.seqno();
         let mut current = self.current.write();
         // A write that was given up after a failure may end after a replacement.
         if current.generation == contents.generation {
@@ -176,7 +195,9 @@ impl LsmStore {
         }
         drop(current);
         self.retired.lock().push(contents.snapshot);
-        ingest::delete_replaced_tables(&contents.lsm, seqno);
+        for lsm in contents.partitions.all().values().chain([&contents.lsm]) {
+            ingest::delete_replaced_tables(lsm, seqno);
+        }
         self.drop_unread_snapshots();
     }
 
@@ -187,11 +208,15 @@ impl LsmStore {
     fn compact_at(&self, now: Instant) -> Result<bool, StoreError> {
         self.drop_unread_snapshots();
         let Current {
-            compaction, snapshot, ..
+            compaction,
+            partitions,
+            snapshot,
+            ..
         } = self.current.read().clone();
-        let seqno = snapshot.seqno();
+        let seqno = snapshot.main.seqno();
         drop(snapshot);
-        compaction.step(seqno, now).map_err(|error| self.damage.pass(error))
+        let step = || Ok(partitions.compact(seqno)? | compaction.step(seqno, now)?);
+        step().map_err(|error| self.damage.pass(error))
     }
 
     #[cfg(test)]
@@ -199,9 +224,15 @@ impl LsmStore {
         self.current.read().lsm.clone()
     }
 
-    fn write_to_journal(&self, lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), StoreError> {
+    fn write_to_journal(
+        &self,
+        main: &Keyspace,
+        partitions: &BTreeMap<PartitionId, Keyspace>,
+        changes: &dyn SortedChanges,
+    ) -> Result<(), StoreError> {
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
         changes.for_each(&mut |key, value| {
+            let lsm = lsm_of(partitions, key).map_or(main, |(_, lsm)| lsm);
             match value {
                 Some(value) => batch.insert(lsm, key, value),
                 None => batch.remove(lsm, key),
@@ -263,6 +294,11 @@ fn state_name(generation: u64) -> String {
     format!("state-{generation}")
 }
 
+/// Whether the lsm `name` has some of the contents `generation`.
+fn is_of_contents(name: &str, generation: u64) -> bool {
+    name == state_name(generation) || partition_named(name, generation).is_some()
+}
+
 impl Store for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.snapshot().get(key)
@@ -279,15 +315,37 @@ impl Store for LsmStore {
     fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
         self.remove_abandoned()?;
         let contents = self.current.read().clone();
-        let Current { lsm, compaction, .. } = &contents;
+        let Current {
+            lsm,
+            partitions,
+            compaction,
+            ..
+        } = &contents;
         let is_ingested = !ingest::wait_for_room(lsm)
             || ingest::is_worthwhile(&self.database, lsm, changes, !compaction.is_exclusive());
+        let has_flushed = lsm.tree.active_memtable().is_empty();
+        let lsms = &partitions.prepare(changes, has_flushed).map_err(store_error)?;
         let written = compaction.observe(changes, &*contents.snapshot, |changes| match is_ingested {
-            true => ingest::write(lsm, changes),
-            false => self.write_to_journal(lsm, changes),
+            true => ingest::write(
+                lsm,
+                &Diverted {
+                    changes,
+                    partitions,
+                    lsms,
+                },
+            ),
+            false => self.write_to_journal(lsm, lsms, changes),
         });
         written.map_err(|error| self.damage.pass(error))?;
         self.renew_snapshot(contents);
+        Ok(())
+    }
+
+    fn retain_partitions(&self, kept: &[PartitionId]) -> Result<(), StoreError> {
+        let contents = self.current.read().clone();
+        if contents.partitions.retain(kept).map_err(store_error)? {
+            self.renew_snapshot(contents);
+        }
         Ok(())
     }
 
@@ -306,7 +364,7 @@ impl Store for LsmStore {
 
     fn refresh(&self) -> bool {
         let contents = self.current.read().clone();
-        let is_outdated = contents.snapshot.is_outdated(&contents.lsm);
+        let is_outdated = contents.snapshot.is_outdated();
         if is_outdated {
             self.renew_snapshot(contents);
         }
@@ -322,16 +380,22 @@ impl Store for LsmStore {
     }
 
     fn files(&self) -> Vec<PathBuf> {
-        let lsm = self.current.read().lsm.clone();
-        snapshot::files(&lsm)
+        let Current { lsm, partitions, .. } = self.current.read().clone();
+        let lsms = std::iter::once(lsm).chain(partitions.all().into_values());
+        lsms.flat_map(|lsm| snapshot::files(&lsm)).collect()
     }
 
     fn scrub(&self) -> Scrub {
         let (current, store, damage) = (Arc::clone(&self.current), self.store.clone(), self.damage.clone());
-        let lsms: [FindLsm; 2] = [
+        let mut lsms: Vec<FindLsm> = vec![
             Arc::new(move || Some(current.read().lsm.clone())),
             Arc::new(move || Some(store.clone())),
         ];
+        let partitions = self.current.read().partitions.all();
+        for id in partitions.into_keys() {
+            let current = Arc::clone(&self.current);
+            lsms.push(Arc::new(move || current.read().partitions.existing(id)));
+        }
         let journals = scrub::of_journals(&self.database, &self.directory);
         let all = Scrub::of_all(lsms.iter().map(scrub::of_lsm).chain([journals]));
         Scrub::new(all.bytes, all.map(move |step| step.map_err(|error| damage.pass(error))))
@@ -343,29 +407,7 @@ impl Store for LsmStore {
 
     fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {
         self.remove_abandoned()?;
-        // An interrupted transfer may have left data under the next number, so it is cleared first.
-        let generation = self.current.read().generation + 1;
-        let name = state_name(generation);
-        if self.database.keyspace_exists(&name) {
-            let abandoned = self
-                .database
-                .keyspace(&name, KeyspaceCreateOptions::default)
-                .map_err(store_error)?;
-            self.database.delete_keyspace(abandoned).map_err(store_error)?;
-        }
-        let lsm = self.database.keyspace(&name, state_options).map_err(store_error)?;
-        Ok(Box::new(LsmReplacement {
-            database: self.database.clone(),
-            damage: self.damage.clone(),
-            store: self.store.clone(),
-            current: Arc::clone(&self.current),
-            generation,
-            lsm,
-            last_key: None,
-            pending: Vec::new(),
-            pending_bytes: 0,
-            loaded_bytes: 0,
-        }))
+        Ok(Box::new(LsmReplacement::begin(self).map_err(store_error)?))
     }
 
     fn failure(&self) -> Option<StoreError> {
@@ -378,76 +420,11 @@ impl Store for LsmStore {
     }
 }
 
-struct LsmReplacement {
-    database: Database,
-    damage: DamageReport,
-    store: Keyspace,
-    current: Arc<RwLock<Current>>,
-    generation: u64,
-    lsm: Keyspace,
-    last_key: Option<Bytes>,
-    pending: Vec<(Bytes, Bytes)>,
-    pending_bytes: usize,
-    loaded_bytes: usize,
-}
-
-impl LsmReplacement {
-    /// Writes the pending rows to a sorted, synced file, bypassing journal and memtable, so that they are written only
-    /// once.
-    fn flush(&mut self) -> Result<(), StoreError> {
-        let load = |pending: &mut Vec<(Bytes, Bytes)>| {
-            let mut ingestion = self.lsm.start_ingestion()?;
-            for (key, value) in pending.drain(..) {
-                ingestion.write(&key[..], &value[..])?;
-            }
-            ingestion.finish()
-        };
-        load(&mut self.pending).map_err(store_error)?;
-        self.loaded_bytes += std::mem::take(&mut self.pending_bytes);
-        Ok(())
-    }
-}
-
-impl Replacement for LsmReplacement {
-    fn push(&mut self, key: Bytes, value: Bytes) -> Result<(), StoreError> {
-        if self.last_key.as_ref().is_some_and(|last| *last >= key) {
-            return Err(StoreError(
-                "the keys of a replacement are not in increasing order".to_owned(),
-            ));
-        }
-        self.last_key = Some(key.clone());
-        self.pending_bytes += key.len() + value.len();
-        self.pending.push((key, value));
-        let (fewest, most) = LOAD_FILE_BYTES;
-        if self.pending_bytes >= (self.loaded_bytes / LOAD_FILE_SHARE).clamp(fewest, most) {
-            self.flush()?;
-        }
-        Ok(())
-    }
-
-    fn install(mut self: Box<Self>) -> Result<(), StoreError> {
-        self.flush()?;
-        let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
-        batch.insert(&self.store, CURRENT_KEY, self.generation.to_be_bytes().to_vec());
-        batch.commit().map_err(store_error)?;
-        let next = Current::new(&self.database, self.generation, self.lsm.clone(), &self.damage);
-        let former = {
-            let mut current = self.current.write();
-            assert!(
-                current.generation < self.generation,
-                "a newer replacement was installed already"
-            );
-            std::mem::replace(&mut *current, next)
-        };
-        // The files are deleted when the last snapshot of them is dropped.
-        self.database.delete_keyspace(former.lsm).map_err(store_error)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use banyan_core::store::Direction;
 
+    use super::replacement::LOAD_FILE_BYTES;
     use super::*;
 
     fn pairs(snapshot: &dyn StoreSnapshot, direction: Direction) -> Vec<(Bytes, Bytes)> {

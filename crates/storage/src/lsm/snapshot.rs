@@ -39,7 +39,7 @@ pub(super) struct LsmSnapshot {
     damage: DamageReport,
     /// Dropped after the closures, so that fjall knows of this reader until they have released their tables.
     snapshot: Snapshot,
-    _lsm: Keyspace,
+    lsm: Keyspace,
 }
 
 impl LsmSnapshot {
@@ -66,7 +66,7 @@ impl LsmSnapshot {
             damage: DamageReport::default(),
             snapshot,
             version_id,
-            _lsm: lsm.clone(),
+            lsm: lsm.clone(),
         }
     }
 
@@ -81,9 +81,9 @@ impl LsmSnapshot {
         self.snapshot.seqno()
     }
 
-    /// Whether `lsm` has other tables now. May wait for compaction.
-    pub(super) fn is_outdated(&self, lsm: &Keyspace) -> bool {
-        lsm.tree.current_version().id() != self.version_id
+    /// Whether its lsm has other tables now. May wait for compaction.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.lsm.tree.current_version().id() != self.version_id
     }
 
     /// The size of its tables.

@@ -1,10 +1,12 @@
 //! Histories in the snapshots between nodes, and in backups.
 
+use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::Cluster;
+use banyan_testing::packets::state;
 use banyan_testing::wait;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{TIMEOUT, assert_refused, get, restored, run, start, write};
+use super::{TIMEOUT, assert_refused, column, get, restored, run, start, write};
 
 #[test]
 fn snapshots_and_backups_contain_the_history() {
@@ -43,4 +45,51 @@ fn snapshots_and_backups_contain_the_history() {
         assert_eq!(run(&bare, "get plant/a")["payload"], "3");
         assert_eq!(run(&bare, "history list")["items"], json!([]));
     }
+}
+
+/// Beyond 32 MiB, a history has partitions, which are files of their own.
+#[test]
+fn a_large_history_survives_a_kill_a_snapshot_and_a_restore() {
+    let settings = [
+        ("log_segment_bytes", "1 MiB"),
+        ("log_keep_bytes", "0"),
+        ("write_timeout_ms", "60000"),
+    ];
+    let cluster = start(3, &settings);
+    assert!(cluster.stop(2).success());
+    let mut client = Client::connect_soon(cluster.mqtt(cluster.wait_for_leader()), &ConnectOptions::v5("writer"));
+    for round in 0..80 {
+        client.put(state("plant/bulk", vec![b'v'; 1 << 20]));
+        client.write("plant/a", &round.to_string());
+    }
+    cluster.kill(0);
+    cluster.start_node(0);
+    cluster.start_node(2);
+    wait::until("a trimmed history", TIMEOUT, || {
+        (run(&cluster, "history list")["items"][0]["bytes"].as_u64()? <= 50 << 20).then_some(())
+    });
+    let digest = cluster.wait_until_equal().remove(2).digest;
+    let values = |cluster: &Cluster, node| column(&get(cluster, node, "/v1/history?topic=plant/a"), "json");
+    let kept = values(&cluster, 0);
+    let first = kept[0].as_u64().unwrap();
+    assert!(
+        (25..35).contains(&first) && kept == Value::from_iter(first..80),
+        "{kept}"
+    );
+    let (new, saved) = restored(&cluster, "", "");
+    assert_eq!(
+        (saved, values(&cluster, 2), values(&new, 0)),
+        (json!(digest), kept.clone(), kept)
+    );
+
+    let lsm_count = || {
+        std::fs::read_dir(new.data_dir(0).join("state/keyspaces"))
+            .unwrap()
+            .count()
+    };
+    assert!(lsm_count() >= 3 + 7, "{}", lsm_count());
+    run(&new, "history delete plant --yes");
+    wait::until("the end of the partitions", TIMEOUT, || {
+        (lsm_count() == 3).then_some(())
+    });
 }

@@ -34,7 +34,7 @@ pub struct JournalChange {
     pub replaced: Option<Stamp>,
     /// Size of the rows of these versions.
     pub version_bytes: u32,
-    /// Their share of the digest.
+    /// Their share of the digest; 0 if they are in a partition, which has its own.
     pub version_digest: u128,
 }
 
@@ -42,9 +42,10 @@ impl JournalChange {
     /// Its size in a page, without the topic and the replaced stamp.
     pub const FIXED_BYTES: usize = 44;
 
-    /// The stamps of the versions that it has stored.
-    pub fn versions(&self) -> impl Iterator<Item = Stamp> {
-        self.replaced.into_iter().chain(self.is_stored.then_some(self.stamp))
+    /// The stamps of the versions that it has stored in the table `past`.
+    pub fn own_rows(&self) -> impl Iterator<Item = Stamp> {
+        let versions = self.replaced.into_iter().chain(self.is_stored.then_some(self.stamp));
+        versions.filter(|_| self.version_digest != 0)
     }
 
     /// The size that it adds to its history.

@@ -6,13 +6,17 @@
 //! | 0x02 journal | id u64, revision u64, ordinal u32 | a page of [`JournalChange`]s | `journal` |
 //! | 0x03 past | topic with `/` as 0x01, 0x00, [`Stamp`] | [`Version`]: a replaced value, a late value or a deletion | `past` |
 //!
+//! From feature level 6 on, a large history stores its versions in [`Partitions`] instead of that last table.
+//!
 //! ```text
 //! history  version 1 u8 | name | definition | id u64 | revision u64 | deleted u8 | trimmed position | horizon_us u64 | oldest_us u64
 //!          | changes u64 | bytes u64 | digest u128 | bound u8 | (from position | through u64)? | (after u64 | through u64)*
-//!          and only after a reset of the time: | unordered_through u64 | (revision u64 | time_us u64)*
+//!          and only after a reset of the time, or with partitions: | unordered_through u64 | (revision u64 | time_us u64)*
+//!          and only once it has had a partition: | partitions
 //! ```
 
 mod journal;
+mod partition;
 mod past;
 
 use std::sync::Arc;
@@ -20,12 +24,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 pub use self::journal::{JournalChange, encode_page, journal_range, parse_page};
-pub use self::past::{Stamp, Version, VersionContent, past_bound, past_key, topic_key_of_past};
+pub use self::partition::{Partition, PartitionCopy, Partitions, partition_key, past_of_partition_key};
+pub use self::past::{Stamp, Version, VersionContent, past_bound, past_key, stored_at, topic_key_of_past};
 use super::group::RevisionGap;
 use super::record::read_versioned;
 use super::{FormatError, KeyKind};
 use crate::command::HistoryDefinition;
 use crate::position::MessagePosition;
+use crate::store::PartitionId;
 use crate::wire::{put_count, put_field, put_numbers, put_option, put_position};
 
 const VERSION: u8 = 1;
@@ -59,7 +65,7 @@ pub struct History {
     pub changes: u64,
     /// Size of those, and of their versions.
     pub bytes: u64,
-    /// Their share of the digest, so that a backup can leave them out.
+    /// The share of those and of its partitions in the digest, so that a backup can leave them out.
     pub digest: u128,
     /// The bound that has last moved the horizon.
     pub limited_by: Option<HistoryBound>,
@@ -71,6 +77,8 @@ pub struct History {
     pub unordered_through: u64,
     /// The resets of log time since the horizon: the last revision before each, and the new time.
     pub time_resets: Vec<(u64, u64)>,
+    /// Its partitions.
+    pub partitions: Partitions,
 }
 
 /// A bound of a history.
@@ -115,6 +123,12 @@ impl History {
             .fold(change.committed_at_us, u64::min)
     }
 
+    /// The partitions that have its versions, the oldest first.
+    pub fn partition_ids(&self) -> impl Iterator<Item = PartitionId> {
+        let list = self.partitions.list.iter();
+        list.map(|partition| PartitionId::new(self.id, partition.number))
+    }
+
     /// Its key.
     #[must_use]
     pub fn key(&self) -> Bytes {
@@ -124,7 +138,8 @@ impl History {
     /// The stored form.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let out = &mut vec![VERSION];
+        let out = &mut Vec::with_capacity(1024);
+        out.push(VERSION);
         put_field(out, self.name.as_bytes());
         self.definition.encode(out);
         put_numbers(out, &[self.id, self.revision]);
@@ -141,12 +156,16 @@ impl History {
         self.gaps
             .iter()
             .for_each(|gap| put_numbers(out, &[gap.after, gap.through]));
-        if self.unordered_through > 0 {
+        let has_partitions = self.partitions.next_number > 0;
+        if self.unordered_through > 0 || has_partitions {
             put_numbers(out, &[self.unordered_through]);
             put_count(out, self.time_resets.len());
             self.time_resets
                 .iter()
                 .for_each(|&(revision, time_us)| put_numbers(out, &[revision, time_us]));
+        }
+        if has_partitions {
+            self.partitions.encode(out);
         }
         Bytes::copy_from_slice(out)
     }
@@ -183,17 +202,21 @@ impl History {
                 })?,
                 unordered_through: 0,
                 time_resets: Vec::new(),
+                partitions: Partitions::default(),
             };
             if !reader.is_at_end() {
                 history.unordered_through = reader.u64()?;
                 history.time_resets = reader.list(|reader| Ok((reader.u64()?, reader.u64()?)))?;
+            }
+            if !reader.is_at_end() {
+                history.partitions = Partitions::decode(reader)?;
             }
             Ok(history)
         })
     }
 }
 
-/// Checks a row of any table.
+/// Checks a row of any table, or of a partition.
 ///
 /// # Errors
 /// It is malformed.
@@ -202,6 +225,7 @@ pub fn validate(key: &Bytes, value: &Bytes) -> Result<(), FormatError> {
         Some(&DEFINITIONS) => History::parse(value).map(drop),
         Some(&JOURNAL) => parse_page(key, value).map(drop),
         Some(&PAST) => Version::parse(key, value).map(drop),
+        _ if PartitionId::of_key(key).is_some() => Version::parse(key, value).map(drop),
         _ => Err(FormatError::new("history", "has an unknown table")),
     }
 }

@@ -131,6 +131,22 @@ pub fn topic_key_of_past(key: &[u8]) -> impl Iterator<Item = u8> {
     )
 }
 
+/// [`Version::stored_at`] of a row, without parsing the rest; 0 if it is malformed.
+#[must_use]
+pub fn stored_at(key: &[u8], value: &[u8]) -> u64 {
+    const POSITION_BYTES: usize = 12;
+    let number = |bytes: Option<&[u8]>| {
+        bytes
+            .and_then(<[u8]>::first_chunk)
+            .copied()
+            .map_or(0, u64::from_be_bytes)
+    };
+    match number(value.get(1..)) {
+        0 => number(key.get(key.len().saturating_sub(POSITION_BYTES)..)),
+        replaced_by => replaced_by,
+    }
+}
+
 impl Version {
     /// A value that is not replaced yet.
     #[must_use]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::gap_memo::GapMemo;
-use super::past::{HistoryError, Past, stored_versions};
+use super::past::{HistoryError, Past};
 use crate::keyspace::history::{Stamp, Version, past_bound, topic_key_of_past};
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::plan::{FilterPlan, STEPS_BEFORE_SEEK};
@@ -128,17 +128,15 @@ impl AsOf {
     /// Searches from the ceiling down, and then up. The timestamps of replaced values grow with their revisions, unless a tombstone
     /// between them was dropped, or log time was set back.
     fn seek(&self, topic: &TopicName) -> Result<Option<Version>, StoreError> {
-        let Some(ceiling) = self.ceiling else { return Ok(None) };
-        let snapshot = &self.past.snapshot;
-        let is_ordered = self
-            .past
-            .history_of(topic)
-            .is_none_or(|history| history.unordered_through < history.horizon());
+        let Some((ceiling, history)) = self.ceiling.zip(self.past.history_of(topic)) else {
+            return Ok(None);
+        };
+        let (snapshot, is_ordered) = (&self.past.snapshot, history.unordered_through < history.horizon());
         for (stamps, direction) in [
             (Stamp::default()..ceiling, Direction::Descending),
             (ceiling..Stamp::END, Direction::Ascending),
         ] {
-            for version in stored_versions(&snapshot.store, topic, stamps, direction) {
+            for version in snapshot.versions().of_topic(history, topic, stamps, direction) {
                 let version = version?;
                 if self.held(&version) {
                     return Ok(Some(version));
@@ -157,12 +155,14 @@ impl AsOf {
 
     fn versions(&self, lower: &[u8], upper: &[u8], direction: Direction) -> Peekable<RangeIter<'_>> {
         let rows: RangeIter<'_> = match lower < upper {
-            true => self.versions.range(
-                &self.past.snapshot.store,
-                &past_bound(lower),
-                &past_bound(upper),
-                direction,
-            ),
+            true => self
+                .versions
+                .range(&past_bound(lower), &past_bound(upper), direction, |bounds| {
+                    self.past
+                        .snapshot
+                        .versions()
+                        .range(&self.past.histories, bounds, direction)
+                }),
             false => Box::new(std::iter::empty()),
         };
         rows.peekable()
@@ -193,7 +193,9 @@ impl StoreSnapshot for AsOf {
                 view: self,
                 records: self
                     .records
-                    .range(&self.past.snapshot.store, &lower, &upper, direction)
+                    .range(&lower, &upper, direction, |(from, to)| {
+                        self.past.snapshot.store.range(from, Some(to), direction)
+                    })
                     .peekable(),
                 versions: self.versions(&lower, &upper, direction),
                 lower,

@@ -5,20 +5,20 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use crate::store::{Direction, RangeIter, StoreSnapshot};
+use crate::store::{Direction, RangeIter};
 
 /// The keys that the last range has passed before its first row: no row has `lower <= key < upper`.
 #[derive(Default)]
 pub(super) struct GapMemo(Mutex<(Vec<u8>, Vec<u8>)>);
 
 impl GapMemo {
-    /// As [`StoreSnapshot::range`]. `store` must be the same in each call.
+    /// The rows with `lower <= key < upper`. `read` returns those within two such bounds, from the same snapshot in each call.
     pub(super) fn range<'a>(
         &self,
-        store: &'a dyn StoreSnapshot,
         lower: &[u8],
         upper: &[u8],
         direction: Direction,
+        read: impl FnOnce((&[u8], &[u8])) -> RangeIter<'a>,
     ) -> RangeIter<'a> {
         let gap = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (start, end) = gap().clone();
@@ -30,7 +30,7 @@ impl GapMemo {
         if from >= to {
             return Box::new(std::iter::empty());
         }
-        let mut rows = store.range(from, Some(to), direction).peekable();
+        let mut rows = read((from, to)).peekable();
         *gap() = match (rows.peek(), direction) {
             (None, _) => (lower.to_vec(), upper.to_vec()),
             (Some(Ok((first, _))), Direction::Ascending) => (lower.to_vec(), first.to_vec()),

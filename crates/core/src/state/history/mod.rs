@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //! - At most one history covers a topic.
-//! - A version exists as long as the journal has the change that has stored it.
+//! - A version exists as long as the journal has the change that has stored it; in a partition, as long as it has any change of that.
 //! - A version is *visible* if that change is after the horizon of the history that covers its topic now. So the rows of a deleted
 //!   history are hidden at once, also from its successor.
 //!
@@ -15,28 +15,33 @@
 //! | `record` | changes and late values |
 //! | `author` | their users |
 //! | `trim` | dropping them |
+//! | `partition` | the versions of large histories |
 //! | `revert` | writing earlier values |
-//! | `past` | reading versions and journals |
+//! | `versions` | reading versions wherever they are stored |
+//! | `past` | the visible versions, and journals |
 //! | `as_of`, `gap_memo` | the topics at an earlier revision |
 
 mod as_of;
 mod author;
 mod gap_memo;
+mod partition;
 mod past;
 mod record;
 mod revert;
 mod trim;
+mod versions;
 
 use std::sync::Arc;
 
 pub(super) use self::author::{Author, deleted_by};
+pub use self::partition::force_partitions;
 pub use self::past::{HistoryError, Horizon, JournalEntry, Past};
 pub use self::revert::Reverted;
 use super::digest::RowSum;
 use super::{ApplyError, OpenError, Outcome, State, StateSnapshot};
 use crate::command::{ChangeHistory, HistoryDefinition};
 use crate::keyspace::group::RevisionGap;
-use crate::keyspace::history::{HISTORIES_RANGE, History};
+use crate::keyspace::history::{HISTORIES_RANGE, History, Partitions};
 use crate::limits::{HISTORIES_MAX, HISTORY_SKIPS_MAX};
 use crate::position::MessagePosition;
 use crate::security::{is_covered, meet};
@@ -97,8 +102,12 @@ impl Histories {
         Arc::make_mut(&mut self.0)
     }
 
+    /// Records that the state was restored, which has left out the unfinished copies of partitions.
     pub(super) fn skip_revisions(&mut self, gap: RevisionGap) {
-        self.change().iter_mut().for_each(|history| history.gaps.push(gap));
+        for history in self.change() {
+            history.gaps.push(gap);
+            history.partitions.copy = None;
+        }
     }
 
     /// Records that log time was set back to `time_us` after `revision`.
@@ -108,6 +117,9 @@ impl Histories {
             history.oldest_us = history.oldest_us.min(time_us);
             history.unordered_through = revision;
             history.time_resets.push((revision, time_us));
+            for partition in &mut history.partitions.list {
+                partition.since_us = partition.since_us.min(time_us);
+            }
         }
     }
 
@@ -177,6 +189,7 @@ impl State {
             (Some(history), Some(new)) => {
                 if new.skip != history.definition.skip {
                     history.unswept = Some((history.trimmed_through, revision));
+                    history.begin_sweep();
                 }
                 (history.definition, history.revision) = (new.into(), revision);
             }
@@ -199,6 +212,7 @@ impl State {
             return Ok(());
         }
         self.trim_overflows()?;
+        (0..self.definitions.histories.0.len()).for_each(|at| self.drop_partitions(at));
         let (before, after) = (
             std::mem::take(&mut self.stored_histories),
             self.definitions.histories.clone(),
@@ -236,6 +250,7 @@ fn new_history(name: &str, definition: HistoryDefinition, revision: u64, now_us:
         gaps: Vec::new(),
         unordered_through: 0,
         time_resets: Vec::new(),
+        partitions: Partitions::default(),
     }
 }
 

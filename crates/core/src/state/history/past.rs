@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::keyspace::TopicRecord;
-use crate::keyspace::history::{History, JournalChange, Stamp, Version, journal_range, parse_page, past_key};
+use crate::keyspace::history::{History, JournalChange, Stamp, Version, journal_range, parse_page};
 use crate::position::MessagePosition;
 use crate::security::{is_covered, meet};
 use crate::state::StateSnapshot;
@@ -100,25 +100,6 @@ fn have_all(histories: &[History], filter: &TopicFilter) -> bool {
             .filter_map(|skipped| meet(skipped, filter))
             .all(|part| have_all(histories, &part))
     })
-}
-
-/// The rows of `topic` within `stamps`, visible or not.
-pub(super) fn stored_versions<'a>(
-    store: &'a dyn StoreSnapshot,
-    topic: &TopicName,
-    stamps: Range<Stamp>,
-    direction: Direction,
-) -> impl Iterator<Item = Result<Version, StoreError>> + use<'a> {
-    let rows = (!stamps.is_empty()).then(|| {
-        store.range(
-            &past_key(topic, stamps.start),
-            Some(&past_key(topic, stamps.end)),
-            direction,
-        )
-    });
-    rows.into_iter()
-        .flatten()
-        .map(|row| row.and_then(|(key, value)| Version::parse(&key, &value).map_err(damaged)))
 }
 
 impl Past {
@@ -252,7 +233,7 @@ impl Past {
             };
             let change = change?;
             let version = (history.definition.covers(&change.topic) && is_wanted(&change.topic))
-                .then(|| self.version_of(&change))
+                .then(|| self.version_of(history, &change))
                 .transpose()?;
             bytes += version.as_ref().map_or(0, Version::bytes);
             entries.push(JournalEntry { change, version });
@@ -260,10 +241,9 @@ impl Past {
         Ok(entries)
     }
 
-    fn version_of(&self, change: &JournalChange) -> Result<Version, StoreError> {
-        let key = past_key(&change.topic, change.stamp);
-        if let Some(value) = self.snapshot.store.get(&key)? {
-            return Version::parse(&key, &value).map_err(damaged);
+    fn version_of(&self, history: &History, change: &JournalChange) -> Result<Version, StoreError> {
+        if let Some(stored) = self.snapshot.versions().get(history, &change.topic, change.stamp)? {
+            return Ok(stored);
         }
         let current = self
             .snapshot
@@ -281,13 +261,15 @@ impl Past {
         stamps: Range<Stamp>,
         direction: Direction,
     ) -> impl Iterator<Item = Result<Version, StoreError>> + use<'a> {
-        let horizon = self.history_of(topic).map(History::horizon);
-        let stamps = horizon.map_or(Stamp::END..Stamp::END, |_| stamps);
+        let history = self.history_of(topic);
+        let horizon = history.map(History::horizon);
         let mut current = current
             .map(Version::current)
-            .filter(|version| stamps.contains(&version.stamp));
-        let stored = stored_versions(&self.snapshot.store, topic, stamps, direction);
+            .filter(|version| history.is_some() && stamps.contains(&version.stamp));
+        let stored = history.map(|history| self.snapshot.versions().of_topic(history, topic, stamps, direction));
         let mut stored = stored
+            .into_iter()
+            .flatten()
             .filter(move |row| !row.as_ref().is_ok_and(|version| Some(version.stored_at()) <= horizon))
             .peekable();
         std::iter::from_fn(move || {

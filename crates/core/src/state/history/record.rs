@@ -1,6 +1,6 @@
 //! Adds changes and late values to the history of their topic.
 
-use super::past::stored_versions;
+use super::versions::Versions;
 use crate::keyspace::history::{JournalChange, Stamp, Version, VersionContent, encode_page, past_key};
 use crate::position::MessagePosition;
 use crate::state::digest::{RowSum, row_hash};
@@ -66,7 +66,9 @@ impl State {
         self.layer.close_run();
         let (store, time_us) = (self.layer.settled_snapshot(), version.stamp.timestamp_us);
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
-        for other in stored_versions(&store, topic, stamps, Direction::Descending).take(TWINS_MAX) {
+        let (store, revision, history) = (&store, self.position.revision, &self.definitions.histories.0[at]);
+        let others = Versions { store, revision }.of_topic(history, topic, stamps, Direction::Descending);
+        for other in others.take(TWINS_MAX) {
             let other = other?;
             self.scratch.work.add(other.bytes());
             let is_same = match (&other.content, &version.content) {
@@ -75,7 +77,7 @@ impl State {
                 }
                 pair => matches!(pair, (VersionContent::Deleted { .. }, VersionContent::Deleted { .. })),
             };
-            if is_same && other.stored_at() > self.definitions.histories.0[at].horizon() {
+            if is_same && other.stored_at() > history.horizon() {
                 return Ok(true);
             }
         }
@@ -92,11 +94,23 @@ impl State {
             version_bytes: 0,
             version_digest: 0,
         };
+        let has_versions = change.is_stored || replaced.is_some();
+        let (partition, mut digest) = (has_versions.then(|| self.open_partition(at)).flatten(), 0_u128);
         for stored in replaced.into_iter().chain(change.is_stored.then_some(version)) {
             let (key, value) = (past_key(topic, stored.stamp), stored.encode());
             change.version_bytes += (key.len() + value.len()) as u32;
-            change.version_digest.replace_row(&key, None, Some(&value));
-            self.layer.append(&key, RowState::New, &value);
+            let hash = match partition {
+                Some(partition) => self.put_in_partition(partition, &key, &value),
+                None => {
+                    self.layer.append(&key, RowState::New, &value);
+                    row_hash(&key, &value)
+                }
+            };
+            digest.replace_hash(None, Some(hash));
+        }
+        match partition {
+            Some(_) => self.count_in_partition(at, &change, digest),
+            None => change.version_digest = digest,
         }
         self.scratch.unwritten_changes.entry(at).or_default().push(change);
     }

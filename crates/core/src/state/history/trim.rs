@@ -62,6 +62,10 @@ impl History {
         self.changes > 0 && (self.is_deleted || self.definition.keep_s.is_some_and(|keep_s| age_s >= keep_s))
     }
 
+    fn is_unswept(&self) -> bool {
+        self.unswept.is_some() || self.first_unswept().is_some()
+    }
+
     fn overflows(&self) -> bool {
         self.bytes.saturating_sub(self.definition.keep_bytes) > self.definition.keep_bytes / OVERFLOW_DIVISOR
     }
@@ -78,7 +82,7 @@ impl Histories {
                 .saturating_sub(history.definition.keep_changes.unwrap_or(u64::MAX));
             let is_far =
                 history.overflows() || history.is_too_old(now_us) || surplus >= HISTORY_CHUNK_CHANGES_MAX as u64;
-            is_far || history.unswept.is_some() || is_strict && history.exceeded(now_us).is_some()
+            is_far || history.is_unswept() || is_strict && history.exceeded(now_us).is_some()
         })
     }
 }
@@ -87,7 +91,7 @@ impl State {
     pub(in crate::state) fn trim_histories(&mut self) -> Result<(), ApplyError> {
         self.write_journals();
         let now_us = self.position.log_time_us;
-        let has_work = |history: &&History| history.unswept.is_some() || history.exceeded(now_us).is_some();
+        let has_work = |history: &&History| history.is_unswept() || history.exceeded(now_us).is_some();
         // Equal shares, so that a busy history does not delay the others.
         let share =
             HISTORY_CHUNK_CHANGES_MAX.div_ceil(self.definitions.histories.0.iter().filter(has_work).count().max(1));
@@ -95,6 +99,8 @@ impl State {
             let mut left = share;
             self.trim_history(at, &mut left)?;
             self.sweep_history(at, &mut left)?;
+            self.drop_partitions(at);
+            self.sweep_partition(at, &mut left)?;
         }
         Ok(())
     }
@@ -172,7 +178,7 @@ impl State {
             }
             history.changes -= 1;
             history.bytes -= change.bytes();
-            for stamp in change.versions() {
+            for stamp in change.own_rows() {
                 self.layer
                     .append(&past_key(&change.topic, stamp), RowState::Removed, &[]);
             }

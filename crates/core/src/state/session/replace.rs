@@ -163,7 +163,7 @@ impl State {
         }
     }
 
-    /// Replaces a row in the layer and in the digest.
+    /// Replaces a row in the layer and in the digest. It is not the record of a topic.
     pub(in crate::state) fn replace_row(&mut self, key: impl AsRef<[u8]>, old: Option<Bytes>, new: Option<Bytes>) {
         let key = key.as_ref();
         self.position
@@ -171,7 +171,7 @@ impl State {
             .replace_row(key, old.as_deref(), new.as_deref());
         match (old, new) {
             (None, Some(new)) => self.layer.put_new(key, new),
-            (Some(_), Some(new)) => self.layer.put(key, new),
+            (Some(_), Some(new)) => self.layer.put_cold(key, &new),
             (_, None) => self.layer.delete(key),
         }
     }

@@ -75,3 +75,22 @@ fn a_cache_that_cannot_hold_all_topics_is_left_to_those_that_are_written() {
     );
     assert_eq!(node.state.cached_topic_count(), 1);
 }
+
+#[test]
+fn a_history_reads_no_value_that_was_written_since_the_start() {
+    let [without, with] = [0, 1 << 20].map(|cache_bytes| {
+        let mut node = Harness::new();
+        node.state.set_topic_cache_bytes(cache_bytes);
+        node.run(crate::state::history_test::define("h", "t/#", &[], 99));
+        node.batch(&["t/a", "t/b", "other"].map(|text| put(text, "1").into()));
+        node.batch(&[delete("t/b").into()]);
+        assert_eq!(node.state.cached_records.count(), usize::from(cache_bytes > 0));
+        node.verifies = false;
+        let snapshot = node.state.layer.settled_snapshot();
+        let before = snapshot.rows_read();
+        node.batch(&[put("t/a", "2").into()]);
+        (snapshot.rows_read() - before, node.state.position)
+    });
+    // The note, and the record.
+    assert_eq!((with.0 + 2, with.1), without);
+}

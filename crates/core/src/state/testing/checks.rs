@@ -19,7 +19,13 @@ pub(in crate::state) fn rows(state: &mut State) -> Vec<(Bytes, Bytes)> {
         .map(|(position, stored)| (tombstone_age_key(position), stored));
     let mut rows: Vec<_> = stored_rows(snapshot.store())
         .into_iter()
-        .filter(|(key, _)| !matches!(KeyKind::of_key(key), Some(KeyKind::Change | KeyKind::TombstoneAge)))
+        .filter(|(key, _)| {
+            !matches!(
+                KeyKind::of_key(key),
+                Some(KeyKind::Change | KeyKind::TombstoneAge | KeyKind::Partition)
+            )
+        })
+        .chain(snapshot.rows_of(KeyKind::Partition, &[]).map(Result::unwrap))
         .chain(changes)
         .chain(ages)
         .collect();
@@ -113,16 +119,22 @@ pub(in crate::state) fn verify_names(snapshot: &StateSnapshot) {
 
 /// Checks that every note belongs to a current record.
 fn verify_notes(state: &State, snapshot: &StateSnapshot) {
-    let mut count = 0;
+    let (mut count, mut record_count) = (0, 0);
     let (lower, upper) = KeyKind::Topic.range();
     for row in snapshot.store().range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row.unwrap();
+        let cached = state.cached_records.get(&key, crate::store::hash_of_key(&key));
+        assert!(cached.is_none_or(|record| *record.as_bytes() == value));
+        record_count += usize::from(cached.is_some());
         if let Some(note) = state.layer.note(&key, crate::store::hash_of_key(&key)) {
             assert_eq!(note.head, TopicRecord::parse(value).unwrap().head());
             count += 1;
         }
     }
-    assert_eq!(state.cached_topic_count(), count);
+    assert_eq!(
+        (state.cached_topic_count(), state.cached_records.count()),
+        (count, record_count)
+    );
 }
 
 /// Checks that sessions in memory match the rows, that each session has been connected, and that wills exist exactly
@@ -281,7 +293,7 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             KeyKind::Name | KeyKind::Session | KeyKind::Subscription | KeyKind::Will => {}
             KeyKind::Catalog => drop(crate::keyspace::catalog::DefinedView::parse(key, value).unwrap()),
             KeyKind::Presence => crate::keyspace::presence::validate(key, value).unwrap(),
-            KeyKind::History => crate::keyspace::history::validate(key, value).unwrap(),
+            KeyKind::History | KeyKind::Partition => crate::keyspace::history::validate(key, value).unwrap(),
             KeyKind::Keep => drop(crate::keyspace::keep::KeepRow::parse(key, value).unwrap()),
             KeyKind::Quota => drop(crate::keyspace::quota::QuotaRow::parse(key, value).unwrap()),
             KeyKind::Defaults => drop(crate::keyspace::defaults::parse_defaults(key, value).unwrap()),

@@ -348,7 +348,7 @@ impl Harness {
 
 pub(super) fn checkpoint(state: &mut State, store: &MemoryStore) {
     let frozen = state.freeze();
-    store.write(frozen.to_batch()).unwrap();
+    frozen.write_to(store).unwrap();
     state.thaw();
     verify_store(store);
 }

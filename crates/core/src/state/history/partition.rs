@@ -1,0 +1,170 @@
+//! Stores the versions of a large history in partitions, each for a span of time, and drops them as a whole.
+//!
+//! The journal is trimmed change by change as ever, so the horizon is exact. The versions behind it stay, hidden, until it has passed their
+//! whole partition. No row is removed from a partition: it loses the topics that the history skips by being copied.
+
+use std::cell::Cell;
+
+use super::Histories;
+use super::versions::Versions;
+use crate::feature::PARTITIONS_HISTORIES;
+use crate::keyspace::history::{History, JournalChange, Partition, PartitionCopy, partition_key, topic_key_of_past};
+use crate::keyspace::scan;
+use crate::state::digest::{RowSum, row_hash};
+use crate::state::{ApplyError, State};
+use crate::store::{Direction, PartitionId, RowState};
+
+/// A smaller history has no use for files of its own, bytes.
+const HISTORY_BYTES_MIN: u64 = 32 * 1024 * 1024;
+/// A partition ends at this fraction of any bound of its history. A read searches about this many.
+const PARTS: u64 = 8;
+
+thread_local! {
+    static IS_FORCED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Sets whether the states of this thread partition histories of any size, for tests and the simulator. Has no effect in a release build.
+pub fn force_partitions(is_on: bool) {
+    IS_FORCED.set(is_on);
+}
+
+impl History {
+    /// Whether `partition` takes no further change at `now_us`.
+    fn has_filled(&self, partition: &Partition, now_us: u64) -> bool {
+        let (bounds, age_ms) = (&self.definition, now_us.saturating_sub(partition.since_us) / 1_000);
+        partition.is_unswept
+            || partition.bytes >= bounds.keep_bytes / PARTS
+            || bounds
+                .keep_changes
+                .is_some_and(|most| partition.changes >= most / PARTS)
+            || bounds
+                .keep_s
+                .is_some_and(|keep_s| age_ms >= keep_s.saturating_mul(1_000 / PARTS))
+    }
+
+    /// The index of the partition that is copied next.
+    pub(super) fn first_unswept(&self) -> Option<usize> {
+        let mut list = self.partitions.list.iter();
+        list.position(|partition| partition.is_unswept && !self.is_deleted)
+    }
+
+    /// Lets all partitions be copied, since it skips more topics now.
+    pub(super) fn begin_sweep(&mut self) {
+        self.partitions.copy = None;
+        for partition in &mut self.partitions.list {
+            partition.is_unswept = true;
+        }
+    }
+}
+
+impl Histories {
+    /// The partitions that the store must keep, in order.
+    pub(in crate::state) fn stored_partitions(&self) -> Vec<PartitionId> {
+        let copy_of = |history: &History| Some(PartitionId::new(history.id, history.partitions.copy.as_ref()?.number));
+        let mut all = self.partition_ids();
+        all.extend(self.0.iter().filter_map(copy_of));
+        all.sort_unstable();
+        all
+    }
+
+    /// The partitions that are part of the digest, in order.
+    pub(super) fn partition_ids(&self) -> Vec<PartitionId> {
+        let mut all = Vec::from_iter(self.0.iter().flat_map(History::partition_ids));
+        all.sort_unstable();
+        all
+    }
+}
+
+impl State {
+    /// The partition for the next versions of the history with the index `at`: its last, or a new one. `None` if it is small.
+    pub(super) fn open_partition(&mut self, at: usize) -> Option<PartitionId> {
+        let is_large =
+            self.definitions.histories.0[at].bytes >= HISTORY_BYTES_MIN || cfg!(debug_assertions) && IS_FORCED.get();
+        if !is_large || self.position.feature_level < PARTITIONS_HISTORIES {
+            return None;
+        }
+        let (history, since_us) = (&mut self.definitions.histories.change()[at], self.position.log_time_us);
+        let number = match history.partitions.list.last() {
+            Some(last) if !history.has_filled(last, since_us) => last.number,
+            _ => {
+                let number = history.partitions.take_number();
+                history.partitions.list.push(Partition {
+                    number,
+                    since_us,
+                    ..Partition::default()
+                });
+                number
+            }
+        };
+        Some(PartitionId::new(history.id, number))
+    }
+
+    /// Adds a version to `partition`, and returns its share of the digest. `past` is its key in the table `past`.
+    pub(super) fn put_in_partition(&mut self, partition: PartitionId, past: &[u8], value: &[u8]) -> u128 {
+        let key = partition_key(partition, past);
+        // It is not certain to be new: the store may have kept it from before a crash.
+        self.layer.append(&key, RowState::Value, value);
+        row_hash(&key, value)
+    }
+
+    /// Counts `change` for the last partition. `digest` is the share of the versions that it has stored there.
+    pub(super) fn count_in_partition(&mut self, at: usize, change: &JournalChange, digest: u128) {
+        self.replace_history_hash(at, None, Some(digest));
+        let list = &mut self.definitions.histories.change()[at].partitions.list;
+        let partition = list.last_mut().expect("a partition was opened for the change");
+        partition.changes += 1;
+        partition.bytes += change.bytes();
+        partition.through = change.stamp.position;
+        partition.digest.replace_hash(None, Some(digest));
+    }
+
+    /// Drops the partitions of which no change is left in the journal.
+    pub(super) fn drop_partitions(&mut self, at: usize) {
+        let is_gone = |history: &History| {
+            let oldest = history.partitions.list.first();
+            oldest.is_some_and(|oldest| history.changes == 0 || oldest.through <= history.trimmed_through)
+        };
+        while is_gone(&self.definitions.histories.0[at]) {
+            let partitions = &mut self.definitions.histories.change()[at].partitions;
+            let oldest = partitions.list.remove(0);
+            partitions.copy.take_if(|_| oldest.is_unswept);
+            self.replace_history_hash(at, Some(oldest.digest), None);
+        }
+    }
+
+    /// Continues to copy the first unswept partition, and takes the rows from `left`. At its end, the copy replaces it.
+    pub(super) fn sweep_partition(&mut self, at: usize, left: &mut usize) -> Result<(), ApplyError> {
+        let Some(index) = self.definitions.histories.0[at].first_unswept() else {
+            return Ok(());
+        };
+        let history = &mut self.definitions.histories.change()[at];
+        let mut copy = history.partitions.copy.take().unwrap_or_else(|| PartitionCopy {
+            number: history.partitions.take_number(),
+            ..PartitionCopy::default()
+        });
+        let [source, target] =
+            [history.partitions.list[index].number, copy.number].map(|number| PartitionId::new(history.id, number));
+        let definition = history.definition.clone();
+        self.layer.close_run();
+        let (store, after) = (self.layer.settled_snapshot(), [&copy.last[..], &[0]].concat());
+        let (store, revision) = (&store, self.position.revision);
+        for row in (Versions { store, revision }).of_partition(source, (&after, &[u8::MAX]), Direction::Ascending) {
+            if *left == 0 || self.is_item_full() {
+                self.definitions.histories.change()[at].partitions.copy = Some(copy);
+                return Ok(());
+            }
+            let (past, value) = row?;
+            if definition.covers(&scan::topic(&topic_key_of_past(&past).collect())?) {
+                let digest = self.put_in_partition(target, &past, &value);
+                copy.digest.replace_hash(None, Some(digest));
+            }
+            self.scratch.work.add(past.len() + value.len());
+            (*left, copy.last) = (*left - 1, past);
+        }
+        let partition = &mut self.definitions.histories.change()[at].partitions.list[index];
+        let former = std::mem::replace(&mut partition.digest, copy.digest);
+        (partition.number, partition.is_unswept) = (copy.number, false);
+        self.replace_history_hash(at, Some(former), Some(copy.digest));
+        Ok(())
+    }
+}

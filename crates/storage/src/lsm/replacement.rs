@@ -1,0 +1,126 @@
+//! Loads the next contents of a store beside the current ones, and switches to them.
+
+use std::sync::Arc;
+
+use banyan_core::store::{PartitionId, Replacement, StoreError};
+use bytes::Bytes;
+use fjall::{Database, Keyspace, PersistMode};
+use parking_lot::RwLock;
+
+use super::error::{DamageReport, store_error};
+use super::partitions::Partitions;
+use super::{CURRENT_KEY, Current, LsmStore, is_of_contents, state_name, state_options};
+
+/// Smallest and largest size of each file that a replacement is written to, in bytes. The files are small enough that
+/// the log's syncs hardly wait for theirs, and large enough that a large state does not have too many of them.
+pub(super) const LOAD_FILE_BYTES: (usize, usize) = (4 * 1024 * 1024, 64 * 1024 * 1024);
+/// The next file has this fraction of the size loaded so far, within [`LOAD_FILE_BYTES`].
+const LOAD_FILE_SHARE: usize = 64;
+
+pub(super) struct LsmReplacement {
+    database: Database,
+    damage: DamageReport,
+    store: Keyspace,
+    current: Arc<RwLock<Current>>,
+    generation: u64,
+    lsm: Keyspace,
+    partitions: Arc<Partitions>,
+    last_key: Option<Bytes>,
+    /// All are of one lsm.
+    pending: Vec<(Bytes, Bytes)>,
+    pending_bytes: usize,
+    loaded_bytes: usize,
+}
+
+impl LsmReplacement {
+    pub(super) fn begin(store: &LsmStore) -> fjall::Result<Self> {
+        let (database, generation) = (&store.database, store.current.read().generation + 1);
+        // An interrupted transfer may have left data under this number, so it is cleared first.
+        for name in database.list_keyspace_names() {
+            if is_of_contents(&name, generation) {
+                database.delete_keyspace(database.keyspace(&name, state_options)?)?;
+            }
+        }
+        Ok(Self {
+            database: database.clone(),
+            damage: store.damage.clone(),
+            store: store.store.clone(),
+            current: Arc::clone(&store.current),
+            generation,
+            lsm: database.keyspace(&state_name(generation), state_options)?,
+            partitions: Arc::new(Partitions::open(database, generation)?),
+            last_key: None,
+            pending: Vec::new(),
+            pending_bytes: 0,
+            loaded_bytes: 0,
+        })
+    }
+
+    /// The partition of the last row.
+    fn partition(&self) -> Option<PartitionId> {
+        PartitionId::of_key(self.last_key.as_ref()?)
+    }
+
+    /// Writes the pending rows to a sorted, synced file, bypassing journal and memtable, so that they are written only
+    /// once.
+    fn flush(&mut self) -> Result<(), StoreError> {
+        let partition = self.partition();
+        let load = |pending: &mut Vec<(Bytes, Bytes)>| {
+            let lsm = partition.map_or_else(|| Ok(self.lsm.clone()), |id| self.partitions.lsm(id))?;
+            let mut ingestion = lsm.start_ingestion()?;
+            for (key, value) in pending.drain(..) {
+                ingestion.write(&key[..], &value[..])?;
+            }
+            ingestion.finish()
+        };
+        load(&mut self.pending).map_err(store_error)?;
+        self.loaded_bytes += std::mem::take(&mut self.pending_bytes);
+        Ok(())
+    }
+}
+
+impl Replacement for LsmReplacement {
+    fn push(&mut self, key: Bytes, value: Bytes) -> Result<(), StoreError> {
+        if self.last_key.as_ref().is_some_and(|last| *last >= key) {
+            return Err(StoreError(
+                "the keys of a replacement are not in increasing order".to_owned(),
+            ));
+        }
+        if PartitionId::of_key(&key) != self.partition() {
+            self.flush()?;
+        }
+        self.last_key = Some(key.clone());
+        self.pending_bytes += key.len() + value.len();
+        self.pending.push((key, value));
+        let (fewest, most) = LOAD_FILE_BYTES;
+        if self.pending_bytes >= (self.loaded_bytes / LOAD_FILE_SHARE).clamp(fewest, most) {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    fn install(mut self: Box<Self>) -> Result<(), StoreError> {
+        self.flush()?;
+        let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
+        batch.insert(&self.store, CURRENT_KEY, self.generation.to_be_bytes().to_vec());
+        batch.commit().map_err(store_error)?;
+        let next = Current::new(
+            &self.database,
+            self.generation,
+            self.lsm.clone(),
+            self.partitions,
+            &self.damage,
+        );
+        let former = {
+            let mut current = self.current.write();
+            assert!(
+                current.generation < self.generation,
+                "a newer replacement was installed already"
+            );
+            std::mem::replace(&mut *current, next)
+        };
+        // The files are deleted when the last snapshot of them is dropped.
+        former.partitions.retain(&[]).map_err(store_error)?;
+        self.database.delete_keyspace(former.lsm).map_err(store_error)
+    }
+}
