@@ -30,7 +30,7 @@ const DEPTH_MAX: usize = 160;
 
 /// Encodes a whole key.
 pub fn encode(key: &Value) -> Vec<u8> {
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(64);
     write(key, &mut bytes);
     bytes
 }

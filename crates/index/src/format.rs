@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 /// The version of this format, and of the rows that a declared view makes of a record.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Kind {
@@ -121,8 +121,14 @@ pub(crate) fn parse_topic(place: &[u8]) -> Result<TopicName, StoreError> {
     TopicName::from_utf8(bytes.map(|byte| if *byte == 1 { b'/' } else { *byte }).collect()).map_err(|_| damaged())
 }
 
-pub(crate) fn row_place(row: &Emitted, topic_place: &[u8], emission: usize) -> Vec<u8> {
-    [&row.key, topic_place, &(emission as u16).to_be_bytes()].concat()
+pub(crate) fn row_key(row: &Emitted, topic_place: &[u8], emission: usize) -> Vec<u8> {
+    [
+        &[Kind::Row as u8],
+        &row.key[..],
+        topic_place,
+        &(emission as u16).to_be_bytes(),
+    ]
+    .concat()
 }
 
 /// The encoded key with which the place of a row begins.
@@ -132,10 +138,10 @@ pub(crate) fn key_of(place: &Bytes) -> Result<Bytes, StoreError> {
         .ok_or_else(damaged)
 }
 
-pub(crate) fn encode(value: &impl Serialize) -> Bytes {
-    bincode::serde::encode_to_vec(value, bincode::config::standard())
-        .expect("plain data")
-        .into()
+pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(64);
+    bincode::serde::encode_into_std_write(value, &mut bytes, bincode::config::standard()).expect("plain data");
+    bytes
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, StoreError> {

@@ -4,13 +4,16 @@
 
 use std::sync::Arc;
 
-use banyan_core::store::{Layered, LayeredSnapshot, Store, StoreError};
+use banyan_core::store::{FrozenLayer, Layered, LayeredSnapshot, Notes, RowState, Store, StoreError, hash_of_key};
 use banyan_core::topic::TopicName;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::format::{self, Emitted, Entry, Kind};
 use crate::runs::{RunWriter, Runs};
+
+/// Memory of a cached entry in addition to its bytes: the rounding of its size.
+const ENTRY_OVERHEAD_BYTES: usize = 16;
 
 /// How far an index has got.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,18 +32,25 @@ pub(crate) struct Position {
 
 pub(crate) struct Index {
     layer: Layered,
+    /// Entries as they are stored. A lookup in the store costs more than the rest of a change.
+    entries: Notes<Box<[u8]>>,
     runs: RunWriter,
     pub(crate) position: Position,
+    /// That of the latest checkpoint, which may not be written yet.
     saved: Position,
 }
 
 impl Index {
-    pub(crate) fn open(store: Arc<dyn Store>) -> Result<Self, StoreError> {
+    pub(crate) fn open(store: Arc<dyn Store>, cache_bytes: usize) -> Result<Self, StoreError> {
         let stored = store.get(&Kind::Position.key(&[]))?;
         let saved = stored.map_or_else(|| Ok(Position::default()), |bytes| format::decode(&bytes))?;
+        let (runs, mut layer) = (RunWriter::open(&*store.snapshot())?, Layered::new(store));
+        // No client waits for this thread.
+        layer.merge_runs_up_to(u32::MAX as usize);
         Ok(Self {
-            runs: RunWriter::open(&*store.snapshot())?,
-            layer: Layered::new(store),
+            entries: Notes::weighing(cache_bytes, |entry| entry.len() + ENTRY_OVERHEAD_BYTES),
+            runs,
+            layer,
             position: saved.clone(),
             saved,
         })
@@ -50,17 +60,36 @@ impl Index {
     pub(crate) fn set(&mut self, topic: &TopicName, new: &Entry) -> Result<Option<Vec<Emitted>>, StoreError> {
         let topic = format::topic_place(topic);
         let key = Kind::Entry.key(&topic);
-        let old = format::parse_entry(self.layer.get(&key)?)?;
+        let old = match self.entries.get(&key, hash_of_key(&key)) {
+            Some(cached) => format::decode(cached)?,
+            None => format::parse_entry(self.layer.get(&key)?)?,
+        };
         if old == *new {
             return Ok(None);
         }
         self.remove(&topic, &old);
         self.add(&topic, new);
-        match new.as_deref() {
-            Ok([]) => self.layer.delete(&key),
-            _ => self.layer.put(&key, format::encode(new)),
-        }
+        self.store_entry(&key, new);
         Ok(Some(old.unwrap_or_default()))
+    }
+
+    /// As [`set`](Self::set), for a topic that has no entry.
+    pub(crate) fn set_first(&mut self, topic: &TopicName, new: &Entry) {
+        if !matches!(new.as_deref(), Ok([])) {
+            let topic = format::topic_place(topic);
+            self.add(&topic, new);
+            self.store_entry(&Kind::Entry.key(&topic), new);
+        }
+    }
+
+    fn store_entry(&mut self, key: &[u8], entry: &Entry) {
+        let stored = (!matches!(entry.as_deref(), Ok([]))).then(|| format::encode(entry));
+        match &stored {
+            Some(stored) => self.layer.append(key, RowState::Value, stored),
+            None => self.layer.append(key, RowState::Removed, &[]),
+        }
+        self.entries
+            .set(key, hash_of_key(key), stored.map(Vec::into_boxed_slice));
     }
 
     fn remove(&mut self, topic: &[u8], entry: &Entry) {
@@ -69,23 +98,23 @@ impl Index {
             self.position.error_count = self.position.error_count.saturating_sub(1);
         }
         for (emission, row) in entry.iter().flatten().enumerate() {
-            let place = format::row_place(row, topic, emission);
-            self.layer.delete(&Kind::Row.key(&place));
-            self.runs.run_of(&place).remove(&row.value);
+            let key = format::row_key(row, topic, emission);
+            self.layer.append(&key, RowState::Removed, &[]);
+            self.runs.change(&key[1..], |run| run.remove(&row.value));
             self.position.row_count = self.position.row_count.saturating_sub(1);
         }
     }
 
     fn add(&mut self, topic: &[u8], entry: &Entry) {
         if let Err(fault) = entry {
-            self.layer.put(&Kind::Error.key(topic), format::encode(fault));
+            self.layer.put(&Kind::Error.key(topic), format::encode(fault).into());
             self.position.error_count += 1;
         }
         for (emission, row) in entry.iter().flatten().enumerate() {
-            let place = format::row_place(row, topic, emission);
+            let key = format::row_key(row, topic, emission);
             // A row that soon moves again leaves no deletion for readers to skip.
-            self.layer.put_new(&Kind::Row.key(&place), row.value.clone());
-            self.runs.run_of(&place).add(&row.value);
+            self.layer.append(&key, RowState::New, &row.value);
+            self.runs.change(&key[1..], |run| run.add(&row.value));
             self.position.row_count += 1;
         }
     }
@@ -106,13 +135,35 @@ impl Index {
         self.position == self.saved && self.unsaved_bytes() == 0
     }
 
-    pub(crate) fn checkpoint(&mut self) -> Result<(), StoreError> {
+    pub(crate) fn begin_checkpoint(&mut self) -> Result<Checkpoint, StoreError> {
         self.runs.save(&mut self.layer)?;
-        self.layer.put(&Kind::Position.key(&[]), format::encode(&self.position));
-        let batch = self.layer.freeze().to_batch();
-        self.layer.base().write(batch)?;
-        self.layer.thaw();
+        self.layer
+            .put(&Kind::Position.key(&[]), format::encode(&self.position).into());
+        self.layer.merge_runs();
         self.saved = self.position.clone();
-        Ok(())
+        Ok(Checkpoint {
+            changes: self.layer.freeze(),
+            store: Arc::clone(self.layer.base()),
+        })
+    }
+
+    pub(crate) fn end_checkpoint(&mut self) {
+        self.layer.thaw();
+    }
+}
+
+/// The changes of an index up to some moment. It may be written on any thread, while the index goes on.
+pub struct Checkpoint {
+    changes: FrozenLayer,
+    store: Arc<dyn Store>,
+}
+
+impl Checkpoint {
+    /// Writes it to the store, which may compact its files meanwhile.
+    ///
+    /// # Errors
+    /// The store cannot be written.
+    pub fn write(self) -> Result<(), StoreError> {
+        self.store.write_sorted(&self.changes)
     }
 }

@@ -20,7 +20,7 @@ use bytes::Bytes;
 
 use crate::format::{self, Entry, Kind, RecordFault};
 use crate::history::{Difference, History, StepDifferences};
-use crate::index::Index;
+use crate::index::{Checkpoint, Index};
 use crate::mapper::{Mapped, Mapper};
 use crate::range::KeyRange;
 use crate::snapshot::IndexSnapshot;
@@ -73,13 +73,13 @@ struct Step {
 }
 
 impl Indexer {
-    /// Opens the index in `store`, which is empty or was written for the same definition.
+    /// Opens the index in `store`, which is empty or was written for the same definition. It caches entries in about `cache_bytes`.
     ///
     /// # Errors
     /// The store cannot be read or is damaged.
-    pub fn open(store: Arc<dyn Store>, mapper: Mapper) -> Result<Self, StoreError> {
+    pub fn open(store: Arc<dyn Store>, mapper: Mapper, cache_bytes: usize) -> Result<Self, StoreError> {
         Ok(Self {
-            index: Index::open(store)?,
+            index: Index::open(store, cache_bytes)?,
             mapper,
             step: None,
             history: None,
@@ -104,7 +104,7 @@ impl Indexer {
         self.mapper.fault_streak > 1
     }
 
-    /// Whether the store contains everything.
+    /// Whether the latest checkpoint contains everything.
     #[must_use]
     pub fn is_saved(&self) -> bool {
         self.index.is_saved()
@@ -122,12 +122,23 @@ impl Indexer {
         }
     }
 
-    /// Writes all changes to the store.
+    /// Begins a checkpoint of all changes. The caller writes it, and then calls [`end_checkpoint`](Self::end_checkpoint).
     ///
     /// # Errors
     /// See [`IndexError`].
-    pub fn checkpoint(&mut self) -> Result<(), IndexError> {
-        Ok(self.index.checkpoint()?)
+    ///
+    /// # Panics
+    /// If the previous one has not ended.
+    pub fn begin_checkpoint(&mut self) -> Result<Checkpoint, IndexError> {
+        Ok(self.index.begin_checkpoint()?)
+    }
+
+    /// Drops the changes that the checkpoint has written.
+    ///
+    /// # Panics
+    /// If none has begun.
+    pub fn end_checkpoint(&mut self) {
+        self.index.end_checkpoint();
     }
 
     /// Indexes the next topics of the build.
@@ -153,7 +164,7 @@ impl Indexer {
         let mapped = self.mapper.map(records.iter().map(|(topic, record)| (topic, record)))?;
         records.truncate(mapped.len());
         for ((topic, record), mapped) in records.iter().zip(mapped) {
-            self.index.set(topic, &entry(record, mapped))?;
+            self.index.set_first(topic, &entry(record, mapped));
         }
         self.index.position.scanned_count += records.len() as u64;
         self.index.position.last_scanned = records.last().map(|(topic, _)| Bytes::from(format::topic_place(topic)));

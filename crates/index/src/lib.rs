@@ -14,7 +14,7 @@
 //! | `mapper` | from a record to its rows |
 //! | `format` | keys and values of the store |
 //! | `index` | changes of the stored rows; checkpoints |
-//! | `sum`, `summary`, `runs` | exact totals of any range of rows |
+//! | `sum`, `greatest`, `summary`, `runs` | exact totals of any range of rows |
 //! | `indexer` | builds, and steps from one revision to a later one |
 //! | `history` | the differences of the last steps |
 //! | `snapshot`, `range`, `query` | reads at one revision |
@@ -24,6 +24,7 @@
 mod definition;
 mod follow;
 mod format;
+mod greatest;
 mod history;
 mod index;
 mod indexer;
@@ -39,6 +40,7 @@ mod trial;
 pub use definition::{Definition, InvalidDefinition};
 pub use follow::{Change, FOLLOWED_GROUPS_MAX, FeedCursor, FeedItem, FollowError, Followed, Follower};
 pub use format::{Emitted, VERSION};
+pub use index::Checkpoint;
 pub use indexer::{IndexError, Indexer, Statistics};
 pub use mapper::{Mapper, fields, meets};
 pub use query::{Chunk, Content, Item, Query, Subject};

@@ -8,6 +8,7 @@ use banyan_couch::{id, mapping};
 use banyan_document::{Condition, Document, Fields, Value, key};
 use banyan_function::limits::{KEY_BYTES_MAX, ROWS_BYTES_MAX, ROWS_MAX, VALUE_BYTES_MAX};
 use banyan_function::{Engine, EngineError, Fault, Function, Input, Purpose};
+use bytes::Bytes;
 
 use crate::definition::{Definition, Mapping, fault};
 use crate::format::Emitted;
@@ -160,12 +161,16 @@ impl Mapper {
     }
 }
 
+fn json(value: &Value) -> Vec<u8> {
+    serde_json::to_vec(value).expect("every value has a text")
+}
+
 /// Encodes the keys and values of one record, within the limits.
 fn encode(pairs: impl Iterator<Item = Result<(Value, Value), Fault>>) -> Mapped {
     let (mut rows, mut bytes) = (Vec::new(), 0);
     for pair in pairs {
         let (key, value) = pair?;
-        let (key_bytes, value) = (key.to_string().len(), value.to_string());
+        let (key_bytes, value) = (json(&key).len(), json(&value));
         bytes += key_bytes + value.len();
         let limits = [
             (key_bytes, KEY_BYTES_MAX, "bytes in a key"),
@@ -177,8 +182,8 @@ fn encode(pairs: impl Iterator<Item = Result<(Value, Value), Fault>>) -> Mapped 
             return Err(fault(format_args!("the record has more than {max} {unit}")));
         }
         rows.push(Emitted {
-            key: key::encode(&key).into(),
-            value: value.into(),
+            key: Bytes::copy_from_slice(&key::encode(&key)),
+            value: Bytes::copy_from_slice(&value),
         });
     }
     Ok(rows)

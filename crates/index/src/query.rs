@@ -161,10 +161,7 @@ impl Query {
                 bytes += record.as_bytes().len();
                 for (emission, row) in format::rows_of(&snapshot.index, &topic)?.into_iter().enumerate() {
                     bytes += row.bytes() + topic_place.len();
-                    rows.push((
-                        Kind::Row.key(&format::row_place(&row, &topic_place, emission)),
-                        Some(row.value),
-                    ));
+                    rows.push((format::row_key(&row, &topic_place, emission).into(), Some(row.value)));
                 }
                 if bytes > FEW_BYTES_MAX {
                     return Ok(None);

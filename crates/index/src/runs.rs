@@ -3,8 +3,8 @@
 //!
 //! Nodes may divide the same rows into different runs. Sums are exact, so their answers are equal anyway.
 
-use std::collections::BTreeSet;
-use std::ops::Bound::{Excluded, Unbounded};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use banyan_core::store::Direction::Ascending;
@@ -47,11 +47,17 @@ impl Runs {
     }
 }
 
+/// A run whose summary is not in [`Runs`] yet.
+struct Changed {
+    end: Bytes,
+    summary: Box<Summary>,
+}
+
 /// Keeps the runs equal to the rows of an index.
 pub(crate) struct RunWriter {
     runs: Runs,
-    /// Changed runs, which may be stale, too long or too short.
-    unsettled: BTreeSet<Bytes>,
+    /// The runs that have changed since they were settled, by their start. They may be stale, too long or too short.
+    unsettled: BTreeMap<Bytes, Changed>,
     /// Runs that differ from the store.
     unsaved: BTreeSet<Bytes>,
 }
@@ -65,27 +71,40 @@ impl RunWriter {
         }
         Ok(Self {
             runs: Runs(runs),
-            unsettled: BTreeSet::new(),
+            unsettled: BTreeMap::new(),
             unsaved: BTreeSet::new(),
         })
     }
 
-    /// The summary to change for a row at `place`.
-    pub(crate) fn run_of(&mut self, place: &[u8]) -> &mut Summary {
-        let start = self
+    /// Changes the summary of the run with a row at `place`.
+    pub(crate) fn change(&mut self, place: &[u8], change: impl FnOnce(&mut Summary)) {
+        let before = self
+            .unsettled
+            .range_mut::<[u8], _>((Unbounded, Included(place)))
+            .next_back();
+        if let Some((_, run)) = before.filter(|(_, run)| place < &run.end[..]) {
+            return change(&mut run.summary);
+        }
+        let (start, summary) = self
             .runs
             .0
             .get_prev(place)
-            .expect("the first run begins before all rows")
-            .0
-            .clone();
-        self.unsettled.insert(start.clone());
-        Arc::make_mut(&mut self.runs.0[&start])
+            .expect("the first run begins before all rows");
+        let (end, mut summary) = (self.end_of(start), Box::new(Summary::clone(summary)));
+        change(&mut summary);
+        self.unsettled.insert(start.clone(), Changed { end, summary });
+    }
+
+    /// The place at which the run from `start` on ends.
+    fn end_of(&self, start: &Bytes) -> Bytes {
+        let next = self.runs.0.range::<_, Bytes>((Excluded(start), Unbounded)).next();
+        next.map_or_else(|| KeyRange::default().upper(), |(end, _)| end.clone())
     }
 
     /// Corrects the changed runs by the rows of `index`.
     pub(crate) fn settle(&mut self, index: &dyn StoreSnapshot) -> Result<&Runs, StoreError> {
-        for start in std::mem::take(&mut self.unsettled) {
+        for (start, Changed { summary, .. }) in std::mem::take(&mut self.unsettled) {
+            self.runs.0.insert(start.clone(), summary.into());
             let run = &self.runs.0[&start];
             if run.is_stale() || run.count > RUN_ROWS_MAX {
                 self.recount(index, &start)?;
@@ -101,7 +120,7 @@ impl RunWriter {
         self.settle(&layer.snapshot())?;
         for start in std::mem::take(&mut self.unsaved) {
             match self.runs.0.get(&start) {
-                Some(run) => layer.put(&Kind::Run.key(&start), format::encode(&**run)),
+                Some(run) => layer.put(&Kind::Run.key(&start), format::encode(&**run).into()),
                 None => layer.delete(&Kind::Run.key(&start)),
             }
         }
@@ -112,8 +131,7 @@ impl RunWriter {
     fn recount(&mut self, index: &dyn StoreSnapshot, start: &Bytes) -> Result<(), StoreError> {
         let count = self.runs.0[start].count.max(1);
         let part_rows = count.div_ceil(count.div_ceil(RUN_ROWS_MAX));
-        let next = self.runs.0.range::<_, Bytes>((Excluded(start), Unbounded)).next();
-        let end = next.map_or_else(|| KeyRange::default().upper(), |(end, _)| end.clone());
+        let end = self.end_of(start);
         let mut part = (start.clone(), Summary::default());
         for row in KeyRange::new(start.clone(), end).read(index, Kind::Row, Ascending) {
             let (place, value) = row?;

@@ -6,6 +6,7 @@ use banyan_core::store::StoreError;
 use serde::{Deserialize, Serialize};
 
 use crate::format::render_key;
+use crate::greatest::Greatest;
 use crate::sum::Sum;
 
 /// Totals to which rows can be added, and from which they can be removed.
@@ -13,16 +14,8 @@ use crate::sum::Sum;
 pub(crate) struct Summary {
     pub(crate) count: u64,
     sum: Sum,
-    /// `None` if no value is a number.
-    max: Option<Maximum>,
-    negated_min: Option<Maximum>,
-}
-
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-struct Maximum {
-    value: f64,
-    /// Rows with this value. At 0 the value is only an upper bound.
-    count: u64,
+    max: Greatest,
+    negated_min: Greatest,
 }
 
 /// The totals of a group.
@@ -41,14 +34,8 @@ impl Summary {
         self.count += 1;
         if let Some(value) = number(json) {
             self.sum.add(value);
-            raise(&mut self.max, Some(Maximum { value, count: 1 }));
-            raise(
-                &mut self.negated_min,
-                Some(Maximum {
-                    value: -value,
-                    count: 1,
-                }),
-            );
+            self.max.add(value, 1);
+            self.negated_min.add(-value, 1);
         }
     }
 
@@ -57,44 +44,29 @@ impl Summary {
         self.count = self.count.saturating_sub(1);
         let Some(value) = number(json) else { return };
         self.sum.add(if planted(Bug::P34) { 0.0 } else { -value });
-        for (maximum, value) in [(&mut self.max, value), (&mut self.negated_min, -value)] {
-            if let Some(maximum) = maximum.as_mut().filter(|maximum| maximum.value == value) {
-                maximum.count = maximum.count.saturating_sub(1);
-            }
-        }
+        self.max.remove(value);
+        self.negated_min.remove(-value);
     }
 
-    /// Whether the minimum or maximum was removed: only the rows show the next one.
+    /// Whether only the rows show the minimum or the maximum.
     pub(crate) fn is_stale(&self) -> bool {
-        self.max
-            .iter()
-            .chain(&self.negated_min)
-            .any(|maximum| maximum.count == 0)
+        self.max.is_unknown() || self.negated_min.is_unknown()
     }
 
     pub(crate) fn merge(&mut self, other: &Self) {
         self.count += other.count;
         self.sum.merge(&other.sum);
-        raise(&mut self.max, other.max);
-        raise(&mut self.negated_min, other.negated_min);
+        self.max.merge(&other.max);
+        self.negated_min.merge(&other.negated_min);
     }
 
     pub(crate) fn totals(&self) -> Totals {
         Totals {
             count: self.count,
-            sum: self.max.map(|_| self.sum.rounded()),
-            min: self.negated_min.map(|negated| -negated.value),
-            max: self.max.map(|max| max.value),
+            sum: self.max.first().map(|_| self.sum.rounded()),
+            min: self.negated_min.first().map(|negated| -negated),
+            max: self.max.first(),
         }
-    }
-}
-
-fn raise(maximum: &mut Option<Maximum>, other: Option<Maximum>) {
-    match (maximum.as_mut(), other) {
-        (Some(own), Some(other)) if own.value == other.value => own.count += other.count,
-        (Some(own), Some(other)) if own.value < other.value => *own = other,
-        (Some(_), _) => {}
-        (None, _) => *maximum = other,
     }
 }
 

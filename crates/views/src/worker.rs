@@ -2,6 +2,9 @@
 //!
 //! While no query waits, it works on a low-priority thread and rests between steps. There is no queue: a longer rest only means that
 //! more writes of one topic are indexed as one. A waiting query ends the rest, and the work moves to an ordinary thread.
+//!
+//! A checkpoint can take seconds, because it may compact the whole index. So it is written by a task of its own, and steps wait for it
+//! only when the next one is due.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -19,6 +22,7 @@ use banyan_runtime::simulation::FaultPoint;
 use banyan_runtime::{blocking, simulation, tasks};
 use banyan_storage::StoreOpenError;
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::handle::IndexHandle;
@@ -31,8 +35,8 @@ const REST_MIN: Duration = Duration::from_millis(10);
 const REST_MAX: Duration = Duration::from_secs(1);
 const FOLLOWED_REST_MAX: Duration = Duration::from_millis(100);
 
-/// Changes in memory at which a checkpoint is written, bytes.
-const CHECKPOINT_BYTES: usize = 16 * 1024 * 1024;
+/// The least amount of changes in memory at which a checkpoint is written, bytes.
+const CHECKPOINT_BYTES_MIN: usize = 8 * 1024 * 1024;
 /// Longest time between checkpoints of a small index: the work that a crash can cost.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(20);
 /// An index waits one more interval for every so many rows, up to a limit. A dozen checkpoints, however small, start a compaction that
@@ -101,7 +105,7 @@ async fn discard(views: &Views, handle: &IndexHandle, reason: &str) {
     }
 }
 
-async fn maintain(views: &Views, handle: &IndexHandle) -> Result<Infallible, Interruption> {
+async fn maintain(views: &Arc<Views>, handle: &Arc<IndexHandle>) -> Result<Infallible, Interruption> {
     let definition = handle
         .definition
         .clone()
@@ -112,10 +116,11 @@ async fn maintain(views: &Views, handle: &IndexHandle) -> Result<Infallible, Int
         handle.directory.clone(),
         definition.filter.clone(),
     );
+    let cache_bytes = memory_share(views);
     let opened = blocking::run(move || {
         let mapper = Mapper::start(definition, &*functions, Purpose::Index)?;
         match indexes.open(&directory) {
-            Ok(store) => Ok(Indexer::open(store, mapper)?),
+            Ok(store) => Ok(Indexer::open(store, mapper, cache_bytes)?),
             Err(StoreOpenError::Damaged(reason)) => Err(Interruption::Discard(reason)),
             Err(StoreOpenError::Io { error, .. }) => {
                 Err(Interruption::Pause(format!("cannot open the index: {error}")))
@@ -128,28 +133,76 @@ async fn maintain(views: &Views, handle: &IndexHandle) -> Result<Infallible, Int
         handle,
         indexer: Arc::new(Mutex::new(opened.await?)),
         saved_at: Instant::now(),
+        saving: None,
     };
-    if !worker.indexer.lock().is_scanned() {
-        worker.build(filter).await?;
+    let Err(interruption) = worker.follow(filter).await;
+    // The next worker must not open the store while it changes.
+    if let Some(saving) = worker.saving {
+        saving.await.unwrap_or(Ok(()))?;
     }
-    loop {
-        let begun = Instant::now();
-        let revision = worker.step().await?;
-        worker.rest(begun.elapsed(), revision).await;
+    Err(interruption)
+}
+
+/// The memory of one index for its changes, and as much for its cache, bytes. Together the indexes get as much as the changes of the state.
+fn memory_share(views: &Views) -> usize {
+    views.parts.replica.checkpoint_bytes() / 2 / views.handles.lock().len().max(1)
+}
+
+/// Runs `work` for the index of `handle`: at once if a query waits, and otherwise in its turn, at a low priority.
+async fn paced<T: Send + 'static>(
+    views: &Views,
+    handle: &IndexHandle,
+    is_faulty: bool,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    let turn = tokio::select! {
+        biased;
+        () = handle.until_wanted() => return blocking::run(work).await,
+        turn = views.pace.turn(is_faulty, must_keep_up(views, handle)) => turn,
+    };
+    let applied = || views.parts.replica.applied().revision;
+    let (begun, revision) = (Instant::now(), applied());
+    let (result, waited) = blocking::run_in_background(move || pace::with_contention(work)).await;
+    if let Some(turn) = turn {
+        turn.end(begun.elapsed(), waited, applied().saturating_sub(revision));
     }
+    result
+}
+
+/// Whether the index is built and has followers, or is a replacement: that becomes active only once it has caught up.
+fn must_keep_up(views: &Views, handle: &IndexHandle) -> bool {
+    let catalog = views.parts.replica.catalog();
+    let is_replacement = catalog
+        .get(&handle.name)
+        .is_some_and(|view| view.active.revision < handle.id);
+    handle.revision().is_some() && (is_replacement || handle.is_followed())
 }
 
 struct Worker<'a> {
-    views: &'a Views,
-    handle: &'a IndexHandle,
+    views: &'a Arc<Views>,
+    handle: &'a Arc<IndexHandle>,
     /// Shared with the thread that works on it, which this task waits for.
     indexer: Arc<Mutex<Indexer>>,
+    /// When the latest checkpoint began.
     saved_at: Instant,
+    /// The result of the checkpoint that has not ended yet.
+    saving: Option<oneshot::Receiver<Result<(), StoreError>>>,
 }
 
 impl Worker<'_> {
+    async fn follow(&mut self, filter: TopicFilter) -> Result<Infallible, Interruption> {
+        if !self.indexer.lock().is_scanned() {
+            self.build(filter).await?;
+        }
+        loop {
+            let begun = Instant::now();
+            let revision = self.step().await?;
+            self.rest(begun.elapsed(), revision).await;
+        }
+    }
+
     async fn build(&mut self, filter: TopicFilter) -> Result<(), Interruption> {
-        let IndexHandle { name, id, .. } = self.handle;
+        let IndexHandle { name, id, .. } = &**self.handle;
         let resumed = self.indexer.lock().statistics().scanned;
         let (_, state) = self.state(0).await;
         self.report(Some(BuildProgress {
@@ -185,7 +238,8 @@ impl Worker<'_> {
             }));
             self.save_if_due().await?;
         }
-        self.work(Indexer::checkpoint).await?;
+        self.begin_saving().await?;
+        self.end_saving().await?;
         tracing::info!(
             view = name,
             definition = id,
@@ -252,13 +306,45 @@ impl Worker<'_> {
     async fn save_if_due(&mut self) -> Result<(), IndexError> {
         let statistics = self.indexer.lock().statistics();
         let intervals = INTERVALS_MAX.min(1 + statistics.rows / ROWS_PER_INTERVAL);
-        let is_due = statistics.unsaved_bytes >= CHECKPOINT_BYTES
+        let is_due = statistics.unsaved_bytes >= memory_share(self.views).max(CHECKPOINT_BYTES_MIN)
             || self.saved_at.elapsed() >= CHECKPOINT_INTERVAL * intervals as u32
             || simulation::is_triggered(FaultPoint::EarlyCheckpoint);
         if is_due && !self.indexer.lock().is_saved() {
-            self.work(Indexer::checkpoint).await?;
-            self.saved_at = Instant::now();
+            self.begin_saving().await
+        } else if self.saving.as_ref().is_some_and(|saving| !saving.is_empty()) {
+            self.end_saving().await
+        } else {
+            Ok(())
         }
+    }
+
+    /// Begins a checkpoint, once the previous one has ended.
+    async fn begin_saving(&mut self) -> Result<(), IndexError> {
+        self.end_saving().await?;
+        let checkpoint = self.work(Indexer::begin_checkpoint).await?;
+        let (views, handle, (result, saving)) = (Arc::clone(self.views), Arc::clone(self.handle), oneshot::channel());
+        tasks::spawn(async move {
+            let write = paced(&views, &handle, false, || checkpoint.write());
+            if let Some(written) = handle.retired.run_until_cancelled(write).await {
+                let _ = result.send(written);
+            }
+        });
+        (self.saving, self.saved_at) = (Some(saving), Instant::now());
+        Ok(())
+    }
+
+    /// Waits for the checkpoint that is being written, if there is one, and ends it.
+    async fn end_saving(&mut self) -> Result<(), IndexError> {
+        let Some(saving) = self.saving.take() else {
+            return Ok(());
+        };
+        // Without a result the index is retired, and this task ends too.
+        let Ok(written) = saving.await else {
+            return std::future::pending().await;
+        };
+        written?;
+        let indexer = Arc::clone(&self.indexer);
+        blocking::run(move || indexer.lock().end_checkpoint()).await;
         Ok(())
     }
 
@@ -266,33 +352,8 @@ impl Worker<'_> {
         &self,
         work: impl FnOnce(&mut Indexer) -> Result<T, IndexError> + Send + 'static,
     ) -> Result<T, IndexError> {
-        let indexer = Arc::clone(&self.indexer);
-        let work = move || work(&mut indexer.lock());
-        let (is_faulty, is_built) = (
-            self.indexer.lock().meets_mostly_faults(),
-            self.handle.revision().is_some(),
-        );
-        let turn = tokio::select! {
-            biased;
-            () = self.handle.until_wanted() => return blocking::run(work).await,
-            turn = self.views.pace.turn(is_faulty, is_built && self.must_keep_up()) => turn,
-        };
-        let applied = || self.views.parts.replica.applied().revision;
-        let (begun, revision) = (Instant::now(), applied());
-        let (result, waited) = blocking::run_in_background(move || pace::with_contention(work)).await;
-        if let Some(turn) = turn {
-            turn.end(begun.elapsed(), waited, applied().saturating_sub(revision));
-        }
-        result
-    }
-
-    /// Whether the index has followers, or is a replacement: that becomes active only once it has caught up.
-    fn must_keep_up(&self) -> bool {
-        let catalog = self.views.parts.replica.catalog();
-        let is_replacement = catalog
-            .get(&self.handle.name)
-            .is_some_and(|view| view.active.revision < self.handle.id);
-        is_replacement || self.handle.is_followed()
+        let (indexer, is_faulty) = (Arc::clone(&self.indexer), self.indexer.lock().meets_mostly_faults());
+        paced(self.views, self.handle, is_faulty, move || work(&mut indexer.lock())).await
     }
 
     /// Updates the status of the index, which is built unless it has a `progress`.

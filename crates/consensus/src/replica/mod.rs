@@ -305,6 +305,12 @@ impl Replica {
         Arc::clone(&self.shared.store)
     }
 
+    /// The amount of changes in memory that starts a checkpoint, bytes.
+    #[must_use]
+    pub fn checkpoint_bytes(&self) -> usize {
+        self.shared.checkpoint_bytes
+    }
+
     /// Whether checkpoints or compactions are behind, so that a large change would slow down all writers.
     #[must_use]
     pub fn is_storage_behind(&self) -> bool {

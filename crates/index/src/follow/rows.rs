@@ -153,9 +153,9 @@ impl RowFollower {
                 .enumerate()
                 .filter(|(_, row)| self.ranges.contain(row))
                 .min_by_key(|(_, row)| &row.key);
-            if first
-                .is_some_and(|(emission, row)| format::row_place(row, &format::topic_place(&topic), emission) == *place)
-            {
+            if first.is_some_and(|(emission, row)| {
+                format::row_key(row, &format::topic_place(&topic), emission)[1..] == place[..]
+            }) {
                 let copy = CopyState::Loading {
                     base,
                     last: Some(place.clone()),

@@ -172,8 +172,8 @@ fn run(seed: u64, leaves: u32, rounds: usize) {
             0 => world.delete(["in/a/#", "#"].choose(random).unwrap()),
             1..4 => world.drop_tombstones(),
             4..7 => members[member].crash(),
-            7..20 => members[member].indexer.checkpoint().unwrap(),
-            20..60 => (0..=leaves / 4).for_each(|_| write(random, &mut world, leaves)),
+            7..25 => members[member].save(),
+            25..60 => (0..=leaves / 4).for_each(|_| write(random, &mut world, leaves)),
             60..120 => members[member].work(&mut world),
             120..140 => {
                 let Some((snapshot, documents)) = &members[member].latest else {
@@ -215,7 +215,7 @@ fn a_build_continues_at_its_checkpoint() {
     (0..100).for_each(|number| world.put(format!("in/{number}"), vec![[0, number]], 1));
     let mut member = Member::open(DEFINITIONS[1], MemoryStore::new());
     member.work(&mut world);
-    member.indexer.checkpoint().unwrap();
+    member.indexer.begin_checkpoint().unwrap().write().unwrap();
     member.crash();
     member.work(&mut world);
     assert_eq!(

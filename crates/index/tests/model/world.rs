@@ -9,9 +9,12 @@ use banyan_core::state::{AppliedId, State, TombstoneBounds};
 use banyan_core::store::MemoryStore;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_function::{Engine, EngineError, Function, InPlace, Input, Output, Purpose};
-use banyan_index::{Definition, IndexSnapshot, Indexer, Mapper};
+use banyan_index::{Checkpoint, Definition, IndexSnapshot, Indexer, Mapper};
 use bytes::Bytes;
 use serde_json::json;
+
+/// Room for the entries of a few topics.
+const CACHE_BYTES: usize = 2_000;
 
 /// Each document is its keys, and the value of all its rows.
 pub type Documents = BTreeMap<String, (Vec<[i64; 2]>, i64)>;
@@ -129,6 +132,15 @@ pub struct Member {
     /// The documents at the revision to which the indexer steps.
     target: Option<Documents>,
     pub latest: Option<(IndexSnapshot, Documents)>,
+    saving: Saving,
+}
+
+#[derive(Default)]
+enum Saving {
+    #[default]
+    Ended,
+    Begun(Checkpoint),
+    Written,
 }
 
 impl Member {
@@ -141,15 +153,25 @@ impl Member {
         .unwrap();
         Self {
             definition,
-            indexer: Indexer::open(Arc::new(store.clone()), mapper).unwrap(),
+            indexer: Indexer::open(Arc::new(store.clone()), mapper, CACHE_BYTES).unwrap(),
             store,
             target: None,
             latest: None,
+            saving: Saving::Ended,
         }
     }
 
     pub fn crash(&mut self) {
         *self = Self::open(self.definition, self.store.fork());
+    }
+
+    /// Begins, writes or ends a checkpoint, whichever is next.
+    pub fn save(&mut self) {
+        match std::mem::take(&mut self.saving) {
+            Saving::Ended => self.saving = Saving::Begun(self.indexer.begin_checkpoint().unwrap()),
+            Saving::Begun(checkpoint) => self.saving = checkpoint.write().map(|()| Saving::Written).unwrap(),
+            Saving::Written => self.indexer.end_checkpoint(),
+        }
     }
 
     /// Makes one call of the indexer.

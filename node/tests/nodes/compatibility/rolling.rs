@@ -4,11 +4,16 @@
 //! BANYAN_BEFORE=…/banyan cargo test --workspace --test nodes compatibility::rolling -- --ignored --nocapture
 //! ```
 
+use std::collections::BTreeSet;
+
 use banyan_core::feature::FeatureLevel;
+use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::evidence::{Evidence, read_state};
 use banyan_testing::load::{Load, LoadOptions};
+use banyan_testing::packets::state;
 use banyan_testing::{banyanctl, wait};
+use serde_json::{Value, json};
 
 use super::SETTINGS;
 
@@ -84,4 +89,95 @@ fn lead_and_snapshots_pass_both_ways_between_the_versions() {
         state: &read_state(&cluster, old),
     };
     println!("{}", evidence.check());
+}
+
+/// Writes 40 values of 1 MiB, each with a document of `plant`, and returns the revision after them.
+fn write_plant(cluster: &Cluster, round: usize) -> Value {
+    let mut client = Client::connect_soon(cluster.mqtt(cluster.wait_for_leader()), &ConnectOptions::v5("writer"));
+    for number in 0..40 {
+        client.put(state("plant/bulk", vec![b'v'; 1 << 20]));
+        let document = json!({"site": (number + round) % 3, "level": 100 * round + number});
+        client.write(&format!("plant/{}/tank", number % 7), &document.to_string());
+    }
+    read(cluster, 0, "topics?filter=none")["revision"].take()
+}
+
+/// The answer of a node, once it has one: its index may still be built.
+fn read(cluster: &Cluster, node: usize, path: &str) -> Value {
+    wait::until(path, READY_TIMEOUT, || {
+        let answer = ureq::get(cluster.url(node, &format!("/v1/{path}"))).call();
+        answer.ok()?.body_mut().read_json().ok()
+    })
+}
+
+#[test]
+#[ignore = "needs the program of the previous version"]
+fn histories_and_views_answer_as_before_through_an_upgrade_and_kills() {
+    let before = std::env::var_os("BANYAN_BEFORE").expect("set BANYAN_BEFORE to the program of the previous version");
+    let cluster = Cluster::new(3, &[SETTINGS, &[("write_timeout_ms", "60000")]].concat());
+    cluster.indexes().for_each(|index| cluster.use_program(index, &before));
+    cluster.start_all();
+    let view = json!({"filter": "plant/+/tank", "key": "$.site", "value": "$.level"});
+    for (path, body) in [
+        (
+            "/v1/histories/plant",
+            json!({"filter": "plant/#", "keep_bytes": 100 << 20}),
+        ),
+        ("/v1/views/sites", view),
+    ] {
+        wait::until(path, READY_TIMEOUT, || {
+            ureq::put(cluster.url(0, path)).send_json(&body).ok()
+        });
+    }
+    let first = write_plant(&cluster, 0);
+    let second = write_plant(&cluster, 1);
+    let paths = [
+        format!("topics?filter=plant/%2B/tank&as_of={first}"),
+        format!("topics?filter=plant/%2B/tank&as_of={second}"),
+        "history?filter=plant/%2B/tank".to_owned(),
+        "views/sites/rows".to_owned(),
+        "views/sites/groups".to_owned(),
+    ];
+    let answers = |node: usize| {
+        paths.each_ref().map(|path| {
+            let mut page = read(&cluster, node, path);
+            let list = ["items", "rows", "groups"]
+                .into_iter()
+                .find(|name| page[name][0].is_object());
+            let list = list.unwrap_or_else(|| panic!("{path}: {page}"));
+            page[list].take()
+        })
+    };
+    let expected = answers(0);
+    for upgraded in cluster.indexes() {
+        assert!(cluster.stop(upgraded).success());
+        cluster.use_program(upgraded, env!("CARGO_BIN_EXE_banyan"));
+        cluster.start_node(upgraded);
+        for killed in [upgraded, (upgraded + 1) % 3] {
+            cluster.kill(killed);
+            cluster.start_node(killed);
+        }
+        cluster
+            .indexes()
+            .for_each(|node| assert_eq!(answers(node), expected, "node {node}"));
+    }
+    wait::until("the last feature level", READY_TIMEOUT, || {
+        (cluster.member(0)?.feature_level == Some(FeatureLevel::KNOWN.number())).then_some(())
+    });
+    // These go to partitions, and push the oldest rows out.
+    write_plant(&cluster, 2);
+    cluster.kill(1);
+    cluster.start_node(1);
+    cluster.wait_until_equal();
+    for node in cluster.indexes() {
+        let [at_first, at_second, values, ..] = answers(node);
+        assert_eq!([&at_first, &at_second], [&expected[0], &expected[1]]);
+        let levels = values
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|item| item["json"]["level"].as_u64().unwrap());
+        let levels = BTreeSet::from_iter(levels);
+        assert!(!levels.contains(&0) && (100..140).chain(200..240).all(|level| levels.contains(&level)));
+    }
 }
