@@ -84,10 +84,6 @@ impl SortedChanges for FrozenState {
         self.layer.bytes()
     }
 
-    fn partitions(&self) -> Vec<PartitionId> {
-        self.partitions.clone()
-    }
-
     fn for_each(&self, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
         let is_dropped = |partition| self.partitions.binary_search(&partition).is_err();
         self.stale.for_each_with(

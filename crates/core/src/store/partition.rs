@@ -1,4 +1,4 @@
-//! Partitions: rows that are only added, and are then dropped together.
+//! Partitions: rows that are only added, never change, and are then dropped together.
 //!
 //! A store may keep each partition in files of its own, so that no compaction of other rows copies it, and dropping it costs nothing. In
 //! return, a partition has weaker guarantees:
@@ -21,22 +21,12 @@ impl PartitionId {
     /// The partition with this `number` among those of `owner`.
     #[must_use]
     pub const fn new(owner: u64, number: u64) -> Self {
-        Self::of_number((owner as u128) << u64::BITS | number as u128)
-    }
-
-    /// The inverse of [`to_number`](Self::to_number).
-    #[must_use]
-    pub const fn of_number(number: u128) -> Self {
-        let mut bytes = [PARTITION_KIND; ID_BYTES];
-        bytes.split_at_mut(1).1.copy_from_slice(&number.to_be_bytes());
+        let (mut bytes, both) = (
+            [PARTITION_KIND; ID_BYTES],
+            (owner as u128) << u64::BITS | number as u128,
+        );
+        bytes.split_at_mut(1).1.copy_from_slice(&both.to_be_bytes());
         Self(bytes)
-    }
-
-    /// Its owner and its number together.
-    #[must_use]
-    pub const fn to_number(self) -> u128 {
-        let [_kind, number @ ..] = self.0;
-        u128::from_be_bytes(number)
     }
 
     /// The partition of the row with `key`, if it is in one.

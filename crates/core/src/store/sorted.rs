@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use bytes::Bytes;
 
-use super::{PartitionId, StoreError, WriteBatch};
+use super::{StoreError, WriteBatch};
 
 /// Rows whose loads from memory overlap.
 const PRELOADED_ROWS: usize = 64;
@@ -19,11 +19,6 @@ pub type TakeRow<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<(), StoreError>
 pub trait SortedChanges {
     /// Their approximate size, bytes.
     fn bytes(&self) -> usize;
-
-    /// At least the partitions of their rows, in order.
-    fn partitions(&self) -> Vec<PartitionId> {
-        Vec::new()
-    }
 
     /// Passes each row to `take`, in key order.
     ///
@@ -62,12 +57,6 @@ impl SortedChanges for SortedBatch {
     fn bytes(&self) -> usize {
         let bytes_of = |(key, value): &(Bytes, Option<Bytes>)| key.len() + value.as_ref().map_or(0, Bytes::len);
         self.0.iter().map(bytes_of).sum()
-    }
-
-    fn partitions(&self) -> Vec<PartitionId> {
-        let mut partitions = Vec::from_iter(self.0.iter().filter_map(|(key, _)| PartitionId::of_key(key)));
-        partitions.dedup();
-        partitions
     }
 
     fn for_each(&self, take: &mut TakeRow<'_>) -> Result<(), StoreError> {

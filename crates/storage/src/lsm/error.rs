@@ -45,6 +45,11 @@ pub(super) fn read_error(error: lsm_tree::Error) -> StoreError {
     }
 }
 
+/// Converts the error of writing a table.
+pub(super) fn table_error(error: lsm_tree::Error) -> StoreError {
+    store_error(error.into())
+}
+
 /// Classifies the error of opening the store in `directory`.
 pub(super) fn opening_error(directory: &Path, error: fjall::Error) -> StoreOpenError {
     match error {

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use fjall::config::PinningPolicy;
 use fjall::{Database, Keyspace};
 use lsm_tree::AbstractTree;
+use lsm_tree::file::TABLES_FOLDER;
 use parking_lot::{Mutex, RwLock};
 
 use super::error::{opening_error, store_error};
@@ -156,7 +157,9 @@ impl Store for IndexStore {
     fn write_sorted(&self, changes: &dyn SortedChanges) -> Result<(), StoreError> {
         let lsm = &self.0.lsm;
         if lsm.disk_space() >= LARGE_BYTES {
-            self.0.smoothing.get_or_init(|| smoothing_of(lsm, FILES_SHARE));
+            self.0
+                .smoothing
+                .get_or_init(|| smoothing_of(&lsm.path().join(TABLES_FOLDER), FILES_SHARE));
         }
         if lsm.l0_table_count() >= UNCOMPACTED_TABLES_MAX {
             lsm.major_compact().map_err(store_error)?;

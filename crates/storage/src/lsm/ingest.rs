@@ -54,54 +54,31 @@ fn pause_until_room(lsm: &Keyspace, mut pause: impl FnMut()) -> bool {
 
 /// Writes `changes` to synced tables, and adds them to `lsm` in one step.
 pub(super) fn write(lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), StoreError> {
-    let mut tables = Tables::begin(lsm)?;
-    changes.for_each(&mut |key, value| tables.write(key, value))?;
-    tables.finish()
+    // Ingestion flushes the memtable by itself, but then fjall would never start a new journal.
+    lsm.rotate_memtable().map_err(store_error)?;
+    let mut tables = lsm.start_ingestion().map_err(store_error)?;
+    let mut previous = Vec::new();
+    changes.for_each(&mut |key, value| {
+        advance(&mut previous, key)?;
+        let written = match value {
+            Some(value) => tables.write(key, value),
+            None => tables.write_tombstone(key),
+        };
+        written.map_err(store_error)
+    })?;
+    tables.finish().map_err(store_error)
 }
 
-/// A key with its value, or with `None` to remove it.
-type Row<'a> = (&'a [u8], Option<&'a [u8]>);
-/// Writes a row, or with `None` ends the tables. It is a closure because fjall does not export the type that it contains.
-type Ingest<'a> = Box<dyn FnMut(Option<Row<'_>>) -> fjall::Result<()> + 'a>;
-
-/// The new tables of an lsm, while they are written.
-pub(super) struct Tables<'a> {
-    ingest: Ingest<'a>,
-    previous: Vec<u8>,
-}
-
-impl<'a> Tables<'a> {
-    pub(super) fn begin(lsm: &'a Keyspace) -> Result<Self, StoreError> {
-        // Ingestion flushes the memtable by itself, but then fjall would never start a new journal.
-        lsm.rotate_memtable().map_err(store_error)?;
-        let mut tables = Some(lsm.start_ingestion().map_err(store_error)?);
-        let ingest: Ingest<'a> = Box::new(move |row| {
-            const OPEN: &str = "`finish` is the last call";
-            match row {
-                Some((key, Some(value))) => tables.as_mut().expect(OPEN).write(key, value),
-                Some((key, None)) => tables.as_mut().expect(OPEN).write_tombstone(key),
-                None => tables.take().expect(OPEN).finish(),
-            }
-        });
-        let previous = Vec::new();
-        Ok(Self { ingest, previous })
+/// Checks that `key` follows the `previous` one of a table, and replaces that.
+pub(super) fn advance(previous: &mut Vec<u8>, key: &[u8]) -> Result<(), StoreError> {
+    // fjall would panic. A backup can cause this, by two topics with one position.
+    if key <= &previous[..] {
+        return Err(StoreError(
+            "a row occurs twice; if this is a restore, the backup is inconsistent: restore another one".to_owned(),
+        ));
     }
-
-    pub(super) fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), StoreError> {
-        // fjall would panic. A backup can cause this, by two topics with one position.
-        if key <= &self.previous[..] {
-            return Err(StoreError(
-                "a row occurs twice; if this is a restore, the backup is inconsistent: restore another one".to_owned(),
-            ));
-        }
-        key.clone_into(&mut self.previous);
-        (self.ingest)(Some((key, value))).map_err(store_error)
-    }
-
-    /// Syncs them, and adds them to their lsm in one step.
-    pub(super) fn finish(mut self) -> Result<(), StoreError> {
-        (self.ingest)(None).map_err(store_error)
-    }
+    key.clone_into(previous);
+    Ok(())
 }
 
 /// Deletes the tables that compactions have replaced before the sequence number `unread`, and that no snapshot reads.

@@ -27,7 +27,6 @@ mod snapshot;
 mod torn;
 mod workers;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +39,7 @@ use bytes::Bytes;
 use fjall::compaction::Leveled;
 use fjall::config::CompressionPolicy;
 use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
-use lsm_tree::AbstractTree;
+use lsm_tree::file::TABLES_FOLDER;
 use parking_lot::{Mutex, RwLock};
 use rustix::process::{Resource, getrlimit};
 use tokio::time::Instant;
@@ -49,7 +48,7 @@ use self::compaction::Compaction;
 use self::error::{DamageReport, opening_error, store_error};
 pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
-use self::partitions::{ContentsSnapshot, Diverted, Partitions, lsm_of, partition_named};
+use self::partitions::{ContentsSnapshot, Diverted, Partitions};
 use self::replacement::LsmReplacement;
 use self::scrub::FindLsm;
 use self::smoothing::Smoothing;
@@ -73,7 +72,7 @@ pub struct LsmStore {
     current: Arc<RwLock<Current>>,
     /// Contents that were not current when the store was opened. They are kept until the first write: if the store is
     /// only read, `current` may not be on disk yet ([`rewrite_journals`]).
-    abandoned: Mutex<Vec<Keyspace>>,
+    abandoned: Mutex<Option<Vec<Keyspace>>>,
     /// Earlier snapshots that may still be read. They are dropped here, so that no reader has to delete their tables.
     retired: Mutex<Vec<Arc<ContentsSnapshot>>>,
 }
@@ -102,7 +101,7 @@ impl Current {
             snapshot: snapshot_of(database, &lsm, &partitions, damage),
             partitions,
             compaction: Arc::new(Compaction::new(lsm.clone())),
-            _smoothing: Arc::new(smoothing_of(&lsm, FILES_SHARE)),
+            _smoothing: Arc::new(smoothing_of(&lsm.path().join(TABLES_FOLDER), FILES_SHARE)),
             lsm,
         }
     }
@@ -117,7 +116,7 @@ fn snapshot_of(
     // Tables that fit are cached soon after the start, when all rows are read to check their digest.
     let cached_bytes = database.cache_capacity().min(CACHED_BYTES_MAX);
     let main = LsmSnapshot::new(database, lsm, cached_bytes).reporting_to(damage);
-    Arc::new(ContentsSnapshot::new(main, partitions, damage))
+    Arc::new(ContentsSnapshot::new(main, partitions))
 }
 
 impl LsmStore {
@@ -152,7 +151,7 @@ impl LsmStore {
             ),
         };
         let mut names = database.list_keyspace_names();
-        names.retain(|name| name.as_ref() != STORE_LSM && !is_of_contents(name, generation));
+        names.retain(|name| name.as_ref() != STORE_LSM && name.as_ref() != state_name(generation));
         let abandoned = names
             .iter()
             .map(|name| database.keyspace(name, KeyspaceCreateOptions::default))
@@ -161,7 +160,7 @@ impl LsmStore {
         let lsm = database
             .keyspace(&state_name(generation), state_options)
             .map_err(open_error)?;
-        let partitions = Arc::new(Partitions::open(&database, generation).map_err(open_error)?);
+        let partitions = Partitions::open(directory, generation, &lsm).map_err(open_error)?;
         let damage = DamageReport::default();
         Ok(Self {
             current: Arc::new(RwLock::new(Current::new(
@@ -171,13 +170,19 @@ impl LsmStore {
             damage,
             database,
             store,
-            abandoned: Mutex::new(abandoned),
+            abandoned: Mutex::new(Some(abandoned)),
             retired: Mutex::default(),
         })
     }
 
     fn remove_abandoned(&self) -> Result<(), StoreError> {
-        let abandoned = std::mem::take(&mut *self.abandoned.lock());
+        let mut abandoned = self.abandoned.lock();
+        let Some(abandoned) = abandoned.take() else {
+            return Ok(());
+        };
+        let current = self.current.read().generation;
+        partitions::remove_generations(&self.directory, |generation| generation != current)
+            .map_err(|error| store_error(error.into()))?;
         abandoned
             .into_iter()
             .try_for_each(|lsm| self.database.delete_keyspace(lsm))
@@ -195,9 +200,7 @@ impl LsmStore {
         }
         drop(current);
         self.retired.lock().push(contents.snapshot);
-        for lsm in contents.partitions.all().values().chain([&contents.lsm]) {
-            ingest::delete_replaced_tables(lsm, seqno);
-        }
+        ingest::delete_replaced_tables(&contents.lsm, seqno);
         self.drop_unread_snapshots();
     }
 
@@ -215,7 +218,7 @@ impl LsmStore {
         } = self.current.read().clone();
         let seqno = snapshot.main.seqno();
         drop(snapshot);
-        let step = || Ok(partitions.compact(seqno)? | compaction.step(seqno, now)?);
+        let step = || Ok(compaction.step(seqno, now)? | partitions.merge(now)?);
         step().map_err(|error| self.damage.pass(error))
     }
 
@@ -224,15 +227,9 @@ impl LsmStore {
         self.current.read().lsm.clone()
     }
 
-    fn write_to_journal(
-        &self,
-        main: &Keyspace,
-        partitions: &BTreeMap<PartitionId, Keyspace>,
-        changes: &dyn SortedChanges,
-    ) -> Result<(), StoreError> {
+    fn write_to_journal(&self, lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), StoreError> {
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
         changes.for_each(&mut |key, value| {
-            let lsm = lsm_of(partitions, key).map_or(main, |(_, lsm)| lsm);
             match value {
                 Some(value) => batch.insert(lsm, key, value),
                 None => batch.remove(lsm, key),
@@ -274,9 +271,9 @@ fn cached_files(files_share: u64) -> usize {
     (files_max / files_share).clamp(10, 900) as usize
 }
 
-/// Starts the thread for `lsm`. It keeps a quarter of [`cached_files`] open, and at most as many deleted tables.
-fn smoothing_of(lsm: &Keyspace, files_share: u64) -> Smoothing {
-    Smoothing::start(lsm, cached_files(files_share).div_ceil(4))
+/// Starts the thread for the tables in `folder`. It keeps a quarter of [`cached_files`] open, and at most as many deleted tables.
+fn smoothing_of(folder: &Path, files_share: u64) -> Smoothing {
+    Smoothing::start(folder, cached_files(files_share).div_ceil(4))
 }
 
 /// Options for new contents. Existing contents keep the options that fjall has stored with them.
@@ -292,11 +289,6 @@ fn leveled_options() -> KeyspaceCreateOptions {
 
 fn state_name(generation: u64) -> String {
     format!("state-{generation}")
-}
-
-/// Whether the lsm `name` has some of the contents `generation`.
-fn is_of_contents(name: &str, generation: u64) -> bool {
-    name == state_name(generation) || partition_named(name, generation).is_some()
 }
 
 impl Store for LsmStore {
@@ -323,18 +315,10 @@ impl Store for LsmStore {
         } = &contents;
         let is_ingested = !ingest::wait_for_room(lsm)
             || ingest::is_worthwhile(&self.database, lsm, changes, !compaction.is_exclusive());
-        let has_flushed = lsm.tree.active_memtable().is_empty();
-        let lsms = &partitions.prepare(changes, has_flushed).map_err(store_error)?;
+        let changes = &Diverted { changes, partitions };
         let written = compaction.observe(changes, &*contents.snapshot, |changes| match is_ingested {
-            true => ingest::write(
-                lsm,
-                &Diverted {
-                    changes,
-                    partitions,
-                    lsms,
-                },
-            ),
-            false => self.write_to_journal(lsm, lsms, changes),
+            true => ingest::write(lsm, changes),
+            false => self.write_to_journal(lsm, changes),
         });
         written.map_err(|error| self.damage.pass(error))?;
         self.renew_snapshot(contents);
@@ -343,7 +327,7 @@ impl Store for LsmStore {
 
     fn retain_partitions(&self, kept: &[PartitionId]) -> Result<(), StoreError> {
         let contents = self.current.read().clone();
-        if contents.partitions.retain(kept).map_err(store_error)? {
+        if contents.partitions.retain(kept) {
             self.renew_snapshot(contents);
         }
         Ok(())
@@ -364,7 +348,7 @@ impl Store for LsmStore {
 
     fn refresh(&self) -> bool {
         let contents = self.current.read().clone();
-        let is_outdated = contents.snapshot.is_outdated();
+        let is_outdated = contents.snapshot.is_outdated(&contents.partitions);
         if is_outdated {
             self.renew_snapshot(contents);
         }
@@ -381,23 +365,18 @@ impl Store for LsmStore {
 
     fn files(&self) -> Vec<PathBuf> {
         let Current { lsm, partitions, .. } = self.current.read().clone();
-        let lsms = std::iter::once(lsm).chain(partitions.all().into_values());
-        lsms.flat_map(|lsm| snapshot::files(&lsm)).collect()
+        [snapshot::files(&lsm), partitions.files()].concat()
     }
 
     fn scrub(&self) -> Scrub {
         let (current, store, damage) = (Arc::clone(&self.current), self.store.clone(), self.damage.clone());
-        let mut lsms: Vec<FindLsm> = vec![
+        let lsms: [FindLsm; 2] = [
             Arc::new(move || Some(current.read().lsm.clone())),
             Arc::new(move || Some(store.clone())),
         ];
-        let partitions = self.current.read().partitions.all();
-        for id in partitions.into_keys() {
-            let current = Arc::clone(&self.current);
-            lsms.push(Arc::new(move || current.read().partitions.existing(id)));
-        }
+        let partitions = Arc::clone(&self.current.read().partitions).scrub();
         let journals = scrub::of_journals(&self.database, &self.directory);
-        let all = Scrub::of_all(lsms.iter().map(scrub::of_lsm).chain([journals]));
+        let all = Scrub::of_all(lsms.iter().map(scrub::of_lsm).chain([partitions, journals]));
         Scrub::new(all.bytes, all.map(move |step| step.map_err(|error| damage.pass(error))))
     }
 

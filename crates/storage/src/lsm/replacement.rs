@@ -8,8 +8,8 @@ use fjall::{Database, Keyspace, PersistMode};
 use parking_lot::RwLock;
 
 use super::error::{DamageReport, store_error};
-use super::partitions::Partitions;
-use super::{CURRENT_KEY, Current, LsmStore, is_of_contents, state_name, state_options};
+use super::partitions::{self, Partitions};
+use super::{CURRENT_KEY, Current, LsmStore, state_name, state_options};
 
 /// Smallest and largest size of each file that a replacement is written to, in bytes. The files are small enough that
 /// the log's syncs hardly wait for theirs, and large enough that a large state does not have too many of them.
@@ -26,7 +26,7 @@ pub(super) struct LsmReplacement {
     lsm: Keyspace,
     partitions: Arc<Partitions>,
     last_key: Option<Bytes>,
-    /// All are of one lsm.
+    /// All are of the main lsm, or of one partition.
     pending: Vec<(Bytes, Bytes)>,
     pending_bytes: usize,
     loaded_bytes: usize,
@@ -36,19 +36,20 @@ impl LsmReplacement {
     pub(super) fn begin(store: &LsmStore) -> fjall::Result<Self> {
         let (database, generation) = (&store.database, store.current.read().generation + 1);
         // An interrupted transfer may have left data under this number, so it is cleared first.
-        for name in database.list_keyspace_names() {
-            if is_of_contents(&name, generation) {
-                database.delete_keyspace(database.keyspace(&name, state_options)?)?;
-            }
+        let name = state_name(generation);
+        if database.keyspace_exists(&name) {
+            database.delete_keyspace(database.keyspace(&name, state_options)?)?;
         }
+        partitions::remove_generations(&store.directory, |other| other == generation)?;
+        let lsm = database.keyspace(&name, state_options)?;
         Ok(Self {
             database: database.clone(),
             damage: store.damage.clone(),
             store: store.store.clone(),
             current: Arc::clone(&store.current),
             generation,
-            lsm: database.keyspace(&state_name(generation), state_options)?,
-            partitions: Arc::new(Partitions::open(database, generation)?),
+            partitions: Partitions::open(&store.directory, generation, &lsm)?,
+            lsm,
             last_key: None,
             pending: Vec::new(),
             pending_bytes: 0,
@@ -64,16 +65,16 @@ impl LsmReplacement {
     /// Writes the pending rows to a sorted, synced file, bypassing journal and memtable, so that they are written only
     /// once.
     fn flush(&mut self) -> Result<(), StoreError> {
-        let partition = self.partition();
-        let load = |pending: &mut Vec<(Bytes, Bytes)>| {
-            let lsm = partition.map_or_else(|| Ok(self.lsm.clone()), |id| self.partitions.lsm(id))?;
-            let mut ingestion = lsm.start_ingestion()?;
-            for (key, value) in pending.drain(..) {
-                ingestion.write(&key[..], &value[..])?;
-            }
-            ingestion.finish()
-        };
-        load(&mut self.pending).map_err(store_error)?;
+        let (partition, mut rows) = (self.partition(), self.pending.drain(..));
+        if let Some(partition) = partition {
+            let mut writer = self.partitions.writer();
+            rows.try_for_each(|(key, value)| writer.write(partition, &key, &value))?;
+            writer.finish()?;
+        } else {
+            let mut ingestion = self.lsm.start_ingestion().map_err(store_error)?;
+            let written = rows.try_for_each(|(key, value)| ingestion.write(&key[..], &value[..]));
+            written.and_then(|()| ingestion.finish()).map_err(store_error)?;
+        }
         self.loaded_bytes += std::mem::take(&mut self.pending_bytes);
         Ok(())
     }
@@ -120,7 +121,7 @@ impl Replacement for LsmReplacement {
             std::mem::replace(&mut *current, next)
         };
         // The files are deleted when the last snapshot of them is dropped.
-        former.partitions.retain(&[]).map_err(store_error)?;
+        former.partitions.retain(&[]);
         self.database.delete_keyspace(former.lsm).map_err(store_error)
     }
 }

@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 use super::creation::is_zero;
 use super::error::{damage, read_error, store_error};
 use super::journal_format::{journals, read_batch};
+use super::snapshot::files;
 use crate::disk::{Disk, SystemDisk};
 
 /// Returns an lsm, unless it is closed. A pass takes hours, and must not keep replaced contents on the disk.
@@ -28,12 +29,17 @@ pub(super) fn of_lsm(find: &FindLsm) -> Scrub {
     let find_later = Arc::clone(find);
     let list = std::iter::once_with(move || find_later().map_or(Ok(0), |lsm| check_list(lsm.path())));
     let version = lsm.tree.current_version();
-    let tables = version.iter_tables().map(|table| of_table(table, Arc::clone(find)));
+    let tables = version.iter_tables().map(|table| {
+        let find = Arc::clone(find);
+        of_table(table, move |path| {
+            find().is_some_and(|lsm| files(&lsm).iter().any(|file| file == path))
+        })
+    });
     Scrub::of_all(tables.chain([Scrub::new(0, list)]))
 }
 
-/// The list of tables has the checksum of each whole file.
-fn of_table(table: &Table, find: FindLsm) -> Scrub {
+/// Compares the whole file of `table` with its checksum. A difference counts if the file `is_in_use` afterwards.
+pub(super) fn of_table(table: &Table, is_in_use: impl Fn(&Path) -> bool + Send + 'static) -> Scrub {
     let (path, expected) = (table.path.to_path_buf(), table.checksum().into_u128());
     let (mut sum, mut at) = (Box::new(Xxh3::new()), 0);
     Scrub::of_file(table.metadata.file_size, move || {
@@ -47,17 +53,7 @@ fn of_table(table: &Table, find: FindLsm) -> Scrub {
             Ok(_) => wrong_checksum(&path),
             Err(error) => unreadable(&path, error),
         };
-        let is_listed = |lsm: Keyspace| {
-            lsm.tree
-                .current_version()
-                .iter_tables()
-                .any(|table| *table.path == path)
-        };
-        if find().is_some_and(is_listed) {
-            Err(error)
-        } else {
-            Ok(None)
-        }
+        if is_in_use(&path) { Err(error) } else { Ok(None) }
     })
 }
 

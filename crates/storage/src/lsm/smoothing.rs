@@ -9,11 +9,9 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
-
-use fjall::Keyspace;
 
 /// A table is synced whenever it has grown by this much, and a step frees as much. Smaller tables are left alone.
 const STEP_BYTES: u64 = 1024 * 1024;
@@ -26,16 +24,16 @@ const GROWING_MAX: usize = 8;
 const INTERVAL_MIN: Duration = Duration::from_millis(20);
 const INTERVAL_MAX: Duration = Duration::from_millis(250);
 
-/// The thread for one lsm. It ends when this is dropped.
+/// The thread for one folder of tables. It ends when this is dropped.
 pub(super) struct Smoothing {
     _stop: mpsc::Sender<()>,
 }
 
 impl Smoothing {
-    /// Keeps the `files_max` newest tables of `lsm` open. Older ones are freed at once.
-    pub(super) fn start(lsm: &Keyspace, files_max: usize) -> Self {
+    /// Keeps the `files_max` newest tables in `folder` open. Older ones are freed at once. Each name begins with a number, up to a `-`.
+    pub(super) fn start(folder: &Path, files_max: usize) -> Self {
         let (stop, stopped) = mpsc::channel();
-        let mut tables = Tables::new(lsm.path().join(lsm_tree::file::TABLES_FOLDER), files_max);
+        let mut tables = Tables::new(folder.to_owned(), files_max);
         let run = move || {
             let mut interval = INTERVAL_MAX;
             while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
@@ -81,30 +79,33 @@ impl Tables {
     /// Returns whether there was work.
     fn step(&mut self) -> bool {
         let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
-        let mut numbers: Vec<u64> = entries
-            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        let mut files: Vec<(u64, PathBuf)> = entries
+            .filter_map(|entry| {
+                Some((
+                    entry.file_name().to_str()?.split('-').next()?.parse().ok()?,
+                    entry.path(),
+                ))
+            })
             .collect();
-        numbers.sort_unstable();
-        let newest = &numbers[numbers.len().saturating_sub(self.files_max)..];
-        let left = self
-            .open
-            .extract_if(.., |number, _| newest.binary_search(number).is_err());
+        files.sort_unstable();
+        let newest = &files[files.len().saturating_sub(self.files_max)..];
+        let is_new = |number: &u64| newest.binary_search_by_key(number, |(other, _)| *other).is_ok();
+        let left = self.open.extract_if(.., |number, _| !is_new(number));
         // fjall deletes a table after its last reader. Any remaining name, such as a hard link in a copy, keeps the contents.
         let is_deleted = |table: &Table| table.file.metadata().is_ok_and(|file| file.nlink() == 0);
         self.deleted.extend(left.map(|(_, table)| table).filter(is_deleted));
         self.deleted.truncate(self.files_max);
         let mut has_worked = self.free_some();
-        for (age, number) in newest.iter().rev().enumerate() {
+        for (age, (number, path)) in newest.iter().rev().enumerate() {
             if age < GROWING_MAX || !self.open.contains_key(number) {
-                has_worked |= self.sync_if_grown(*number).unwrap_or(false);
+                has_worked |= self.sync_if_grown(*number, path).unwrap_or(false);
             }
         }
         has_worked
     }
 
-    fn sync_if_grown(&mut self, number: u64) -> std::io::Result<bool> {
-        let path = self.directory.join(number.to_string());
-        let bytes = fs::metadata(&path)?.len();
+    fn sync_if_grown(&mut self, number: u64, path: &Path) -> std::io::Result<bool> {
+        let bytes = fs::metadata(path)?.len();
         let has_grown = bytes >= self.open.get(&number).map_or(0, |table| table.bytes) + STEP_BYTES;
         if has_grown {
             let file = File::options().write(true).open(path)?;
@@ -156,7 +157,9 @@ mod tests {
             file.set_len(mib * MIB).unwrap();
             assert!(tables.step());
         }
-        fs::remove_file(directory.path().join("1")).unwrap();
+        fs::rename(directory.path().join("1"), directory.path().join("1-complete")).unwrap();
+        assert!(!tables.step());
+        fs::remove_file(directory.path().join("1-complete")).unwrap();
         let steps = [(); 4].map(|()| (tables.step(), mib_of(&file)));
         assert_eq!(steps, [(true, 2), (true, 1), (true, 1), (false, 1)]);
     }

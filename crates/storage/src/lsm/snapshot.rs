@@ -90,6 +90,31 @@ impl LsmSnapshot {
     pub(super) fn table_bytes(&self) -> u64 {
         self.table_bytes
     }
+
+    /// Converts the result of a lookup, and reports damage.
+    pub(super) fn value_of(&self, row: lsm_tree::Result<Option<InternalValue>>) -> Result<Option<Bytes>, StoreError> {
+        let row = row
+            .map_err(|error| self.damage.pass(read_error(error)))?
+            .filter(|row| !row.is_tombstone());
+        Ok(row.map(|row| Bytes::from_owner(row.value)))
+    }
+
+    /// Converts the `rows` of a scan, and reports damage.
+    pub(super) fn rows_of<'a>(
+        &'a self,
+        rows: impl DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + 'a,
+        direction: Direction,
+    ) -> RangeIter<'a> {
+        let read = |row: lsm_tree::Result<InternalValue>| match row {
+            Ok(row) if row.value.is_empty() => Ok((Bytes::from_owner(row.key.user_key), Bytes::new())),
+            Ok(row) => Ok((Bytes::from_owner(row.key.user_key), Bytes::from_owner(row.value))),
+            Err(error) => Err(self.damage.pass(read_error(error))),
+        };
+        match direction {
+            Direction::Ascending => Box::new(rows.map(read)),
+            Direction::Descending => Box::new(rows.rev().map(read)),
+        }
+    }
 }
 
 /// The least memory that the tables of `lsm` need in the cache.
@@ -133,10 +158,7 @@ impl StoreSnapshot for LsmSnapshot {
                 .next()
                 .transpose(),
         };
-        let row = row
-            .map_err(|error| self.damage.pass(read_error(error)))?
-            .filter(|row| !row.is_tombstone());
-        Ok(row.map(|row| Bytes::from_owner(row.value)))
+        self.value_of(row)
     }
 
     fn range<'a>(&'a self, lower: &[u8], upper: Option<&[u8]>, direction: Direction) -> RangeIter<'a> {
@@ -144,15 +166,7 @@ impl StoreSnapshot for LsmSnapshot {
             return Box::new(std::iter::empty());
         }
         let rows = (self.scan)(Bound::Included(lower), upper.map_or(Bound::Unbounded, Bound::Excluded));
-        let read = |row: lsm_tree::Result<InternalValue>| match row {
-            Ok(row) if row.value.is_empty() => Ok((Bytes::from_owner(row.key.user_key), Bytes::new())),
-            Ok(row) => Ok((Bytes::from_owner(row.key.user_key), Bytes::from_owner(row.value))),
-            Err(error) => Err(self.damage.pass(read_error(error))),
-        };
-        match direction {
-            Direction::Ascending => Box::new(rows.map(read)),
-            Direction::Descending => Box::new(rows.rev().map(read)),
-        }
+        self.rows_of(rows, direction)
     }
 
     fn may_block(&self) -> bool {

@@ -82,14 +82,14 @@ fn a_large_history_survives_a_kill_a_snapshot_and_a_restore() {
         (json!(digest), kept.clone(), kept)
     );
 
-    let lsm_count = || {
-        std::fs::read_dir(new.data_dir(0).join("state/keyspaces"))
-            .unwrap()
-            .count()
+    let table_count = || {
+        let folders = std::fs::read_dir(new.data_dir(0).join("state/partitions")).unwrap();
+        let tables = folders.flat_map(|folder| folder.unwrap().path().read_dir().unwrap());
+        tables.count()
     };
-    assert!(lsm_count() >= 3 + 7, "{}", lsm_count());
+    assert!(table_count() >= 7, "{}", table_count());
     run(&new, "history delete plant --yes");
     wait::until("the end of the partitions", TIMEOUT, || {
-        (lsm_count() == 3).then_some(())
+        (table_count() == 0).then_some(())
     });
 }

@@ -1,12 +1,12 @@
 //! A store with partitions, compared with one in memory.
 
-use std::path::Path;
+use std::time::Duration;
 
-use banyan_core::store::{MemoryStore, Store, WriteBatch};
+use banyan_core::store::{Direction, MemoryStore, Store, StoreSnapshot, WriteBatch};
+use bytes::Bytes;
 
 use super::*;
 use crate::lsm::LsmStore;
-use crate::lsm::creation::KEYSPACES;
 use crate::lsm::ingest::BATCH_BYTES_MIN;
 
 const IDS: [PartitionId; 3] = [PartitionId::new(1, 0), PartitionId::new(1, 1), PartitionId::new(2, 0)];
@@ -56,8 +56,11 @@ fn assert_same(store: &dyn StoreSnapshot, model: &dyn StoreSnapshot) {
     }
 }
 
-fn lsm_count(directory: &Path) -> usize {
-    std::fs::read_dir(directory.join(KEYSPACES)).unwrap().count()
+/// The files of all generations.
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let folders = entries(&directory.join(FOLDERS)).unwrap();
+    let files = folders.iter().flat_map(|folder| entries(&folder.path()).unwrap());
+    files.map(|file| file.path()).collect()
 }
 
 #[test]
@@ -81,20 +84,16 @@ fn a_dropped_partition_leaves_the_disk_with_its_last_reader_and_stays_away() {
     for one in [&store as &dyn Store, &model] {
         one.write(batch("b", false)).unwrap();
     }
-    let (before, count) = ([store.snapshot(), model.snapshot()], lsm_count(directory.path()));
+    let before = [store.snapshot(), model.snapshot()];
     for one in [&store as &dyn Store, &model] {
         one.retain_partitions(&IDS[1..2]).unwrap();
     }
     assert_same(&*store.snapshot(), &*model.snapshot());
     assert_same(&*before[0], &*before[1]);
-    assert_eq!(
-        (model.get(&key(0, "b")), lsm_count(directory.path())),
-        (Ok(None), count)
-    );
+    assert_eq!((model.get(&key(0, "b")), files(directory.path()).len()), (Ok(None), 3));
     drop(before);
     store.compact().unwrap();
-    assert_eq!(lsm_count(directory.path()), count - 2);
-    // The journal still has their rows.
+    assert_eq!(files(directory.path()).len(), 1);
     drop(store);
     assert_same(&*open(directory.path()).snapshot(), &*model.snapshot());
 }
@@ -106,7 +105,7 @@ fn a_replacement_has_its_own_partitions() {
     store.write(batch("a", false)).unwrap();
     let large = Bytes::from(vec![0; 5 << 20]);
     let mut interrupted = store.begin_replacement().unwrap();
-    interrupted.push(key(1, "never"), large).unwrap();
+    interrupted.push(key(1, "never"), large.clone()).unwrap();
     drop(interrupted);
     let rows = [Bytes::from("\x10b"), key(0, "b"), key(2, "b")];
     for one in [&store as &dyn Store, &model] {
@@ -116,9 +115,79 @@ fn a_replacement_has_its_own_partitions() {
         replacement.install().unwrap();
     }
     assert_same(&*store.snapshot(), &*model.snapshot());
-    assert_eq!(store.database.keyspace_count(), 2 + 2);
+    assert_eq!(files(directory.path()).len(), 2);
+    let mut interrupted = store.begin_replacement().unwrap();
+    interrupted.push(key(1, "never"), large).unwrap();
+    drop((interrupted, store));
+    let store = open(directory.path());
+    assert_same(&*store.snapshot(), &*model.snapshot());
+    store.write(Vec::new()).unwrap();
+    assert_eq!(files(directory.path()).len(), 2);
+}
+
+#[test]
+fn small_tables_are_merged_and_large_ones_are_seldom_rewritten() {
+    let (directory, model) = (tempfile::tempdir().unwrap(), MemoryStore::new());
+    let (store, mut written) = (open(directory.path()), std::collections::BTreeMap::new());
+    for round in 0..100_u32 {
+        let noise = (0..5_000_u32).map(|at| xxhash_rust::xxh3::xxh3_64(&(round << 16 | at).to_le_bytes()) as u8);
+        let row = (key(0, &(round * 37 % 100).to_string()), Some(noise.collect()));
+        for one in [&store as &dyn Store, &model] {
+            one.write(vec![row.clone()]).unwrap();
+        }
+        let before = store.snapshot();
+        while store.compact().unwrap() {
+            assert!(store.refresh());
+        }
+        assert_same(&*before, &*model.snapshot());
+        let tables = store.current.read().partitions.tables();
+        written.extend(tables.iter().map(|one| (one.table.id(), one.bytes())));
+        assert!(tables.len() <= 12, "{}", tables.len());
+    }
+    assert!(written.values().sum::<u64>() < 5 * 100 * 5_000);
+    while store.compact_at(Instant::now() + Duration::from_secs(600)).unwrap() {
+        assert!(store.refresh());
+    }
+    assert!(files(directory.path()).len() <= 4);
+    assert_same(&*store.snapshot(), &*model.snapshot());
+}
+
+#[test]
+fn what_a_crash_leaves_of_a_write_or_a_merge_changes_no_read() {
+    let (directory, model) = (tempfile::tempdir().unwrap(), MemoryStore::new());
+    let store = open(directory.path());
+    // The log replays a write whose partitions were durable already.
+    for one in [&store as &dyn Store, &store, &model] {
+        one.write(batch("b", false)).unwrap();
+    }
     drop(store);
-    assert_same(&*open(directory.path()).snapshot(), &*model.snapshot());
+    let unfinished = directory.path().join(FOLDERS).join("0/6");
+    fs::write(&unfinished, "half a table").unwrap();
+    let store = open(directory.path());
+    assert_same(&*store.snapshot(), &*model.snapshot());
+    while store.compact_at(Instant::now() + Duration::from_secs(600)).unwrap() {
+        store.refresh();
+    }
+    assert_same(&*store.snapshot(), &*model.snapshot());
+    assert_eq!((files(directory.path()).len(), unfinished.exists()), (3, false));
+}
+
+#[test]
+fn partitions_that_come_and_go_leave_nothing_behind() {
+    fn file_count(directory: &Path) -> usize {
+        let inner = entries(directory).unwrap();
+        1 + inner.iter().map(|entry| file_count(&entry.path())).sum::<usize>()
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let counts = Vec::from_iter((0..30).map(|number| {
+        let partition = PartitionId::new(1, number);
+        let row = ([partition.prefix(), b"a"].concat().into(), Some(Bytes::new()));
+        store.write(vec![row]).unwrap();
+        store.retain_partitions(&[partition]).unwrap();
+        file_count(directory.path())
+    }));
+    assert_eq!(counts, [counts[0]; 30]);
 }
 
 #[test]
@@ -126,14 +195,7 @@ fn damage_in_a_partition_is_found_by_a_scrub() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     store.write(batch("a", true)).unwrap();
-    let table = store
-        .current
-        .read()
-        .partitions
-        .existing(IDS[1])
-        .unwrap()
-        .path()
-        .join("tables/0");
+    let table = files(directory.path()).remove(1);
     assert!(store.files().contains(&table));
     let mut bytes = std::fs::read(&table).unwrap();
     bytes[100] ^= 1;

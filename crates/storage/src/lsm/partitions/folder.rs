@@ -1,0 +1,157 @@
+//! The files of partitions. Each is a table of `lsm_tree` with rows of one partition.
+//!
+//! A table is written under its number, and renamed to `NUMBER-CHECKSUM` once it is synced. So the names are the list of tables.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use banyan_core::store::PartitionId;
+use fjall::Keyspace;
+use lsm_tree::table::Writer;
+use lsm_tree::{AbstractTree, Cache, Checksum, CompressionType, DescriptorTable, InternalValue, Table};
+use tokio::time::Instant;
+
+use crate::disk::{Disk, SystemDisk};
+use crate::lsm::leftovers::entries;
+use crate::lsm::smoothing::Smoothing;
+use crate::lsm::{FILES_SHARE, smoothing_of};
+
+/// The folder with the tables of all partitions of some contents.
+pub(super) struct Folder {
+    path: PathBuf,
+    /// This and the next are those of the main lsm.
+    cache: Arc<Cache>,
+    descriptors: Option<Arc<DescriptorTable>>,
+    /// Tells these tables from all others in the caches.
+    cache_id: u64,
+    next_number: AtomicU64,
+    /// Started with the first new table.
+    smoothing: OnceLock<Smoothing>,
+}
+
+/// A complete table.
+pub(super) struct PartitionTable {
+    pub(super) partition: PartitionId,
+    pub(super) table: Table,
+    /// When its latest row was written, or when it was opened.
+    pub(super) since: Instant,
+    folder: Arc<Folder>,
+    is_discarded: AtomicBool,
+}
+
+/// A table while it is written.
+pub(super) struct NewTable {
+    writer: Writer,
+    folder: Arc<Folder>,
+}
+
+impl Folder {
+    /// Opens the tables in `path`, which need not exist, and removes all other files.
+    pub(super) fn open(path: PathBuf, main: &Keyspace) -> lsm_tree::Result<(Arc<Self>, Vec<Arc<PartitionTable>>)> {
+        // fjall counts upwards.
+        static NEXT_CACHE_ID: AtomicU64 = AtomicU64::new(u64::MAX);
+        let folder = Arc::new(Self {
+            path,
+            cache: Arc::clone(&main.tree.tree_config().cache),
+            descriptors: main.tree.tree_config().descriptor_table.clone(),
+            cache_id: NEXT_CACHE_ID.fetch_sub(1, Ordering::Relaxed),
+            next_number: AtomicU64::new(0),
+            smoothing: OnceLock::new(),
+        });
+        let mut tables = Vec::new();
+        for file in entries(&folder.path)? {
+            match file.file_name().to_str().and_then(parse_name) {
+                Some((number, checksum)) => {
+                    folder.next_number.fetch_max(number + 1, Ordering::Relaxed);
+                    tables.push(folder.open_table(file.path(), checksum, Instant::now())?);
+                }
+                None => fs::remove_file(file.path())?,
+            }
+        }
+        Ok((folder, tables))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) fn begin_table(self: &Arc<Self>) -> lsm_tree::Result<NewTable> {
+        SystemDisk.create_dir_all(&self.path)?;
+        self.smoothing.get_or_init(|| smoothing_of(&self.path, FILES_SHARE));
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        // Index and filter are read in pieces, through the cache, so that the memory does not grow with a history.
+        let writer = Writer::new(self.path.join(number.to_string()), number, 0)?
+            .use_data_block_compression(CompressionType::Lz4)
+            .use_partitioned_index()
+            .use_partitioned_filter();
+        let folder = Arc::clone(self);
+        Ok(NewTable { writer, folder })
+    }
+
+    fn open_table(
+        self: &Arc<Self>,
+        path: PathBuf,
+        checksum: Checksum,
+        since: Instant,
+    ) -> lsm_tree::Result<Arc<PartitionTable>> {
+        let (cache, descriptors) = (Arc::clone(&self.cache), self.descriptors.clone());
+        let table = Table::recover(path, checksum, 0, self.cache_id, cache, descriptors, false, false)?;
+        Ok(Arc::new(PartitionTable {
+            partition: PartitionId::of_key(table.metadata.key_range.min()).ok_or(lsm_tree::Error::Unrecoverable)?,
+            table,
+            since,
+            folder: Arc::clone(self),
+            is_discarded: AtomicBool::new(false),
+        }))
+    }
+}
+
+fn parse_name(name: &str) -> Option<(u64, Checksum)> {
+    let (number, checksum) = name.split_once('-')?;
+    let checksum = u128::from_str_radix(checksum, 16).ok()?;
+    Some((number.parse().ok()?, Checksum::from_raw(checksum)))
+}
+
+impl NewTable {
+    /// Keys must increase.
+    pub(super) fn write(&mut self, row: InternalValue) -> lsm_tree::Result<()> {
+        self.writer.write(row)
+    }
+
+    /// Makes the table durable. It must have a row.
+    pub(super) fn finish(self, since: Instant) -> lsm_tree::Result<Arc<PartitionTable>> {
+        let Self { writer, folder } = self;
+        let (number, checksum) = writer.finish()?.ok_or(lsm_tree::Error::Unrecoverable)?;
+        let path = folder.path.join(format!("{number}-{:032x}", checksum.into_u128()));
+        fs::rename(folder.path.join(number.to_string()), &path)?;
+        SystemDisk.sync_dir(&folder.path)?;
+        folder.open_table(path, checksum, since)
+    }
+}
+
+impl PartitionTable {
+    pub(super) fn bytes(&self) -> u64 {
+        self.table.metadata.file_size
+    }
+
+    /// Lets its last reader delete the file.
+    pub(super) fn discard(&self) {
+        self.is_discarded.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Drop for PartitionTable {
+    fn drop(&mut self) {
+        if let Some(descriptors) = &self.folder.descriptors {
+            descriptors.remove_for_table(&(self.folder.cache_id, self.table.id()).into());
+        }
+        if *self.is_discarded.get_mut()
+            && let Err(error) = fs::remove_file(&*self.table.path)
+        {
+            let file = self.table.path.display();
+            tracing::warn!(%file, %error, "cannot delete a replaced table; the next start tries again");
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! The [partitions](PartitionId) of the state. Those of the contents `state-N` are tables in the folder `partitions/N`.
+//!
+//! A partition needs less than an lsm, because its rows never change: neither a journal, nor an order among its tables. Each checkpoint
+//! adds a table, and a row that occurs in two tables after a crash is the same in both. A keyspace of fjall for each would also leave
+//! data behind for every partition that has ever existed.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `folder` | the files |
+//! | `merge` | keeps the number of tables low |
+//! | `snapshot` | reads partitions together with the main lsm |
+
+mod folder;
+mod merge;
+mod snapshot;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
+
+use banyan_core::store::{PartitionId, Scrub, SortedChanges, StoreError, TakeRow};
+use fjall::Keyspace;
+use lsm_tree::{InternalValue, ValueType};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use self::folder::{Folder, NewTable, PartitionTable};
+pub(super) use self::snapshot::ContentsSnapshot;
+use super::error::table_error;
+use super::leftovers::entries;
+use super::{ingest, scrub};
+
+const FOLDERS: &str = "partitions";
+
+/// In the order of their partitions.
+type Tables = Arc<Vec<Arc<PartitionTable>>>;
+
+/// The partitions of one generation of contents.
+pub(super) struct Partitions {
+    folder: Arc<Folder>,
+    tables: Mutex<Tables>,
+    /// Held during a merge.
+    merging: Mutex<()>,
+}
+
+/// Deletes the partitions of each generation that `must_go` from the store in `directory`. No snapshot may read them.
+pub(super) fn remove_generations(directory: &Path, must_go: impl Fn(u64) -> bool) -> io::Result<()> {
+    for folder in entries(&directory.join(FOLDERS))? {
+        if folder.file_name().to_string_lossy().parse().is_ok_and(&must_go) {
+            fs::remove_dir_all(folder.path())?;
+        }
+    }
+    Ok(())
+}
+
+impl Partitions {
+    /// Opens those of the contents `generation` of the store in `directory`. They share the caches of the `main` lsm.
+    pub(super) fn open(directory: &Path, generation: u64, main: &Keyspace) -> fjall::Result<Arc<Self>> {
+        let (folder, tables) = Folder::open(directory.join(FOLDERS).join(generation.to_string()), main)?;
+        let partitions = Self {
+            folder,
+            tables: Mutex::default(),
+            merging: Mutex::default(),
+        };
+        partitions.change(|all| *all = tables);
+        Ok(Arc::new(partitions))
+    }
+
+    fn tables(&self) -> Tables {
+        Arc::clone(&self.tables.lock())
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Vec<Arc<PartitionTable>>) -> T) -> T {
+        let mut current = self.tables.lock();
+        let mut tables = Vec::clone(&current);
+        let result = change(&mut tables);
+        tables.sort_by_key(|table| table.partition);
+        *current = Arc::new(tables);
+        result
+    }
+
+    /// Begins to add rows.
+    pub(super) fn writer(&self) -> PartitionWriter<'_> {
+        PartitionWriter {
+            partitions: self,
+            open: None,
+            previous: Vec::new(),
+        }
+    }
+
+    /// Drops all but those in `kept`, and returns whether there were any. Their files are deleted with their last snapshot.
+    pub(super) fn retain(&self, kept: &[PartitionId]) -> bool {
+        let must_go = |table: &PartitionTable| !kept.contains(&table.partition);
+        if !self.tables().iter().any(|table| must_go(table)) {
+            return false;
+        }
+        let dropped = self.change(|all| Vec::from_iter(all.extract_if(.., |table| must_go(table))));
+        dropped.iter().for_each(|table| table.discard());
+        true
+    }
+
+    pub(super) fn files(&self) -> Vec<PathBuf> {
+        let tables = self.tables();
+        tables.iter().map(|one| one.table.path.to_path_buf()).collect()
+    }
+
+    /// Begins a pass over the current tables.
+    pub(super) fn scrub(self: &Arc<Self>) -> Scrub {
+        let of_table = |one: &Arc<PartitionTable>| {
+            let partitions = Arc::clone(self);
+            scrub::of_table(&one.table, move |path| {
+                partitions.files().iter().any(|file| file == path)
+            })
+        };
+        Scrub::of_all(self.tables().iter().map(of_table))
+    }
+}
+
+/// Writes rows to one new table for each partition.
+pub(super) struct PartitionWriter<'a> {
+    partitions: &'a Partitions,
+    open: Option<(PartitionId, NewTable)>,
+    previous: Vec<u8>,
+}
+
+impl PartitionWriter<'_> {
+    /// Adds a row of `partition`. Keys must increase.
+    pub(super) fn write(&mut self, partition: PartitionId, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
+        ingest::advance(&mut self.previous, key)?;
+        if self.open.as_ref().is_some_and(|(open, _)| *open != partition) {
+            self.finish()?;
+        }
+        let (_, table) = match &mut self.open {
+            Some(open) => open,
+            none => none.insert((partition, self.partitions.folder.begin_table().map_err(table_error)?)),
+        };
+        let row = InternalValue::from_components(key, value, 0, ValueType::Value);
+        table.write(row).map_err(table_error)
+    }
+
+    /// Makes all rows so far durable. Later snapshots have them.
+    pub(super) fn finish(&mut self) -> Result<(), StoreError> {
+        if let Some((_, table)) = self.open.take() {
+            let table = table.finish(Instant::now()).map_err(table_error)?;
+            self.partitions.change(|all| all.push(table));
+        }
+        Ok(())
+    }
+}
+
+/// The changes of the main lsm. Reading them writes the rest to their partitions, which are therefore durable before the position is.
+pub(super) struct Diverted<'a> {
+    pub(super) changes: &'a dyn SortedChanges,
+    pub(super) partitions: &'a Partitions,
+}
+
+impl SortedChanges for Diverted<'_> {
+    fn bytes(&self) -> usize {
+        self.changes.bytes()
+    }
+
+    fn for_each(&self, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
+        let mut writer = self.partitions.writer();
+        self.changes
+            .for_each(&mut |key, value| match (PartitionId::of_key(key), value) {
+                (None, _) => take(key, value),
+                (Some(partition), Some(value)) => writer.write(partition, key, value),
+                (Some(_), None) => Err(StoreError("a row of a partition cannot be removed".to_owned())),
+            })?;
+        writer.finish()
+    }
+}
+
+#[cfg(test)]
+mod partitions_test;
