@@ -99,6 +99,16 @@ fn the_horizon_is_exact_and_the_store_has_at_most_one_partition_more() {
 }
 
 #[test]
+fn a_lowered_bound_does_not_give_each_change_a_partition() {
+    let mut node = partitioned(800);
+    node.verifies = false;
+    (0..4).for_each(|_| write(&mut node, "a", 0..200));
+    node.batch(&[roomy(&[], 10)]);
+    write(&mut node, "a", 0..200);
+    assert!(history(&node).changes == 1_000 && history(&node).partitions.list.len() <= 10);
+}
+
+#[test]
 fn a_value_leaves_the_store_soon_after_its_time_although_writes_go_on() {
     let mut node = partitioned(u64::MAX);
     write(&mut node, "secret", 0..2);

@@ -29,17 +29,16 @@ pub fn force_partitions(is_on: bool) {
 }
 
 impl History {
-    /// Whether `partition` takes no further change at `now_us`.
+    /// Whether `partition` takes no further change at `now_us`. A history may be far beyond a bound that was lowered: then its own size
+    /// counts, so that it does not get a partition for every few changes.
     fn has_filled(&self, partition: &Partition, now_us: u64) -> bool {
-        let (bounds, age_ms) = (&self.definition, now_us.saturating_sub(partition.since_us) / 1_000);
+        let (bounds, age_ms) = (&self.definition, |since_us| now_us.saturating_sub(since_us) / 1_000);
+        let is_part = |part: u64, bound: Option<u64>, all: u64| bound.is_some_and(|most| part >= most.max(all) / PARTS);
+        let keep_ms = bounds.keep_s.map(|keep_s| keep_s.saturating_mul(1_000));
         partition.is_unswept
-            || partition.bytes >= bounds.keep_bytes / PARTS
-            || bounds
-                .keep_changes
-                .is_some_and(|most| partition.changes >= most / PARTS)
-            || bounds
-                .keep_s
-                .is_some_and(|keep_s| age_ms >= keep_s.saturating_mul(1_000 / PARTS))
+            || is_part(partition.bytes, Some(bounds.keep_bytes), self.bytes)
+            || is_part(partition.changes, bounds.keep_changes, self.changes)
+            || is_part(age_ms(partition.since_us), keep_ms, age_ms(self.oldest_us))
     }
 
     /// The index of the partition that is copied next.
