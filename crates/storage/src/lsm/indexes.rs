@@ -169,8 +169,8 @@ impl Store for IndexStore {
         if removals >= REMOVALS_MIN && removals * ROWS_PER_REMOVAL >= lsm.approximate_len() as u64 {
             lsm.major_compact().map_err(store_error)?;
         }
-        ingest::delete_replaced_tables(lsm, self.0.database.supervisor.snapshot_tracker.get_seqno_safe_to_gc());
         let written = snapshot_of(&self.0.database, lsm);
+        ingest::delete_replaced_tables(lsm, written.seqno());
         let _former = std::mem::replace(&mut *self.0.snapshot.write(), written);
         Ok(())
     }

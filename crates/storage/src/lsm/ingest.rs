@@ -189,6 +189,20 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_reader_does_not_make_compactions_copy_replaced_rows() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let store = open(directory.path());
+        let ingest = |rows| write(&store.lsm(), &SortedBatch::from(batch(rows))).expect("ingests");
+        store.write(batch("a1 b1")).expect("writes");
+        let reader = store.snapshot();
+        ["a2 b-", "a3", "a4", "c5", "d6"].into_iter().for_each(ingest);
+        assert!(store.refresh());
+        // As fjall's own thread does it.
+        store.lsm().major_compact().expect("compacts");
+        assert_eq!((store.lsm().approximate_len(), rows(&*reader)), (3, batch("a1 b1")));
+    }
+
+    #[test]
     fn a_large_batch_bypasses_the_journal() {
         let directory = tempfile::tempdir().expect("a directory");
         let store = open(directory.path());

@@ -3,6 +3,9 @@
 //! Each read through fjall takes the lock of the list of tables. A compaction holds that lock while it completes and syncs its last table
 //! and deletes old ones, at a low priority: in a large store for more than a second. A thread that serves consensus cannot wait so long.
 //! So the writer resolves the list once after each write, and reads use that list through `lsm_tree`, the library beneath fjall.
+//!
+//! A snapshot keeps the files of its list, so fjall need not know of it. Otherwise a slow reader would make each compaction copy all rows that
+//! were replaced since.
 
 use std::ops::Bound;
 use std::path::PathBuf;
@@ -10,7 +13,7 @@ use std::sync::Arc;
 
 use banyan_core::store::{Direction, RangeIter, StoreError, StoreSnapshot};
 use bytes::Bytes;
-use fjall::{Database, Keyspace, Snapshot};
+use fjall::{Database, Keyspace};
 use lsm_tree::table::filter::standard_bloom::Builder as Filter;
 use lsm_tree::{AbstractTree, InternalValue, Memtable, SeqNo, Table, Tree};
 
@@ -37,8 +40,7 @@ pub(super) struct LsmSnapshot {
     version_id: u64,
     may_block: bool,
     damage: DamageReport,
-    /// Dropped after the closures, so that fjall knows of this reader until they have released their tables.
-    snapshot: Snapshot,
+    seqno: SeqNo,
     lsm: Keyspace,
 }
 
@@ -48,6 +50,7 @@ impl LsmSnapshot {
     /// Reads [may block](StoreSnapshot::may_block) unless the tables fit into a cache of `cached_bytes`.
     pub(super) fn new(database: &Database, lsm: &Keyspace, cached_bytes: u64) -> Self {
         let version_id = lsm.tree.current_version().id();
+        // Until the end of this function, it keeps fjall from dropping the list.
         let snapshot = database.snapshot();
         let seqno = snapshot.seqno();
         let version = lsm.tree.get_version_history_lock().get_version_for_snapshot(seqno);
@@ -64,7 +67,7 @@ impl LsmSnapshot {
             table_bytes: lsm.disk_space(),
             may_block: uncompressed_bytes(lsm) >= cached_bytes,
             damage: DamageReport::default(),
-            snapshot,
+            seqno,
             version_id,
             lsm: lsm.clone(),
         }
@@ -77,8 +80,8 @@ impl LsmSnapshot {
     }
 
     /// It shows the writes with lower sequence numbers.
-    pub(super) fn seqno(&self) -> SeqNo {
-        self.snapshot.seqno()
+    pub(super) const fn seqno(&self) -> SeqNo {
+        self.seqno
     }
 
     /// Whether its lsm has other tables now. May wait for compaction.
