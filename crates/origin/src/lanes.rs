@@ -3,7 +3,8 @@
 //! Commands wait in the order of their arrival, which is also that of their deadlines, with two exceptions:
 //!
 //! - A *heavy* command, which writes or replaces a large value, waits in a lane of its own. So do the later commands that are
-//!   [tied](Tie) to one in that lane. All others overtake it, and it overtakes none.
+//!   [tied](Tie) to one in that lane. All others overtake it, and it overtakes none. It gives way for half of its time at most,
+//!   so that it does not time out for their sake.
 //! - A busy subscriber has one `Progress` under way, and gets its next messages only after that. Behind the writes of thousands of
 //!   publishers it would receive less, the more they publish. So it goes ahead, but never of a command of its own connection: a
 //!   worker's acknowledgement must not take effect without the result that it has published before.
@@ -13,9 +14,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use banyan_consensus::Replica;
-use banyan_core::command::Operation;
+use banyan_core::command::{Operation, Step};
 use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
 use banyan_core::topic::TopicName;
+use smallvec::{SmallVec, smallvec};
 use tokio::task;
 use tokio::time::Instant;
 
@@ -25,8 +27,8 @@ use crate::queued::Queued;
 const HEAVY_BYTES_MIN: usize = 8 * 1024;
 /// No further heavy command is packed while this weight is in flight. A light one waits for no more than that, and the last one.
 const WEIGHT_IN_FLIGHT_MAX: usize = 1024 * 1024;
-/// While storage is behind, a command of this weight waits for up to half of its time: apply would have to stop all writes for it.
-const PATIENT_BYTES_MIN: usize = 256 * 1024;
+/// While storage slows writers down, a command of this weight waits: apply would have to stop all writes for it.
+const PATIENT_BYTES_MIN: usize = 512 * 1024;
 
 /// The `Progress` commands that go ahead take half of each batch at most, on average, so that writes always advance. Bytes.
 const OVERTAKING_BYTES_PER_BATCH: usize = BATCH_BYTES_TARGET / 2;
@@ -35,12 +37,12 @@ const OVERTAKING_BYTES_MAX: usize = 4 * OVERTAKING_BYTES_PER_BATCH;
 
 /// What the lanes ask of this node's state.
 pub trait Outlook: Send {
-    /// The size of the value of `topic`; may be 0 if it is small, or not known without a read.
+    /// See [`Replica::large_value_bytes`].
     fn value_bytes(&self, topic: &TopicName) -> usize;
     /// The fence of the client's current connection.
     fn fence_of(&self, client_id: &[u8]) -> Option<u64>;
-    /// See [`Replica::is_storage_behind`].
-    fn is_storage_behind(&self) -> bool;
+    /// See [`Replica::is_storage_braking`].
+    fn is_storage_braking(&self) -> bool;
 }
 
 impl Outlook for Arc<Replica> {
@@ -52,8 +54,8 @@ impl Outlook for Arc<Replica> {
         Replica::fence_of(self, client_id)
     }
 
-    fn is_storage_behind(&self) -> bool {
-        Replica::is_storage_behind(self)
+    fn is_storage_braking(&self) -> bool {
+        Replica::is_storage_braking(self)
     }
 }
 
@@ -68,7 +70,7 @@ enum Tie {
     Topic(TopicName),
 }
 
-/// The source of a batch.
+/// The lane that a batch takes from first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {
     Light,
@@ -79,7 +81,7 @@ pub enum Lane {
 struct Held {
     queued: Queued,
     weight: usize,
-    ties: [Option<Tie>; 2],
+    ties: SmallVec<[Tie; 2]>,
 }
 
 /// The commands that wait to be packed.
@@ -95,14 +97,23 @@ pub struct Lanes {
     last: Lane,
 }
 
-/// The topic of a put, a delete or an event, and whether it replaces the value there.
-fn target(operation: &Operation) -> Option<(&TopicName, bool)> {
+/// Visits the topic of each put, delete, patch or event of `operation`, and tells whether its value is replaced.
+fn for_each_target(operation: &Operation, visit: &mut impl FnMut(&TopicName, bool)) {
     match operation {
-        Operation::Put(put) => Some((&put.topic, true)),
-        Operation::Delete(delete) => Some((&delete.topic, true)),
-        Operation::Event(event) => Some((&event.topic, false)),
-        Operation::Attributed(attributed) => target(&attributed.message),
-        _ => None,
+        Operation::Put(put) => visit(&put.topic, true),
+        Operation::Delete(delete) => visit(&delete.topic, true),
+        Operation::Event(event) => visit(&event.topic, false),
+        Operation::Attributed(attributed) => for_each_target(&attributed.message, visit),
+        Operation::Transaction(transaction) => {
+            for step in transaction.then.iter().chain(&transaction.otherwise) {
+                match step {
+                    Step::Write(write) => for_each_target(write, visit),
+                    Step::Patch(patch) => visit(&patch.topic, true),
+                    Step::Get(_) | Step::List(_) => {}
+                }
+            }
+        }
+        _ => {}
     }
 }
 
@@ -124,23 +135,22 @@ impl Lanes {
 
     pub fn push(&mut self, queued: Queued) {
         let operation = &queued.command.operation;
-        let replaced = target(operation).filter(|(_, replaces)| *replaces);
-        let weight = operation.written_bytes() + replaced.map_or(0, |(topic, _)| self.outlook.value_bytes(topic));
+        let mut weight = operation.written_bytes();
+        for_each_target(operation, &mut |topic, replaces| {
+            weight += if replaces { self.outlook.value_bytes(topic) } else { 0 };
+        });
         if weight < HEAVY_BYTES_MIN && self.heavy.is_empty() {
             return self.push_light(queued);
         }
-        let subject = match operation {
-            Operation::Connect(connect) => self.outlook.fence_of(&connect.client_id).map(Tie::Connection),
-            _ => target(operation).map(|(topic, _)| Tie::Topic(topic.clone())),
-        };
-        let ties = [
-            Some(queued.fence().map_or(Tie::Task(queued.task), Tie::Connection)),
-            subject,
-        ];
-        if weight < HEAVY_BYTES_MIN && !ties.iter().flatten().any(|tie| self.ties.contains_key(tie)) {
+        let mut ties: SmallVec<[Tie; 2]> = smallvec![queued.fence().map_or(Tie::Task(queued.task), Tie::Connection)];
+        for_each_target(operation, &mut |topic, _| ties.push(Tie::Topic(topic.clone())));
+        if let Operation::Connect(connect) = operation {
+            ties.extend(self.outlook.fence_of(&connect.client_id).map(Tie::Connection));
+        }
+        if weight < HEAVY_BYTES_MIN && !ties.iter().any(|tie| self.ties.contains_key(tie)) {
             return self.push_light(queued);
         }
-        for tie in ties.iter().flatten() {
+        for tie in &ties {
             *self.ties.entry(tie.clone()).or_default() += 1;
         }
         self.heavy.push_back(Held { queued, weight, ties });
@@ -160,11 +170,16 @@ impl Lanes {
         self.light.insert(place, queued);
     }
 
-    /// Puts `returned` commands before all others. Their deadlines may become earlier, since those keep the heavy lane behind them.
+    /// Puts `returned` commands before all others. Their deadlines may become earlier, since the order of deadlines is that of the lanes.
     pub fn push_first(&mut self, returned: VecDeque<Queued>) {
         for mut queued in returned.into_iter().rev() {
-            let held = self.heavy.front().map(|held| held.queued.deadline);
-            queued.deadline = held.map_or(queued.deadline, |held| held.min(queued.deadline));
+            let next = self
+                .heavy
+                .front()
+                .map(|held| &held.queued)
+                .into_iter()
+                .chain(self.light.front());
+            queued.deadline = next.fold(queued.deadline, |least, next| least.min(next.deadline));
             self.light.push_front(queued);
         }
     }
@@ -173,10 +188,10 @@ impl Lanes {
     fn is_heavy_ready(&self, now: Instant, weight: usize) -> bool {
         self.heavy.front().is_some_and(|held| {
             let Queued { received, deadline, .. } = held.queued;
-            let is_patient = held.weight >= PATIENT_BYTES_MIN && now < received + (deadline - received) / 2;
-            weight < WEIGHT_IN_FLIGHT_MAX
-                && self.light.front().is_none_or(|light| light.deadline > deadline)
-                && !(is_patient && self.outlook.is_storage_behind())
+            let should_wait =
+                weight >= WEIGHT_IN_FLIGHT_MAX || held.weight >= PATIENT_BYTES_MIN && self.outlook.is_storage_braking();
+            let has_time = now < received + (deadline - received) / 2;
+            !(should_wait && has_time) && self.light.front().is_none_or(|light| light.deadline > deadline)
         })
     }
 
@@ -206,17 +221,17 @@ impl Lanes {
         }
     }
 
-    /// The next command of `lane`, unless its deadline is after `latest` or it must wait. Adds a heavy one to `weight_in_flight`.
+    /// The next command for a batch of `lane`, unless its deadline is after `latest`. Adds a heavy one to `weight_in_flight`.
     pub fn pop(&mut self, lane: Lane, now: Instant, latest: Instant, weight_in_flight: &mut usize) -> Option<Queued> {
-        if lane == Lane::Light {
-            return self.light.pop_front_if(|queued| queued.deadline <= latest);
+        if lane == Lane::Heavy
+            && self.is_heavy_ready(now, *weight_in_flight)
+            && let Some(held) = self.heavy.pop_front_if(|held| held.queued.deadline <= latest)
+        {
+            *weight_in_flight += held.weight;
+            return Some(self.release(held));
         }
-        let is_ready = self.is_heavy_ready(now, *weight_in_flight);
-        let held = self
-            .heavy
-            .pop_front_if(|held| is_ready && held.queued.deadline <= latest)?;
-        *weight_in_flight += held.weight;
-        Some(self.release(held))
+        // Otherwise a trickle of heavy commands would take every second batch.
+        self.light.pop_front_if(|queued| queued.deadline <= latest)
     }
 
     /// A command whose deadline has passed at `now`.
@@ -239,7 +254,7 @@ impl Lanes {
     }
 
     fn release(&mut self, Held { queued, ties, .. }: Held) -> Queued {
-        for tie in ties.into_iter().flatten() {
+        for tie in ties {
             if let Entry::Occupied(mut count) = self.ties.entry(tie) {
                 match count.get() {
                     1 => drop(count.remove()),

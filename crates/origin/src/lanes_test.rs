@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use banyan_core::command::{Batch, Command, Connect, Operation};
+use banyan_core::command::{Batch, Command, Connect, Operation, Step, Transaction};
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
 use banyan_runtime::trace::Telemetry;
@@ -26,8 +26,8 @@ struct Node {
 }
 
 impl Node {
-    fn new(is_storage_behind: bool) -> Self {
-        let outlook = Box::new(FixedOutlook { is_storage_behind });
+    fn new(is_storage_braking: bool) -> Self {
+        let outlook = Box::new(FixedOutlook { is_storage_braking });
         let mut stream = Stream::new(NODE, NONCE, outlook, std::sync::Arc::default(), Telemetry::default());
         stream.on_opened(&opened(3));
         Self {
@@ -127,7 +127,14 @@ fn the_same_connection_topic_or_client_waits() {
         };
         Operation::from(takeover).into()
     });
-    assert_eq!((node.seal().len(), node.stream.waiting()), (0, 6));
+    node.propose(|mut put| {
+        if let Operation::Put(put) = &mut put {
+            put.topic = TopicName::parse("own").unwrap();
+        }
+        let (tests, then, otherwise) = (Vec::new(), vec![Step::Write(put)], Vec::new());
+        Command::of(3, Operation::from(Transaction { tests, then, otherwise }))
+    });
+    assert_eq!((node.seal().len(), node.stream.waiting()), (0, 7));
     node.apply();
     assert_eq!(node.seal(), [[1]]);
     node.apply();
@@ -140,8 +147,35 @@ fn a_large_write_waits_for_storage_for_half_of_its_time() {
     node.put(1, "medium", 100_000);
     node.put(1, "a", LARGE);
     node.put(2, "b", 1);
-    assert_eq!(node.seal(), [[0], [2]]);
+    assert_eq!(node.seal(), [[0, 2]]);
     node.now += TIMEOUT / 2;
+    assert_eq!(node.seal(), [[1]]);
+}
+
+#[test]
+fn large_writes_no_longer_go_one_by_one_after_half_of_their_time() {
+    let mut node = Node::new(false);
+    (0..4).for_each(|number| node.put(1, &format!("large/{number}"), 1));
+    assert_eq!(node.seal(), [[0]]);
+    node.now += TIMEOUT / 2;
+    assert_eq!(node.seal(), [[1, 2, 3]]);
+}
+
+#[test]
+fn an_overtaken_write_that_comes_back_keeps_its_deadline() {
+    let mut node = Node::new(true);
+    node.put(1, "a", LARGE);
+    let deadline = node.now + TIMEOUT;
+    node.now += TIMEOUT / 4;
+    node.put(2, "b", 1);
+    assert_eq!(node.seal(), [[1]]);
+    node.now += TIMEOUT / 4;
+    assert_eq!(node.seal(), [[0]]);
+    node.rules += 1;
+    while node.apply().is_some() {}
+    node.now = deadline;
+    assert!(node.seal().is_empty());
+    assert_eq!(node.stream.expire(deadline), BTreeSet::from([1]));
     assert_eq!(node.seal(), [[1]]);
 }
 

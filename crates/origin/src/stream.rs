@@ -155,13 +155,11 @@ impl Stream {
         if self.in_flight.front().is_some_and(|oldest| oldest.rules != rules) {
             return None;
         }
-        if let Some(first) = self.returned.front() {
-            // `expire` must drop it first, and with it the later commands of its connection.
-            if first.deadline <= now {
-                return None;
-            }
-            self.lanes.push_first(std::mem::take(&mut self.returned));
+        // `expire` must drop it first, and with it the later commands of its connection.
+        if self.returned.iter().any(|queued| queued.deadline <= now) {
+            return None;
         }
+        self.lanes.push_first(std::mem::take(&mut self.returned));
         let weight_before = self.in_flight.iter().map(|in_flight| in_flight.weight).sum();
         let (lane, deadline) = self.lanes.begin_batch(now, weight_before)?;
         let (mut builder, mut weight) = (BatchBuilder::with_capacity(self.lanes.batch_bytes(lane)), weight_before);
@@ -266,6 +264,13 @@ impl Stream {
                 self.returned.push_back(queued);
             }
         }
+    }
+
+    /// Removes the returned commands that `must_go`.
+    fn take_returned(&mut self, must_go: impl Fn(&Queued) -> bool) -> VecDeque<Queued> {
+        let taken;
+        (taken, self.returned) = std::mem::take(&mut self.returned).into_iter().partition(must_go);
+        taken
     }
 
     /// Records that a leader may have the newest batch.
@@ -481,8 +486,10 @@ impl Stream {
     #[must_use]
     pub fn expire(&mut self, now: Instant) -> BTreeSet<u64> {
         let mut cut_off = BTreeSet::new();
-        while let Some(queued) =
-            (self.returned.pop_front_if(|queued| queued.deadline <= now)).or_else(|| self.lanes.pop_expired(now))
+        let returned = self.take_returned(|queued| queued.deadline <= now);
+        for queued in returned
+            .into_iter()
+            .chain(std::iter::from_fn(|| self.lanes.pop_expired(now)))
         {
             cut_off.extend(ordered_sender(&queued.command));
             queued.give_up("no leader accepted it in time", &self.counts);
@@ -510,8 +517,7 @@ impl Stream {
             in_flight.cut_off.extend(fences);
         }
         let is_cut_off = |queued: &Queued| queued.is_of_any(fences);
-        let returned: VecDeque<_>;
-        (returned, self.returned) = std::mem::take(&mut self.returned).into_iter().partition(is_cut_off);
+        let returned = self.take_returned(is_cut_off);
         for queued in returned.into_iter().chain(self.lanes.take_all(is_cut_off)) {
             queued.give_up(FOLLOWS_DROPPED, &self.counts);
         }

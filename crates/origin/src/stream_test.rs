@@ -28,7 +28,7 @@ pub(crate) const NONCE: u64 = 99;
 /// The topics below `large` have 4 MiB, and each client has the connection 1.
 #[derive(Default)]
 pub(crate) struct FixedOutlook {
-    pub(crate) is_storage_behind: bool,
+    pub(crate) is_storage_braking: bool,
 }
 
 impl Outlook for FixedOutlook {
@@ -40,8 +40,8 @@ impl Outlook for FixedOutlook {
         Some(1)
     }
 
-    fn is_storage_behind(&self) -> bool {
-        self.is_storage_behind
+    fn is_storage_braking(&self) -> bool {
+        self.is_storage_braking
     }
 }
 

@@ -15,8 +15,8 @@ use banyan_core::keep::KeepRules;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::security::Directory;
 use banyan_core::state::{
-    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, Definitions, OpenError, OriginOpened, State,
-    StateSnapshot,
+    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, Definitions, LargeValues, OpenError, OriginOpened,
+    State, StateSnapshot,
 };
 use banyan_core::store::Store;
 use banyan_core::topic::TopicName;
@@ -126,8 +126,8 @@ pub struct SharedState {
     pub(crate) has_groups: AtomicBool,
     /// Whether the state has sinks, or policies of groups.
     pub(crate) has_defined_consumers: AtomicBool,
-    /// See [`State::has_large_values`].
-    pub(crate) has_large_values: AtomicBool,
+    /// See [`State::copied_large_values`]. Every write reads it, and must not wait for apply.
+    pub(crate) large_values: Mutex<Option<LargeValues>>,
     /// The keep rules of the state.
     pub(crate) keep_rules: watch::Sender<Arc<KeepRules>>,
     /// Whether there are any, readable without a lock by every write.
@@ -196,7 +196,7 @@ impl SharedState {
             applied: watch::Sender::new(applied_of(&state)),
             has_groups: AtomicBool::new(state.has_groups()),
             has_defined_consumers: AtomicBool::new(state.has_defined_consumers()),
-            has_large_values: AtomicBool::new(state.has_large_values()),
+            large_values: Mutex::new(state.copied_large_values()),
             store: Arc::clone(state.base()),
             state: Arc::new(StateLock::new(state)),
             ring,
@@ -252,8 +252,8 @@ impl SharedState {
         io::Error::other(unknown.to_string())
     }
 
-    fn publish_flags(&self, state: &State) {
-        self.has_large_values.store(state.has_large_values(), Ordering::Relaxed);
+    fn publish_hints(&self, state: &State) {
+        *self.large_values.lock() = state.copied_large_values();
         self.has_groups.store(state.has_groups(), Ordering::Relaxed);
         self.has_defined_consumers
             .store(state.has_defined_consumers(), Ordering::Relaxed);
@@ -376,7 +376,7 @@ impl SharedState {
         self.publish_definitions(state);
         self.record_digest(state, id);
         self.counts.apply.record(begun.elapsed());
-        self.publish_flags(state);
+        self.publish_hints(state);
         if state.is_checkpoint_due(self.checkpoint_bytes) || simulation::is_triggered(FaultPoint::EarlyCheckpoint) {
             self.checkpoint_due.notify_one();
         }
@@ -600,7 +600,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             rows: state.base().snapshot(),
         });
         let position = applied_of(&state);
-        self.shared.publish_flags(&state);
+        self.shared.publish_hints(&state);
         self.shared.digests.lock().clear();
         let former = std::mem::replace(&mut *self.shared.state.lock().await, state);
         banyan_runtime::blocking::run_in_background(move || drop(former)).await;

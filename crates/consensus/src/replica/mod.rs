@@ -132,12 +132,11 @@ impl Replica {
         self.shared.has_defined_consumers.load(Ordering::Relaxed)
     }
 
-    /// See [`State::known_value_bytes`](banyan_core::state::State::known_value_bytes). Takes no lock, and is 0, while no value is large.
+    /// The size of the value of `topic` if that is known to be large, and replacing it may copy it; otherwise 0.
     #[must_use]
     pub fn large_value_bytes(&self, topic: &TopicName) -> usize {
-        let has_any = self.shared.has_large_values.load(Ordering::Relaxed);
-        let state = has_any.then(|| self.shared.state.try_lock()).flatten();
-        state.map_or(0, |state| state.known_value_bytes(topic))
+        let values = self.shared.large_values.lock();
+        values.as_ref().map_or(0, |values| values.bytes_of(topic))
     }
 
     /// The fence of the current connection of `client_id`, as far as this node has applied.
@@ -315,6 +314,12 @@ impl Replica {
     #[must_use]
     pub fn is_storage_behind(&self) -> bool {
         self.shared.state.active_bytes() >= self.shared.checkpoint_bytes || self.shared.store.is_behind()
+    }
+
+    /// Whether they are so far behind that writers are being slowed down.
+    #[must_use]
+    pub fn is_storage_braking(&self) -> bool {
+        self.shared.state.active_bytes() >= self.shared.checkpoint_bytes || !self.shared.store.write_delay().is_zero()
     }
 
     pub(crate) fn is_stopping(&self) -> bool {

@@ -135,7 +135,7 @@ impl State {
         let mut state = Self {
             layer: Layered::new(base),
             cached_records: super::topic_cache::record_cache(0),
-            largest_value_bytes: 0,
+            large_values: super::LargeValues::default(),
             read_ahead: BTreeMap::new(),
             recent: RecentPositions::new(position.revision),
             checkpointed: position.applied,

@@ -134,6 +134,7 @@ mod interest;
 mod interruptions;
 mod invariants;
 mod keeps;
+mod large_values;
 mod letter_format;
 mod letter_readers;
 mod lookups;
@@ -213,6 +214,7 @@ pub use self::image::{ImageError, ImageSum, push_indexed};
 pub use self::interest::BacklogSize;
 pub use self::interruptions::{force_interruptions, is_interruption_forced};
 pub use self::keeps::Keeps;
+pub use self::large_values::LargeValues;
 pub use self::lookups::Lookups;
 pub use self::matches::Search;
 pub use self::members::{Admission, EnterRefusal, Members};
@@ -247,8 +249,8 @@ pub struct State {
     layer: Layered<rows::StoredRecord>,
     /// The records of topics that have a history, as far as they fit.
     cached_records: Notes<TopicRecord>,
-    /// The size of the largest value that has had a note since the state was opened, bytes.
-    largest_value_bytes: u64,
+    /// A hint for the order of commands, and no part of the state.
+    large_values: LargeValues,
     /// The topics that were read for the next entry, by their stored form.
     read_ahead: BTreeMap<Bytes, rows::Current>,
     /// The rows of the indexes by position that are not in the store yet.

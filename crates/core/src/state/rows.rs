@@ -209,7 +209,8 @@ impl State {
         self.read_ahead.remove(key.stored());
         let has_history = self.record_change(topic, &key, current, || Version::current(record.clone()))?;
         let new = StoredRecord::of(&key, record);
-        self.largest_value_bytes = self.largest_value_bytes.max(new.head.content_bytes());
+        self.large_values.remove(topic, current);
+        self.large_values.add(&new.head, || Some(topic.clone()));
         self.use_quotas(topic, &key, current, Some(&new.head));
         let (old_hash, expired_at_us) = match current {
             Current::Record(old) => {
@@ -254,6 +255,7 @@ impl State {
         tombstone: &Tombstone,
     ) -> Result<(), ApplyError> {
         self.read_ahead.remove(key.stored());
+        self.large_values.remove(topic, current);
         self.use_quotas(topic, key, current, None);
         let stored = key.bytes.slice(1..);
         match current {

@@ -13,9 +13,9 @@ use bytes::Bytes;
 
 use super::rows::{StoredRecord, TopicKey};
 use super::{ApplyError, State};
+use crate::keyspace::topic::topic_of_key;
 use crate::keyspace::{KeyKind, TopicRecord};
 use crate::store::{Direction, Notes, StoreSnapshot};
-use crate::topic::TopicName;
 
 /// Limits the time for which a chunk occupies the state.
 const CHUNK_TOPICS: usize = 1024;
@@ -26,9 +26,6 @@ const CHUNK_BYTES: usize = 4 * 1024 * 1024;
 const RECORDS_SHARE: usize = 4;
 /// Memory of a cached record in addition to its bytes: its reference count, and the rounding of its size.
 const RECORD_OVERHEAD_BYTES: usize = 64;
-
-/// See [`State::has_large_values`].
-const LARGE_VALUE_BYTES: u64 = 64 * 1024;
 
 /// An empty cache of records, as part of a topic cache of `bytes_max`.
 pub(super) fn record_cache(bytes_max: usize) -> Notes<TopicRecord> {
@@ -112,20 +109,6 @@ impl State {
         self.layer.note_count() as u64
     }
 
-    /// Whether the cache may know of a value whose replacement is much more work than a short command suggests.
-    #[must_use]
-    pub const fn has_large_values(&self) -> bool {
-        self.largest_value_bytes >= LARGE_VALUE_BYTES
-    }
-
-    /// The size of the value of `topic` if the cache has it, and otherwise 0. Replicas differ in this.
-    #[must_use]
-    pub fn known_value_bytes(&self, topic: &TopicName) -> usize {
-        let key = TopicKey::of(topic);
-        let note = self.layer.note(&key.bytes, key.hash);
-        note.map_or(0, |record| record.head.content_bytes() as usize)
-    }
-
     /// The first chunk of topics for the cache; `None` if it has all.
     #[must_use]
     pub fn begin_cache_load(&self) -> Option<CacheLoad> {
@@ -148,8 +131,9 @@ impl State {
         self.layer
             .preload(load.topics.iter().map(|(key, _)| key.hash).collect());
         for (key, record) in load.topics {
-            self.largest_value_bytes = self.largest_value_bytes.max(record.head.content_bytes());
-            self.layer.note_base_row(&key.bytes, key.hash, record);
+            if self.layer.note_base_row(&key.bytes, key.hash, record) {
+                self.large_values.add(&record.head, || topic_of_key(&key.bytes));
+            }
         }
         self.cache_load_from(after_last.into(), load.keys)
     }

@@ -176,10 +176,13 @@ impl<N> Layered<N> {
     }
 
     /// Caches `note` for the value that `key` has in the [`base_snapshot`](Self::base_snapshot), unless the row has changed since.
-    pub fn note_base_row(&mut self, key: &[u8], hash: u64, note: N) {
-        if self.change(key, hash).is_none() {
+    /// Returns whether it is unchanged.
+    pub fn note_base_row(&mut self, key: &[u8], hash: u64, note: N) -> bool {
+        let is_unchanged = self.change(key, hash).is_none();
+        if is_unchanged {
             self.notes.set(key, hash, Some(note));
         }
+        is_unchanged
     }
 
     /// The note of the value of `key`, from [`put_hot`](Self::put_hot) or [`note_base_row`](Self::note_base_row), if it was kept.

@@ -94,3 +94,24 @@ fn a_history_reads_no_value_that_was_written_since_the_start() {
     // The note, and the record.
     assert_eq!((with.0 + 2, with.1), without);
 }
+
+#[test]
+fn large_values_are_known_while_they_exist_and_may_be_copied() {
+    let (mut node, large) = (Harness::new(), "v".repeat(100_000));
+    let known = |node: &Harness| {
+        let values = node.state.copied_large_values()?;
+        Some(["t/a", "t/b", "t/c"].map(|text| values.bytes_of(&topic(text)) / 100_000))
+    };
+    node.batch(&["t/a", "t/b", "t/c"].map(|text| put(text, &large).into()));
+    assert_eq!(known(&node), None);
+    node.run(crate::state::history_test::define("h", "other/#", &[], 99));
+    assert_eq!(known(&node), Some([1, 1, 1]));
+    node.checkpoint();
+    node.state = open(&node.store);
+    let load = node.state.begin_cache_load();
+    node.batch(&[put("t/a", "small").into()]);
+    finish(&mut node, load);
+    assert_eq!(known(&node), Some([0, 1, 1]));
+    node.batch(&[put("t/b", "small").into(), delete("t/c").into()]);
+    assert_eq!(known(&node), None);
+}
