@@ -105,7 +105,7 @@ async fn discard(views: &Views, handle: &IndexHandle, reason: &str) {
     }
 }
 
-async fn maintain(views: &Arc<Views>, handle: &Arc<IndexHandle>) -> Result<Infallible, Interruption> {
+async fn maintain(views: &Views, handle: &IndexHandle) -> Result<Infallible, Interruption> {
     let definition = handle
         .definition
         .clone()
@@ -138,49 +138,22 @@ async fn maintain(views: &Arc<Views>, handle: &Arc<IndexHandle>) -> Result<Infal
     let Err(interruption) = worker.follow(filter).await;
     // The next worker must not open the store while it changes.
     if let Some(saving) = worker.saving {
+        if let Interruption::Pause(reason) | Interruption::Discard(reason) = &interruption {
+            handle.pause(reason);
+        }
         saving.await.unwrap_or(Ok(()))?;
     }
     Err(interruption)
 }
 
-/// The memory of one index for its changes, and as much for its cache, bytes. Together the indexes get as much as the changes of the state.
+/// The memory of one index for its changes, bytes. Its cache keeps the share that it had when the index was opened.
 fn memory_share(views: &Views) -> usize {
     views.parts.replica.checkpoint_bytes() / 2 / views.handles.lock().len().max(1)
 }
 
-/// Runs `work` for the index of `handle`: at once if a query waits, and otherwise in its turn, at a low priority.
-async fn paced<T: Send + 'static>(
-    views: &Views,
-    handle: &IndexHandle,
-    is_faulty: bool,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> T {
-    let turn = tokio::select! {
-        biased;
-        () = handle.until_wanted() => return blocking::run(work).await,
-        turn = views.pace.turn(is_faulty, must_keep_up(views, handle)) => turn,
-    };
-    let applied = || views.parts.replica.applied().revision;
-    let (begun, revision) = (Instant::now(), applied());
-    let (result, waited) = blocking::run_in_background(move || pace::with_contention(work)).await;
-    if let Some(turn) = turn {
-        turn.end(begun.elapsed(), waited, applied().saturating_sub(revision));
-    }
-    result
-}
-
-/// Whether the index is built and has followers, or is a replacement: that becomes active only once it has caught up.
-fn must_keep_up(views: &Views, handle: &IndexHandle) -> bool {
-    let catalog = views.parts.replica.catalog();
-    let is_replacement = catalog
-        .get(&handle.name)
-        .is_some_and(|view| view.active.revision < handle.id);
-    handle.revision().is_some() && (is_replacement || handle.is_followed())
-}
-
 struct Worker<'a> {
-    views: &'a Arc<Views>,
-    handle: &'a Arc<IndexHandle>,
+    views: &'a Views,
+    handle: &'a IndexHandle,
     /// Shared with the thread that works on it, which this task waits for.
     indexer: Arc<Mutex<Indexer>>,
     /// When the latest checkpoint began.
@@ -202,7 +175,7 @@ impl Worker<'_> {
     }
 
     async fn build(&mut self, filter: TopicFilter) -> Result<(), Interruption> {
-        let IndexHandle { name, id, .. } = &**self.handle;
+        let IndexHandle { name, id, .. } = self.handle;
         let resumed = self.indexer.lock().statistics().scanned;
         let (_, state) = self.state(0).await;
         self.report(Some(BuildProgress {
@@ -322,13 +295,9 @@ impl Worker<'_> {
     async fn begin_saving(&mut self) -> Result<(), IndexError> {
         self.end_saving().await?;
         let checkpoint = self.work(Indexer::begin_checkpoint).await?;
-        let (views, handle, (result, saving)) = (Arc::clone(self.views), Arc::clone(self.handle), oneshot::channel());
-        tasks::spawn(async move {
-            let write = paced(&views, &handle, false, || checkpoint.write());
-            if let Some(written) = handle.retired.run_until_cancelled(write).await {
-                let _ = result.send(written);
-            }
-        });
+        let (result, saving) = oneshot::channel();
+        // At the usual priority, since a query may come to wait for it. The steps that cause its work have given way to writers.
+        tasks::spawn(blocking::run(move || drop(result.send(checkpoint.write()))));
         (self.saving, self.saved_at) = (Some(saving), Instant::now());
         Ok(())
     }
@@ -338,7 +307,7 @@ impl Worker<'_> {
         let Some(saving) = self.saving.take() else {
             return Ok(());
         };
-        // Without a result the index is retired, and this task ends too.
+        // Without a result, the node is stopping.
         let Ok(written) = saving.await else {
             return std::future::pending().await;
         };
@@ -352,8 +321,33 @@ impl Worker<'_> {
         &self,
         work: impl FnOnce(&mut Indexer) -> Result<T, IndexError> + Send + 'static,
     ) -> Result<T, IndexError> {
-        let (indexer, is_faulty) = (Arc::clone(&self.indexer), self.indexer.lock().meets_mostly_faults());
-        paced(self.views, self.handle, is_faulty, move || work(&mut indexer.lock())).await
+        let indexer = Arc::clone(&self.indexer);
+        let work = move || work(&mut indexer.lock());
+        let (is_faulty, is_built) = (
+            self.indexer.lock().meets_mostly_faults(),
+            self.handle.revision().is_some(),
+        );
+        let turn = tokio::select! {
+            biased;
+            () = self.handle.until_wanted() => return blocking::run(work).await,
+            turn = self.views.pace.turn(is_faulty, is_built && self.must_keep_up()) => turn,
+        };
+        let applied = || self.views.parts.replica.applied().revision;
+        let (begun, revision) = (Instant::now(), applied());
+        let (result, waited) = blocking::run_in_background(move || pace::with_contention(work)).await;
+        if let Some(turn) = turn {
+            turn.end(begun.elapsed(), waited, applied().saturating_sub(revision));
+        }
+        result
+    }
+
+    /// Whether the index has followers, or is a replacement: that becomes active only once it has caught up.
+    fn must_keep_up(&self) -> bool {
+        let catalog = self.views.parts.replica.catalog();
+        let is_replacement = catalog
+            .get(&self.handle.name)
+            .is_some_and(|view| view.active.revision < self.handle.id);
+        is_replacement || self.handle.is_followed()
     }
 
     /// Updates the status of the index, which is built unless it has a `progress`.
