@@ -12,7 +12,7 @@ use super::holders::hold_cursor;
 use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
-use crate::keyspace::{InFlight, Session, SubscriptionRow, Subscriptions};
+use crate::keyspace::{Session, SubscriptionRow, Subscriptions};
 use crate::position::MessagePosition;
 use crate::state::digest::RowSum;
 use crate::state::work::{ROW_WORK, SMALL_WORK};
@@ -217,27 +217,31 @@ pub(super) fn for_each_difference(
 /// Positions that only the new session holds, and positions that only the old one holds. A position that is held
 /// several times occurs several times.
 fn held_differences(old: Option<&Session>, new: Option<&Session>) -> (Vec<MessagePosition>, Vec<MessagePosition>) {
-    let in_flight = |session: Option<&Session>| -> Vec<MessagePosition> {
-        let messages = session.into_iter().flat_map(|session| &session.in_flight);
+    let [old_held, new_held] = [old, new].map(|session| {
+        let messages = session.map_or(&[][..], |session| &session.in_flight).iter();
         // Of received messages only the packet identifier is needed.
-        let held = messages.filter(|message| !message.received);
-        held.map(|message: &InFlight| message.position).collect()
-    };
-    let assigned = |session: Option<&Session>| -> Vec<MessagePosition> {
+        messages
+            .filter(|message| !message.received)
+            .map(|message| message.position)
+    });
+    let [old_assigned, new_assigned] = [old, new].map(|session| {
         let messages = session.into_iter().flat_map(|session| session.assigned.keys());
-        messages.map(|(position, _)| *position).collect()
-    };
-    let (mut added, mut removed) = (Vec::new(), Vec::new());
-    for (old, new) in [(in_flight(old), in_flight(new)), (assigned(old), assigned(new))] {
-        // Both lists keep their order and grow mostly at the end, so one pass is enough. A position can be reported as
-        // both added and removed if the order differs; this is correct, since callers hold before they release.
-        let mut rest = new.into_iter().peekable();
-        for position in old {
-            if rest.next_if_eq(&position).is_none() {
-                removed.push(position);
-            }
-        }
-        added.extend(rest);
-    }
-    (added, removed)
+        messages.map(|(position, _)| *position)
+    });
+    let mut differences = (Vec::new(), Vec::new());
+    add_differences(old_held, new_held, &mut differences);
+    add_differences(old_assigned, new_assigned, &mut differences);
+    differences
+}
+
+/// Both lists keep their order and grow mostly at the end, so one pass is enough. A position can be reported as
+/// both added and removed if the order differs; this is correct, since callers hold before they release.
+fn add_differences<I: Iterator<Item = MessagePosition>>(
+    old: I,
+    new: I,
+    (added, removed): &mut (Vec<MessagePosition>, Vec<MessagePosition>),
+) {
+    let mut rest = new.peekable();
+    removed.extend(old.filter(|position| rest.next_if_eq(position).is_none()));
+    added.extend(rest);
 }
