@@ -246,7 +246,7 @@ impl Replay {
         operation: Operation,
     ) {
         match (sender, operation) {
-            (None, Operation::Connect(connect)) => self.connect(index, batch, connect),
+            (None, Operation::Connect(connect)) => self.connect(index, batch, *connect),
             (None, Operation::Kick(kick)) => self.end_session(index, &kick.client_id),
             (None, Operation::ChangeView(change)) => {
                 self.revision += u64::from(self.views.change(change, self.revision + 1));

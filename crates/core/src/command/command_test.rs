@@ -166,7 +166,7 @@ fn operations() -> Vec<Operation> {
     }));
     let client_id = Bytes::from_static("probe-\u{e9}".as_bytes());
     for (will, clean_start) in [(None, false), (Some(will()), true)] {
-        operations.push(Operation::Connect(Connect {
+        operations.push(Operation::from(Connect {
             client_id: client_id.clone(),
             clean_start,
             expiry_s: 3600,
@@ -527,8 +527,8 @@ fn session_operations() -> Vec<Operation> {
         }),
         Operation::Release(Release { packet_id: 1 }),
         Operation::Redirect(Redirect { will_grace_s: 30 }),
-        Operation::Progress(Progress::default()),
-        Operation::Progress(Progress {
+        Operation::from(Progress::default()),
+        Operation::from(Progress {
             undelivered: vec![
                 Undelivered::InFlight(1, Verdict::Failed("no database".to_owned())),
                 Undelivered::InFlight(65_535, Verdict::Dropped(crate::tally::DropCause::TooLarge)),
@@ -590,7 +590,7 @@ fn raw_batch(body: &[u8]) -> Bytes {
 
 #[test]
 fn window_and_gaps_need_their_level() {
-    let mut operation = Operation::Progress(Progress {
+    let mut operation = Operation::from(Progress {
         window: Some(512),
         noticed: Some(crate::gap::Gap { from: 1, through: 2 }),
         gap: Some(crate::gap::Gap { from: 3, through: 4 }),
@@ -600,7 +600,7 @@ fn window_and_gaps_need_their_level() {
     assert_eq!(decoded(&batch_of(&commands)), Ok(commands));
     assert_eq!(operation.feature_level(), crate::feature::HAS_GROUP_WINDOWS);
     operation.lower_to(DELIVERS_EMPTY_RETAINED);
-    assert_eq!(operation, Operation::Progress(Progress::default()));
+    assert_eq!(operation, Operation::from(Progress::default()));
 }
 
 #[test]

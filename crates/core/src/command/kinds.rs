@@ -140,7 +140,7 @@ operations! {
     /// Deliver a message without storing it.
     4 => Event(Event), "event", Publisher, Need::NONE;
     /// A client connects.
-    5 => Connect(Connect), "connect", Node, Need::NONE;
+    5 => Connect(Box<Connect>), "connect", Node, Need::NONE;
     /// A connection ends.
     6 => Disconnect(Disconnect), "disconnect", Connection, Need::NONE;
     /// A session subscribes.
@@ -150,7 +150,7 @@ operations! {
     /// Release the packet identifier of a QoS 2 message from the client.
     9 => Release(Release), "release", Connection, Need::NONE;
     /// Record the progress of a session with its messages.
-    10 => Progress(Progress), "progress", Connection, Need::NONE;
+    10 => Progress(Box<Progress>), "progress", Connection, Need::NONE;
     /// Record that no messages wait for these sessions.
     11 => CaughtUp(CaughtUp), "caught up", Node, Need::NONE;
     /// End a session and its connection.
@@ -192,3 +192,6 @@ operations! {
     /// Write the messages of a source.
     36 => Import(Box<Import>), "import", Node, Need::of(HAS_LINKS, "a message of a source");
 }
+
+// Each write is moved about a dozen times. The larger operations are therefore boxed.
+const _: () = assert!(size_of::<Operation>() <= size_of::<Put>() + 8);

@@ -3,7 +3,7 @@
 use super::body::{Body, PART_BYTES};
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
 use super::kinds::{BLIND, DELETE_UNCHANGED};
-use super::{Connect, DeleteFilter, Operation, OperationKind, Step, SyncChange};
+use super::{DeleteFilter, Operation, OperationKind, Step, SyncChange};
 use crate::feature::{FeatureLevel, HAS_SECURITY, Need};
 use crate::wire::{DecodeError, FieldReader};
 
@@ -67,7 +67,7 @@ impl Operation {
         let writes = match self {
             Self::Put(_) | Self::Delete(_) | Self::DeleteFilter(_) | Self::Event(_) | Self::Attributed(_) => 1,
             Self::Blind(operation) => return operation.usage(),
-            Self::Connect(Connect { will: Some(will), .. }) => return (1, will.content_bytes()),
+            Self::Connect(connect) if let Some(will) = &connect.will => return (1, will.content_bytes()),
             Self::Transaction(transaction) => match of_branch(&transaction.then).max(of_branch(&transaction.otherwise))
             {
                 0 => return (0, 0),

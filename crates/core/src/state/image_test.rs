@@ -104,7 +104,7 @@ fn a_subtree_is_a_state_of_its_own() {
         incarnation: 1,
         sequence: 1,
     };
-    let batch = command_batch(id, u64::MAX, &[Operation::Connect(connect).into()]);
+    let batch = command_batch(id, u64::MAX, &[Operation::from(connect).into()]);
     let item = Item::Batch(batch);
     state.apply(next_id(&state), &entry(START_US, &[item])).unwrap();
     verify(&mut state);

@@ -109,7 +109,7 @@ impl Link {
             let (connection, out) = (&mut self.connection, &mut self.to_client);
             let step = driver.pump(connection, out, WRITE_BYTES_TARGET);
             if let Some(progress) = step.unwrap().propose {
-                self.ask(cluster, Operation::Progress(progress), Asked::Progress);
+                self.ask(cluster, Operation::from(progress), Asked::Progress);
             }
         }
     }
@@ -281,7 +281,7 @@ impl Link {
     /// Ends the connection with `disconnect`; the end is replicated after the last acknowledgements.
     fn leave(&mut self, disconnect: Disconnect, cluster: &mut Cluster) {
         if let Some(progress) = self.driver.as_mut().and_then(Driver::final_progress) {
-            self.ask(cluster, Operation::Progress(progress), Asked::Progress);
+            self.ask(cluster, Operation::from(progress), Asked::Progress);
         }
         if let Some(driver) = self.driver.take() {
             let fence = driver.outbox().id();

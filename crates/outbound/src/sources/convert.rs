@@ -22,7 +22,6 @@ const OWN_PREFIX: &str = "banyan-own-";
 const ANNOTATIONS: [&str; 5] = ["revision", "timestamp", "publisher", "reset", "reset-revision"];
 
 /// What becomes of a message.
-#[expect(clippy::large_enum_variant, reason = "most are messages")]
 pub(super) enum Converted {
     /// With its position in the log of the other Banyan.
     Message(Operation, Option<MessagePosition>),

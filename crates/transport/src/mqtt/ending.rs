@@ -57,7 +57,7 @@ impl Task {
         }
         self.release_progress(None);
         if let Some(progress) = self.driver.get_mut().and_then(Driver::final_progress) {
-            self.request(Operation::Progress(progress), SessionRequest::Progress(None));
+            self.request(Operation::from(progress), SessionRequest::Progress(None));
         }
         if let Some(driver) = self.driver.detach() {
             let disconnect = Disconnect { cause, ..disconnect };

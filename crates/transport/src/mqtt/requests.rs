@@ -330,7 +330,7 @@ impl Task {
             credential,
             reads: self.access.readable(None).mark(),
         };
-        let mut operation = Operation::Connect(connect);
+        let mut operation = Operation::from(connect);
         match (self.access.authorize(&operation), &mut operation) {
             (Ok(_), _) => {}
             (Err(Refused::Denied(_)), Operation::Connect(connect)) if self.settings.ignores_forbidden_wills => {

@@ -18,7 +18,7 @@ impl Task {
     pub(super) fn request_progress(&mut self, progress: Progress) {
         let turns = &self.settings.progress_turns;
         match turns.try_take() {
-            Some(turn) => self.request(Operation::Progress(progress), SessionRequest::Progress(Some(turn))),
+            Some(turn) => self.request(Operation::from(progress), SessionRequest::Progress(Some(turn))),
             None => {
                 let turn = turns.take(&self.access);
                 self.session_requests.waiting_progress = Some(Box::new(WaitingProgress { progress, turn }));
@@ -29,7 +29,7 @@ impl Task {
     /// Proposes the waiting `Progress`. It goes without a turn if a later command of the session must not overtake it.
     pub(super) fn release_progress(&mut self, turn: Option<Turn>) {
         if let Some(waiting) = self.session_requests.waiting_progress.take() {
-            self.request(Operation::Progress(waiting.progress), SessionRequest::Progress(turn));
+            self.request(Operation::from(waiting.progress), SessionRequest::Progress(turn));
         }
     }
 }

@@ -12,7 +12,6 @@ const INSIDE: [&str; 2] = [LAMP, "home/door"];
 const TOPICS: [&str; 6] = [INSIDE[0], INSIDE[1], "home", "homes/lamp", "garden/lamp", "garden/pump"];
 
 #[derive(Debug, Clone)]
-#[expect(clippy::large_enum_variant, reason = "most steps are writes")]
 enum Step {
     Write(Operation),
     Pass(u64),
