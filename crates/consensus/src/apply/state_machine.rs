@@ -572,6 +572,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let shared = Arc::clone(&self.shared);
         let (tombstone_bounds, topic_cache_bytes) = {
             let state = shared.state.lock().await;
+            // Its write may still end, and would then drop the partitions of the new contents.
+            if state.is_frozen() {
+                return Err(shared.fail(&"a checkpoint has failed"));
+            }
             (state.tombstone_bounds(), state.topic_cache_bytes())
         };
         let installed = banyan_runtime::blocking::run(move || {

@@ -24,8 +24,6 @@ pub(super) struct Folder {
     /// This and the next are those of the main lsm.
     cache: Arc<Cache>,
     descriptors: Option<Arc<DescriptorTable>>,
-    /// Tells these tables from all others in the caches.
-    cache_id: u64,
     next_number: AtomicU64,
     /// Started with the first new table.
     smoothing: OnceLock<Smoothing>,
@@ -38,6 +36,8 @@ pub(super) struct PartitionTable {
     /// When its latest row was written, or when it was opened.
     pub(super) since: Instant,
     folder: Arc<Folder>,
+    /// Tells it from all other tables in the caches.
+    cache_id: u64,
     is_discarded: AtomicBool,
 }
 
@@ -50,13 +50,10 @@ pub(super) struct NewTable {
 impl Folder {
     /// Opens the tables in `path`, which need not exist, and removes all other files.
     pub(super) fn open(path: PathBuf, main: &Keyspace) -> lsm_tree::Result<(Arc<Self>, Vec<Arc<PartitionTable>>)> {
-        // fjall counts upwards.
-        static NEXT_CACHE_ID: AtomicU64 = AtomicU64::new(u64::MAX);
         let folder = Arc::new(Self {
             path,
             cache: Arc::clone(&main.tree.tree_config().cache),
             descriptors: main.tree.tree_config().descriptor_table.clone(),
-            cache_id: NEXT_CACHE_ID.fetch_sub(1, Ordering::Relaxed),
             next_number: AtomicU64::new(0),
             smoothing: OnceLock::new(),
         });
@@ -96,13 +93,17 @@ impl Folder {
         checksum: Checksum,
         since: Instant,
     ) -> lsm_tree::Result<Arc<PartitionTable>> {
+        // fjall counts upwards.
+        static NEXT_CACHE_ID: AtomicU64 = AtomicU64::new(u64::MAX);
+        let cache_id = NEXT_CACHE_ID.fetch_sub(1, Ordering::Relaxed);
         let (cache, descriptors) = (Arc::clone(&self.cache), self.descriptors.clone());
-        let table = Table::recover(path, checksum, 0, self.cache_id, cache, descriptors, false, false)?;
+        let table = Table::recover(path, checksum, 0, cache_id, cache, descriptors, false, false)?;
         Ok(Arc::new(PartitionTable {
             partition: PartitionId::of_key(table.metadata.key_range.min()).ok_or(lsm_tree::Error::Unrecoverable)?,
             table,
             since,
             folder: Arc::clone(self),
+            cache_id,
             is_discarded: AtomicBool::new(false),
         }))
     }
@@ -145,7 +146,7 @@ impl PartitionTable {
 impl Drop for PartitionTable {
     fn drop(&mut self) {
         if let Some(descriptors) = &self.folder.descriptors {
-            descriptors.remove_for_table(&(self.folder.cache_id, self.table.id()).into());
+            descriptors.remove_for_table(&(self.cache_id, self.table.id()).into());
         }
         if *self.is_discarded.get_mut()
             && let Err(error) = fs::remove_file(&*self.table.path)

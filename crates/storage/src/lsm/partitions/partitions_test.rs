@@ -153,6 +153,18 @@ fn small_tables_are_merged_and_large_ones_are_seldom_rewritten() {
 }
 
 #[test]
+fn a_merge_opens_few_files_however_many_there_are() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    for number in 0..40 {
+        let row = (key(0, &number.to_string()), Some(Bytes::new()));
+        store.write(vec![row]).unwrap();
+    }
+    assert!(store.compact().unwrap());
+    assert_eq!(store.current.read().partitions.tables().len(), 40 - 16 + 1);
+}
+
+#[test]
 fn what_a_crash_leaves_of_a_write_or_a_merge_changes_no_read() {
     let (directory, model) = (tempfile::tempdir().unwrap(), MemoryStore::new());
     let store = open(directory.path());
