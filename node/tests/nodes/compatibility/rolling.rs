@@ -136,16 +136,13 @@ fn histories_and_views_answer_as_before_through_an_upgrade_and_kills() {
         format!("topics?filter=plant/%2B/tank&as_of={second}"),
         "history?filter=plant/%2B/tank".to_owned(),
         "views/sites/rows".to_owned(),
-        "views/sites/groups".to_owned(),
+        "views/sites/rows?group_level=1".to_owned(),
     ];
     let answers = |node: usize| {
         paths.each_ref().map(|path| {
             let mut page = read(&cluster, node, path);
-            let list = ["items", "rows", "groups"]
-                .into_iter()
-                .find(|name| page[name][0].is_object());
-            let list = list.unwrap_or_else(|| panic!("{path}: {page}"));
-            page[list].take()
+            assert!(page["items"][0].is_object(), "{path}: {page}");
+            page["items"].take()
         })
     };
     let expected = answers(0);
@@ -176,7 +173,8 @@ fn histories_and_views_answer_as_before_through_an_upgrade_and_kills() {
             .as_array()
             .unwrap()
             .iter()
-            .map(|item| item["json"]["level"].as_u64().unwrap());
+            .map(|item| serde_json::from_str::<Value>(item["payload"].as_str().unwrap()).unwrap())
+            .map(|document| document["level"].as_u64().unwrap());
         let levels = BTreeSet::from_iter(levels);
         assert!(!levels.contains(&0) && (100..140).chain(200..240).all(|level| levels.contains(&level)));
     }

@@ -69,11 +69,11 @@ fn a_large_history_survives_a_kill_a_snapshot_and_a_restore() {
         (run(&cluster, "history list")["items"][0]["bytes"].as_u64()? <= 50 << 20).then_some(())
     });
     let digest = cluster.wait_until_equal().remove(2).digest;
-    let values = |cluster: &Cluster, node| column(&get(cluster, node, "/v1/history?topic=plant/a"), "json");
+    let values = |cluster: &Cluster, node| column(&get(cluster, node, "/v1/history?topic=plant/a"), "payload");
     let kept = values(&cluster, 0);
-    let first = kept[0].as_u64().unwrap();
+    let first: u32 = kept[0].as_str().unwrap().parse().unwrap();
     assert!(
-        (25..35).contains(&first) && kept == Value::from_iter(first..80),
+        (25..35).contains(&first) && kept == Value::from_iter((first..80).map(|round| round.to_string())),
         "{kept}"
     );
     let (new, saved) = restored(&cluster, "", "");
