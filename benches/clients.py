@@ -14,8 +14,8 @@ from cluster import MQTT, NODES, URL, addresses, metric, until
 from script import program, report, sized
 
 
-def write(arguments: str, offset: int = 0) -> Any:
-    command = f"write --json --addresses {addresses(offset=offset)} {arguments}"
+def write(arguments: str, offset: int = 0, nodes: Sequence[int] = NODES) -> Any:
+    command = f"write --json --addresses {addresses(nodes, offset)} {arguments}"
     return json.loads(subprocess.check_output([program("banyan-bench"), *command.split()]))
 
 

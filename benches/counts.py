@@ -1,5 +1,9 @@
 #!/usr/bin/env python3
-"""Counts what one message costs a single node with 1,000 devices, in Valgrind. Takes four minutes."""
+"""Counts what one message costs a single node. Takes six minutes.
+
+`messages` runs the node in Valgrind, with 1,000 devices. `writes` counts the rows read and the bytes written for a write,
+with a history and a view.
+"""
 
 import json
 import platform
@@ -11,6 +15,7 @@ from pathlib import Path
 from statistics import mean
 from tempfile import TemporaryDirectory
 
+import amplification
 import callgrind
 from cluster import started
 from lockstep import DEVICES, Fleet, settle
@@ -64,6 +69,18 @@ def measure(folder: Path) -> dict[str, Counts]:
     return measured
 
 
+def measure_messages(profiles: Path | None) -> dict[str, Counts]:
+    if not shutil.which("valgrind"):
+        sys.exit("valgrind is missing: install the package of that name")
+    files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    with TemporaryDirectory(prefix="banyan-counts-") as folder:
+        measured = measure(Path(folder))
+        if profiles:
+            shutil.copytree(folder, profiles, dirs_exist_ok=True)
+    return measured
+
+
 def check(measured: dict[str, Counts], recorded: dict[str, Counts]) -> None:
     if risen := [
         f"{work}: {name} rose from {recorded[work][name]} to {count}"
@@ -81,21 +98,17 @@ def main() -> None:
     )
     parser.add_argument("--record", action="store_true", help=f"write the counts to {RECORDED.name}")
     parser.add_argument("--profiles", type=Path, metavar="FOLDER", help="keep the profiles, for callgrind_annotate")
-    options, recorded = parser.parse_args(), json.loads(RECORDED.read_text())
-    if not shutil.which("valgrind"):
-        sys.exit("valgrind is missing: install the package of that name")
-    if options.check and platform.machine() not in recorded:
-        sys.exit(f"{RECORDED} has no counts for {platform.machine()}: add them with --record")
-    files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
-    with TemporaryDirectory(prefix="banyan-counts-") as folder:
-        measured = measure(Path(folder))
-        if options.profiles:
-            shutil.copytree(folder, options.profiles, dirs_exist_ok=True)
+    parser.add_argument("--only", choices=["messages", "writes"], help="leave out the other kind of counts")
+    options, recorded, machine = parser.parse_args(), json.loads(RECORDED.read_text()), platform.machine()
+    if options.check and machine not in recorded:
+        sys.exit(f"{RECORDED} has no counts for {machine}: add them with --record")
+    measured = {} if options.only == "writes" else measure_messages(options.profiles)
+    if options.only != "messages":
+        measured |= amplification.measure()
     if options.record:
-        RECORDED.write_text(json.dumps(recorded | {platform.machine(): measured}, indent=2) + "\n")
+        RECORDED.write_text(json.dumps(recorded | {machine: recorded.get(machine, {}) | measured}, indent=2) + "\n")
     if options.check:
-        check(measured, recorded[platform.machine()])
+        check(measured, recorded[machine])
 
 
 if __name__ == "__main__":
