@@ -22,13 +22,13 @@ fn a_leader_with_smaller_limits_is_named_and_drops_nothing() {
             .send(vec![number; 100_000])
             .unwrap();
     }
-    let detail = wait::until("alarm", ALARM_TIMEOUT, || {
-        Some(alarm(&cluster.status(2)?, "settings-differ", 1)?.detail.clone())
+    // At first, the alarm may name only the node that has reported its settings earlier.
+    let detail = "message_keep_bytes is 1048576 here, but 1073741824 at node 2 and 1073741824 at node 3";
+    wait::until(detail, ALARM_TIMEOUT, || {
+        let status = cluster.status(2)?;
+        let alarm = alarm(&status, "settings-differ", 1)?;
+        alarm.detail.starts_with(detail).then_some(())
     });
-    assert!(
-        detail.starts_with("message_keep_bytes is 1048576 here, but 1073741824 at node 2"),
-        "{detail}"
-    );
 
     // The leader that expires this value has checked the waiting messages too.
     banyanctl::ok(&cluster, &[0], "put timer x --expiry 2");
