@@ -61,6 +61,8 @@ pub struct Members {
     names: BTreeSet<String>,
     /// Whether the timestamps within them are read too.
     pub(crate) has_times: bool,
+    /// Whether the timestamp or the publisher of the object is read. They are those of its newest topic.
+    has_newest: bool,
 }
 
 impl Members {
@@ -68,6 +70,7 @@ impl Members {
         is_all: true,
         names: BTreeSet::new(),
         has_times: false,
+        has_newest: false,
     };
 
     /// Whether a condition reads their ages.
@@ -76,11 +79,24 @@ impl Members {
     }
 
     pub(crate) fn add(&mut self, path: &SingularPath) {
-        if let SingularPath::Payload(selectors) = path {
-            match selectors.first() {
+        match path {
+            SingularPath::Payload(selectors) => match selectors.first() {
                 Some(Selector::Name(name)) => self.add_name(name),
                 Some(Selector::Index(_)) | None => self.is_all = true,
-            }
+            },
+            SingularPath::Timestamp | SingularPath::Publisher => self.has_newest = true,
+            SingularPath::Topic | SingularPath::TopicLevel(_) | SingularPath::ContentType => {}
+        }
+    }
+
+    /// The members whose new values can change what these or the `other` ones give.
+    pub(crate) fn influencing(&self, other: &Self) -> Self {
+        match [self, other].iter().any(|one| one.is_all || one.has_newest) {
+            true => Self::ALL,
+            false => Self {
+                names: &self.names | &other.names,
+                ..Self::default()
+            },
         }
     }
 

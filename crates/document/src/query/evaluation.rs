@@ -120,6 +120,14 @@ impl Evaluation {
         &self.returned
     }
 
+    /// The members on whose values the result depends. Other topics matter only when they are created or deleted.
+    pub fn watched(&self) -> Members {
+        self.deciding.influencing(match self.query.goal {
+            Goal::Page { .. } | Goal::Ordered { .. } => &self.returned,
+            Goal::Count | Goal::Groups { .. } => &self.deciding,
+        })
+    }
+
     fn is_paged(&self) -> bool {
         !self.is_live && matches!(self.query.goal, Goal::Page { .. })
     }

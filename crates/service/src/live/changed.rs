@@ -1,4 +1,6 @@
 //! Finds the objects that have changed between two moments, and reads each as it was and as it is.
+//!
+//! A new value of a topic that the query does not [watch](Evaluation::watched) does not count as a change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,8 +37,17 @@ const READ_BYTES_MAX: usize = 16 * 1024 * 1024;
 const WRITE_BYTES_MAX: usize = 2 * 1024;
 const CHANGE_BYTES: usize = 384;
 
-/// Queries with the same key see the same objects: the filter of their topics, the readable parts of that, and the members to parse.
-pub(super) type StepKey = (TopicFilter, Option<Vec<TopicFilter>>, Arc<Members>);
+/// Queries with the same key see the same changed objects.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct StepKey {
+    subtrees: TopicFilter,
+    /// The readable parts of the `subtrees`.
+    among: Option<Vec<TopicFilter>>,
+    /// The members to parse.
+    deciding: Arc<Members>,
+    /// See [`Evaluation::watched`].
+    watched: Members,
+}
 
 /// What a query reads.
 pub(super) struct Scope {
@@ -169,8 +180,9 @@ impl ChangedReader {
                 break;
             };
             done += weight(1, before.read_bytes + after.read_bytes);
-            let parse =
-                |rows: &ObjectRows| rows.with_object(&root, |object| Some(object?.parse(&self.scope.step_key.2)));
+            let parse = |rows: &ObjectRows| {
+                rows.with_object(&root, |object| Some(object?.parse(&self.scope.step_key.deciding)))
+            };
             let before = match before.read_bytes.max(after.read_bytes) > SHARED_BYTES_MAX {
                 true => Before::Rows(before),
                 false => Before::Parsed([&before, &after].map(parse)),
@@ -214,12 +226,10 @@ impl ChangedReader {
 
     /// Returns the weight of its work, which is less than a turn's only after the last change.
     fn find_roots(&mut self) -> Result<usize, ListError> {
-        let (
-            Scope {
-                roots, readable, watch, ..
-            },
-            snapshot,
-        ) = (&*self.scope, &self.moments[1].snapshot);
+        let Scope {
+            roots, readable, watch, ..
+        } = &*self.scope;
+        let [former, snapshot] = self.moments.each_ref().map(|moment| &moment.snapshot);
         let (mut scan, mut done) = (ChangeScan::default(), 0);
         while done < TURN_WEIGHT
             && let Some(mut position) = self.position
@@ -239,10 +249,13 @@ impl ChangedReader {
                 if !readable.contains(&change.topic) {
                     continue;
                 }
-                let writes = self
-                    .roots
-                    .entry(roots.root_of(&change.topic).to_owned())
-                    .or_insert(Some(Vec::new()));
+                let root = roots.root_of(&change.topic);
+                let is_overwritten =
+                    (change.record.as_ref()).is_some_and(|record| record.created_revision() <= former.revision);
+                if is_overwritten && !self.scope.step_key.watched.need(root.len(), change.topic.as_str()) {
+                    continue;
+                }
+                let writes = self.roots.entry(root.to_owned()).or_insert(Some(Vec::new()));
                 writes.take_if(|_| record_bytes > WRITE_BYTES_MAX);
                 self.root_bytes += CHANGE_BYTES + 2 * change.topic.len();
                 if let Some(writes) = writes {
@@ -258,9 +271,13 @@ impl ChangedReader {
 
 impl Scope {
     pub fn new(roots: Roots, (readable, watch): (Readable, ChangeWatch), evaluation: &Evaluation) -> Self {
-        let among = readable.among().map(<[_]>::to_vec);
         Self {
-            step_key: Arc::new((roots.subtrees.clone(), among, Arc::clone(evaluation.deciding()))),
+            step_key: Arc::new(StepKey {
+                subtrees: roots.subtrees.clone(),
+                among: readable.among().map(<[_]>::to_vec),
+                deciding: Arc::clone(evaluation.deciding()),
+                watched: evaluation.watched(),
+            }),
             needs: Needs::of(evaluation),
             roots,
             readable,

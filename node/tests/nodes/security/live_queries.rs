@@ -154,6 +154,60 @@ fn a_change_costs_one_object_and_an_emptied_result_is_filled_again() {
 }
 
 #[test]
+fn a_new_value_costs_an_object_only_if_the_result_can_depend_on_it() {
+    let (node, token) = fleet();
+    let report = |topic: &str, value: Value| publish(&node, &[(format!("fleet/berlin/{topic}"), value)]);
+    report("a/state", json!({ "battery": 1 }));
+    report("a/presence", json!(0));
+    report("a/desired", json!("first"));
+    report("b/presence", json!(0));
+    report("c/state", json!({ "battery": 1 }));
+    let low = format!("filter=fleet/berlin/+&where={}", encode("$.state.battery == 1"));
+
+    let mut desired = follow(&node, &token, &format!("{low}&select=$.desired"));
+    let mut count = follow(&node, &token, &format!("{low}&count=true"));
+    assert_eq!(
+        [&mut desired, &mut count].map(|one| one.next().unwrap()["count"].take()),
+        [2, 2]
+    );
+    let rows = metric(&node, "banyan_query_rows_total");
+    report("a/presence", json!(1));
+    report("c/state", json!({ "battery": 2 }));
+    assert_eq!(
+        [&mut desired, &mut count].map(|one| one.next().unwrap()["count"].take()),
+        [1, 1]
+    );
+    assert_eq!(metric(&node, "banyan_query_rows_total") - rows, 2, "one topic for each");
+    report("a/desired", json!("second"));
+    assert_eq!(
+        desired.next().unwrap()["items"][0]["json"],
+        json!({ "desired": "second" })
+    );
+
+    let mut whole = follow(&node, &token, &low);
+    whole.next().unwrap();
+    report("a/presence", json!(2));
+    assert_eq!(whole.next().unwrap()["items"][0]["json"]["presence"], 2);
+
+    let mut newest = follow(
+        &node,
+        &token,
+        "filter=fleet/berlin/+&order_by=timestamp&order=desc&limit=1&select=$.desired",
+    );
+    newest.next().unwrap();
+    report("b/presence", json!(1));
+    assert_eq!(roots(&newest.next().unwrap()), ["fleet/berlin/b"]);
+
+    // A topic that no path names still decides whether its object exists.
+    let mut all = follow(&node, &token, "filter=fleet/berlin/+&count=true");
+    let before = all.next().unwrap()["count"].as_u64().unwrap();
+    report("d/presence", json!(0));
+    assert_eq!(all.next().unwrap()["count"], before + 1);
+    delete(&node, ADMIN, "/v1/topics/fleet/berlin/d/presence").ok();
+    assert_eq!(all.next().unwrap()["count"], before);
+}
+
+#[test]
 fn an_age_follows_the_clock_in_an_event_stream() {
     let (node, token) = fleet();
     let parameters = format!("filter=fleet/+/v1&where={}&count=true", encode("age($.state) > 3"));
