@@ -327,7 +327,7 @@ impl Store for LsmStore {
 
     fn retain_partitions(&self, kept: &[PartitionId]) -> Result<(), StoreError> {
         let contents = self.current.read().clone();
-        if contents.partitions.retain(kept) {
+        if contents.partitions.retain(kept)? {
             self.renew_snapshot(contents);
         }
         Ok(())

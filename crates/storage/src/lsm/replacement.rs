@@ -121,7 +121,7 @@ impl Replacement for LsmReplacement {
             std::mem::replace(&mut *current, next)
         };
         // The files are deleted when the last snapshot of them is dropped.
-        former.partitions.retain(&[]);
+        former.partitions.discard();
         self.database.delete_keyspace(former.lsm).map_err(store_error)
     }
 }

@@ -1,7 +1,8 @@
 //! The files of partitions. Each is a table of `lsm_tree` with rows of one partition.
 //!
-//! A table is written under its number, and renamed to `NUMBER-CHECKSUM` once it is synced. So the names are the list of tables.
+//! A table is written under its number, and renamed to `NUMBER-CHECKSUM` once it is synced.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -66,6 +67,10 @@ impl Folder {
                 }
                 None => fs::remove_file(file.path())?,
             }
+        }
+        // The name of the last one may not be durable yet, and the next list has it.
+        if !tables.is_empty() {
+            SystemDisk.sync_dir(&folder.path)?;
         }
         Ok((folder, tables))
     }
@@ -133,6 +138,11 @@ impl NewTable {
 }
 
 impl PartitionTable {
+    /// The name of its file.
+    pub(super) fn name(&self) -> &str {
+        self.table.path.file_name().and_then(OsStr::to_str).unwrap_or_default()
+    }
+
     pub(super) fn bytes(&self) -> u64 {
         self.table.metadata.file_size
     }

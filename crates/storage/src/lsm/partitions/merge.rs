@@ -41,11 +41,15 @@ fn due(tables: &[Arc<PartitionTable>], now: Instant, bytes_max: u64) -> Option<V
 impl Partitions {
     /// Runs the next merge that is due at `now`, and returns whether there was one.
     pub(in crate::lsm) fn merge(&self, now: Instant) -> Result<bool, StoreError> {
+        let free_bytes = statvfs(self.folder.path()).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        self.merge_within(free_bytes, now)
+    }
+
+    /// A merge only makes reads faster, so it takes no more than a quarter of the `free_bytes`.
+    pub(super) fn merge_within(&self, free_bytes: u64, now: Instant) -> Result<bool, StoreError> {
         let Some(_merging) = self.merging.try_lock() else {
             return Ok(false);
         };
-        // A merge only makes reads faster, so it must not fill the disk.
-        let free_bytes = statvfs(self.folder.path()).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         let inputs = (self.tables().chunk_by(|one, next| one.partition == next.partition))
             .find_map(|tables| due(tables, now, MERGED_BYTES_MAX.min(free_bytes / 4)));
         let Some(inputs) = inputs else {
@@ -60,7 +64,7 @@ impl Partitions {
                 true => all.push(Arc::clone(&merged)),
                 false => merged.discard(),
             }
-        });
+        })?;
         inputs.iter().for_each(|input| input.discard());
         Ok(true)
     }

@@ -7,10 +7,12 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `folder` | the files |
+//! | `list` | notices a lost file |
 //! | `merge` | keeps the number of tables low |
 //! | `snapshot` | reads partitions together with the main lsm |
 
 mod folder;
+mod list;
 mod merge;
 mod snapshot;
 
@@ -25,8 +27,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use self::folder::{Folder, NewTable, PartitionTable};
+use self::list::List;
 pub(super) use self::snapshot::ContentsSnapshot;
-use super::error::table_error;
+use super::error::{store_error, table_error};
 use super::leftovers::entries;
 use super::{ingest, scrub};
 
@@ -39,6 +42,8 @@ type Tables = Arc<Vec<Arc<PartitionTable>>>;
 pub(super) struct Partitions {
     folder: Arc<Folder>,
     tables: Mutex<Tables>,
+    /// Held during a change of the `tables`, so that their readers need not wait for the disk.
+    list: Mutex<List>,
     /// Held during a merge.
     merging: Mutex<()>,
 }
@@ -56,27 +61,31 @@ pub(super) fn remove_generations(directory: &Path, must_go: impl Fn(u64) -> bool
 impl Partitions {
     /// Opens those of the contents `generation` of the store in `directory`. They share the caches of the `main` lsm.
     pub(super) fn open(directory: &Path, generation: u64, main: &Keyspace) -> fjall::Result<Arc<Self>> {
-        let (folder, tables) = Folder::open(directory.join(FOLDERS).join(generation.to_string()), main)?;
-        let partitions = Self {
+        let (folder, mut tables) = Folder::open(directory.join(FOLDERS).join(generation.to_string()), main)?;
+        let list = List::of(main);
+        list.check(folder.path(), &tables)?;
+        tables.sort_by_key(|table| table.partition);
+        Ok(Arc::new(Self {
             folder,
-            tables: Mutex::default(),
+            tables: Mutex::new(Arc::new(tables)),
+            list: Mutex::new(list),
             merging: Mutex::default(),
-        };
-        partitions.change(|all| *all = tables);
-        Ok(Arc::new(partitions))
+        }))
     }
 
     fn tables(&self) -> Tables {
         Arc::clone(&self.tables.lock())
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Vec<Arc<PartitionTable>>) -> T) -> T {
-        let mut current = self.tables.lock();
-        let mut tables = Vec::clone(&current);
+    /// Changes the tables, and their list on disk.
+    fn change<T>(&self, change: impl FnOnce(&mut Vec<Arc<PartitionTable>>) -> T) -> Result<T, StoreError> {
+        let list = self.list.lock();
+        let mut tables = Vec::clone(&self.tables());
         let result = change(&mut tables);
         tables.sort_by_key(|table| table.partition);
-        *current = Arc::new(tables);
-        result
+        list.write(&tables).map_err(|error| store_error(error.into()))?;
+        *self.tables.lock() = Arc::new(tables);
+        Ok(result)
     }
 
     /// Begins to add rows.
@@ -89,14 +98,21 @@ impl Partitions {
     }
 
     /// Drops all but those in `kept`, and returns whether there were any. Their files are deleted with their last snapshot.
-    pub(super) fn retain(&self, kept: &[PartitionId]) -> bool {
+    pub(super) fn retain(&self, kept: &[PartitionId]) -> Result<bool, StoreError> {
         let must_go = |table: &PartitionTable| !kept.contains(&table.partition);
         if !self.tables().iter().any(|table| must_go(table)) {
-            return false;
+            return Ok(false);
         }
-        let dropped = self.change(|all| Vec::from_iter(all.extract_if(.., |table| must_go(table))));
+        let dropped = self.change(|all| Vec::from_iter(all.extract_if(.., |table| must_go(table))))?;
         dropped.iter().for_each(|table| table.discard());
-        true
+        Ok(true)
+    }
+
+    /// Drops all, when their main lsm is deleted with the list. Needs no free space.
+    pub(super) fn discard(&self) {
+        let _no_change = self.list.lock();
+        let tables = std::mem::take(&mut *self.tables.lock());
+        tables.iter().for_each(|table| table.discard());
     }
 
     pub(super) fn files(&self) -> Vec<PathBuf> {
@@ -142,7 +158,7 @@ impl PartitionWriter<'_> {
     pub(super) fn finish(&mut self) -> Result<(), StoreError> {
         if let Some((_, table)) = self.open.take() {
             let table = table.finish(Instant::now()).map_err(table_error)?;
-            self.partitions.change(|all| all.push(table));
+            self.partitions.change(|all| all.push(table))?;
         }
         Ok(())
     }

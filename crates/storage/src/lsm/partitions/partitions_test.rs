@@ -6,6 +6,7 @@ use banyan_core::store::{Direction, MemoryStore, Store, StoreSnapshot, WriteBatc
 use bytes::Bytes;
 
 use super::*;
+use crate::StoreOpenError;
 use crate::lsm::LsmStore;
 use crate::lsm::ingest::BATCH_BYTES_MIN;
 
@@ -162,6 +163,50 @@ fn a_merge_opens_few_files_however_many_there_are() {
     }
     assert!(store.compact().unwrap());
     assert_eq!(store.current.read().partitions.tables().len(), 40 - 16 + 1);
+}
+
+#[test]
+fn a_merge_leaves_most_of_the_free_space() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    for name in ["a", "b"] {
+        store.write(vec![(key(0, name), Some(Bytes::new()))]).unwrap();
+    }
+    let partitions = Arc::clone(&store.current.read().partitions);
+    let bytes: u64 = partitions.tables().iter().map(|table| table.bytes()).sum();
+    let later = Instant::now() + Duration::from_secs(600);
+    assert_eq!(partitions.merge_within(3 * bytes, later), Ok(false));
+    assert_eq!(partitions.merge_within(4 * bytes, later), Ok(true));
+}
+
+#[test]
+fn a_store_that_has_lost_a_table_does_not_open() {
+    let fills: [fn(&LsmStore); 3] = [
+        |_| (),
+        |store| while store.compact_at(Instant::now() + Duration::from_secs(600)).unwrap() {},
+        |store| {
+            let mut replacement = store.begin_replacement().unwrap();
+            replacement.push(key(1, "a"), "new".into()).unwrap();
+            replacement.install().unwrap();
+        },
+    ];
+    for fill in fills {
+        let (directory, aside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let store = open(directory.path());
+        for name in ["a", "b"] {
+            store.write(batch(name, false)).unwrap();
+        }
+        fill(&store);
+        drop(store);
+        for lost in [files(directory.path()), vec![directory.path().join(FOLDERS)]].concat() {
+            fs::rename(&lost, aside.path().join("lost")).unwrap();
+            let error = LsmStore::open(directory.path(), 64 << 20).err();
+            let is_named = matches!(&error, Some(StoreOpenError::Damaged(why)) if why.contains(lost.to_str().unwrap()));
+            assert!(is_named, "{}: {error:?}", lost.display());
+            fs::rename(aside.path().join("lost"), &lost).unwrap();
+        }
+        assert!(open(directory.path()).get(&key(1, "a")).unwrap().is_some());
+    }
 }
 
 #[test]
