@@ -1,7 +1,8 @@
 //! Messages to the client (§4.3, §4.4).
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use smallvec::SmallVec;
 
 use super::finished::Finished;
 use super::subscribe::copied;
@@ -13,26 +14,6 @@ use crate::limits::{EXACT_CURSOR_SUBSCRIPTIONS_MAX, GROUP_WINDOW_MAX, GROUP_WIND
 use crate::position::MessagePosition;
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::tally::{Fate, Tally};
-
-/// A set of packet identifiers. Those of a device need no allocation.
-struct PacketIds(SmallVec<[u16; 8]>);
-
-impl PacketIds {
-    fn of(ids: impl Iterator<Item = u16>) -> Self {
-        let mut sorted = SmallVec::from_iter(ids);
-        sorted.sort_unstable();
-        Self(sorted)
-    }
-
-    fn contains(&self, id: u16) -> bool {
-        self.0.binary_search(&id).is_ok()
-    }
-
-    /// Returns whether `id` is new.
-    fn insert(&mut self, id: u16) -> bool {
-        self.0.binary_search(&id).map_err(|at| self.0.insert(at, id)).is_err()
-    }
-}
 
 impl State {
     /// Records messages that a connection has finished, and those it is about to send.
@@ -47,18 +28,17 @@ impl State {
     ) -> Result<Outcome, ApplyError> {
         let end = MessagePosition::end_of(self.position.revision);
         let mark = (!progress.sent.is_empty()).then(|| self.mark_of(client_id)).flatten();
-        let [done, received] = [&progress.done, &progress.received].map(|ids| PacketIds::of(ids.iter().copied()));
+        let done: BTreeSet<u16> = progress.done.iter().copied().collect();
+        let received: BTreeSet<u16> = progress.received.iter().copied().collect();
         let mut own = Tally::default();
-        let finishes = !(done.0.is_empty()
-            && received.0.is_empty()
-            && progress.settled.is_empty()
-            && progress.undelivered.is_empty());
+        let finishes =
+            !(done.is_empty() && received.is_empty() && progress.settled.is_empty() && progress.undelivered.is_empty());
         if finishes
             && self.counts()
             && let Some(session) = self.sessions.get(client_id)
         {
             let finished = Finished::of(&session, progress, |packet_id| {
-                done.contains(packet_id) || received.contains(packet_id)
+                done.contains(&packet_id) || received.contains(&packet_id)
             });
             if session.expiry_s > 0 {
                 own = finished.own;
@@ -77,9 +57,9 @@ impl State {
         };
         self.change_session(client_id, Outcome::SessionChanged, |session| {
             session.tally.add_all(&own);
-            session.in_flight.retain(|message| !done.contains(message.packet_id));
+            session.in_flight.retain(|message| !done.contains(&message.packet_id));
             for message in &mut session.in_flight {
-                message.received |= message.qos == 2 && received.contains(message.packet_id);
+                message.received |= message.qos == 2 && received.contains(&message.packet_id);
             }
             for position in &progress.settled {
                 take_assigned(session, *position);
@@ -140,7 +120,7 @@ fn put_in_flight(session: &mut Session, sent: &[Sent], mark: Option<MessagePosit
     if sent.is_empty() {
         return;
     }
-    let mut in_use = PacketIds::of(session.in_flight.iter().map(|message| message.packet_id));
+    let mut in_use: BTreeSet<u16> = session.in_flight.iter().map(|message| message.packet_id).collect();
     for sent in sent {
         let text = sent.shared.then(|| take_assigned(session, sent.position));
         if text == Some(None) {
