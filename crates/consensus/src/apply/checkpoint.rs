@@ -1,8 +1,9 @@
 //! Checkpoints: writes the state to the store in the background, and purges the log up to them.
 //!
 //! A checkpoint freezes the layer of changes at an applied index, waits until the local log is fsynced up to it, and
-//! writes the layer in one atomic, synced step. Only then may the log entries that it covers be purged. The store
-//! after a checkpoint also serves as the snapshot for nodes that need purged entries, at no additional cost.
+//! writes the layer: first the rows of partitions, then all others in one atomic, synced step. Only then may the log
+//! entries that it covers be purged. The store after a checkpoint also serves as the snapshot for nodes that need
+//! purged entries, at no additional cost.
 //!
 //! Purging waits for followers that catch up ([`crate::log_hold`]).
 

@@ -572,7 +572,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let shared = Arc::clone(&self.shared);
         let (tombstone_bounds, topic_cache_bytes) = {
             let state = shared.state.lock().await;
-            // Its write may still end, and would then drop the partitions of the new contents.
+            // The write of a checkpoint that was given up may still end, and would then drop the partitions of the new contents.
             if state.is_frozen() {
                 return Err(shared.fail(&"a checkpoint has failed"));
             }

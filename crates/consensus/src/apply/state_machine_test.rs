@@ -14,11 +14,13 @@ use banyan_core::metadata::Metadata;
 use banyan_core::store::{Direction, MemoryStore, RangeIter, Replacement, StoreError, StoreSnapshot, WriteBatch};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_storage::disk::MemoryDisk;
+use banyan_storage::log::{LogError, LogSettings};
 use futures_util::FutureExt;
 use parking_lot::Condvar;
 
 use super::*;
 use crate::apply::read_ahead::READERS_MAX;
+use crate::log_store::LogStore;
 
 const NODE: u64 = 1;
 const DISK_LATENCY: Duration = Duration::from_millis(1);
@@ -291,4 +293,20 @@ async fn entries_go_on_slowly_while_the_layer_is_full_until_a_checkpoint_takes_i
     shared.state.lock().await.freeze();
     shared.layer_room.notify_one();
     assert_eq!(room.now_or_never(), Some(()));
+}
+
+/// The write of that checkpoint may still end, and would drop the partitions of the snapshot.
+#[tokio::test]
+async fn no_snapshot_is_installed_after_a_checkpoint_has_failed() {
+    let (store, _) = filled(1);
+    let shared = shared_state(&store);
+    let (disk, settings) = (Arc::new(MemoryDisk::new()), LogSettings::default());
+    let log = LogStore::open(disk, Path::new("log"), &settings, Arc::new(|_: &LogError| ())).expect("a log");
+    let mut machine = StateMachine::new(Arc::clone(&shared), log.handle()).expect("a membership");
+    shared.state.lock().await.freeze();
+
+    let empty = SnapshotData::Received(store.begin_replacement().expect("memory does not fail"));
+    let installed = machine.install_snapshot(&SnapshotMeta::default(), empty).await;
+    assert!(installed.is_err() && shared.fatal.is_stopping());
+    assert!(matches!(store.get(&topic_key(&topic(0))), Ok(Some(_))));
 }

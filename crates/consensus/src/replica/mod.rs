@@ -316,7 +316,7 @@ impl Replica {
         self.shared.state.active_bytes() >= self.shared.checkpoint_bytes || self.shared.store.is_behind()
     }
 
-    /// Whether they are so far behind that writers are being slowed down.
+    /// Whether checkpoints or compactions are so far behind that writers are being slowed down.
     #[must_use]
     pub fn is_storage_braking(&self) -> bool {
         self.shared.state.active_bytes() >= self.shared.checkpoint_bytes || !self.shared.store.write_delay().is_zero()

@@ -1,7 +1,8 @@
 //! Opens a state from its store, and writes checkpoints.
 //!
 //! A checkpoint is one batch of the store: rows and position together. After a crash the store therefore contains
-//! exactly the state at [`State::applied`], and the log continues from there.
+//! the state at [`State::applied`], and the log continues from there. Only the partitions of a history may have later
+//! rows too: reads ignore those, and the log writes them again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
