@@ -336,9 +336,8 @@ impl Replay {
         let who = connect.credential.as_ref().map(Principal::from);
         let rules = self.current_rules();
         let former = self.sessions.by_client.get(&client);
-        let owner = former
-            .and_then(|former| former.who.clone())
-            .filter(|_| rules.is_enforced);
+        let former_who = former.and_then(|former| former.who.clone());
+        let owner = former_who.clone().filter(|_| rules.is_enforced);
         let user = |who: &Principal| (who.user.clone(), who.created);
         let is_own = owner.is_none() || owner.as_ref().map(user) == who.as_ref().map(user);
         let may_end = || {
@@ -364,7 +363,7 @@ impl Replay {
                 is_due.then_some(will)
             });
             if let Some(will) = due {
-                self.publish_will(index, &client, owner.as_ref(), will);
+                self.publish_will(index, &client, former_who.as_ref(), will);
             }
         } else {
             self.end_session(index, &client);
