@@ -90,7 +90,8 @@ def soak(cluster: Cluster, reports: str, minutes: int) -> list[Sample]:
         report("rows of the view", call("/v1/views/sites/rows?count=true")["count"])
     for load in loads:
         check(load)
-    report("reports", loads[0]["acknowledged"])
+    # Less than --rate if the nodes cannot keep up: the devices have a bounded number of reports in flight.
+    report("reports per second", loads[0]["acknowledged_per_s"])
     report_writes("reports", loads[0])
     # The smallest size must also pass on a busy machine.
     if metric("banyan_raft_term") != term and not IS_SMALLEST:
