@@ -4,12 +4,12 @@
 use std::net::SocketAddr;
 
 use banyan_mqtt::ReasonCode;
-use banyan_mqtt::packet::{Packet, ProtocolVersion, QoS};
+use banyan_mqtt::packet::{Packet, ProtocolVersion, Publish, QoS};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, message};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::wait;
 
-use super::{follow, next_parts};
+use super::{follow, next};
 
 /// Connects as a bridge does, with this protocol name and level; returns the connection and Session Present.
 fn connect(address: SocketAddr, name: &str, level: u8, client_id: &str) -> (Client, bool) {
@@ -31,6 +31,12 @@ fn connect(address: SocketAddr, name: &str, level: u8, client_id: &str) -> (Clie
     })
 }
 
+/// Topic, payload and RETAIN.
+fn parts(publish: &Publish) -> (String, String, bool) {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    (text(&publish.topic), text(&publish.payload), publish.retain)
+}
+
 /// Bridges of 3.1.1 and 3.1 are served, do not receive their own messages, and receive RETAIN as published. The same
 /// holds after their session resumes on another node without a new SUBSCRIBE.
 #[test]
@@ -50,19 +56,24 @@ fn bridge_gets_no_echo_and_keeps_retain_flag() {
                 let present;
                 (bridge, present) = connect(cluster.mqtt(node), name, level, "office.bridge");
                 assert!(present);
-                assert_eq!(next_parts(&mut bridge), (topic("while away"), "x".to_owned(), true));
+                // Messages whose PUBACK was lost are sent again first. The new one also has DUP if the first node had sent it
+                // before it saw the connection close.
+                let missed = std::iter::repeat_with(|| next(&mut bridge))
+                    .find(|publish| !publish.dup || publish.topic == topic("while away"))
+                    .expect("a message");
+                assert_eq!(parts(&missed), (topic("while away"), "x".to_owned(), true));
             }
             bridge.write(&topic("own"), "echo");
             other.write(&topic("state"), "on");
             let event = message(&topic("event"), "rang", QoS::AtLeastOnce, false);
             other.publish(event).expect("PUBACK");
             assert_eq!(
-                next_parts(&mut bridge),
+                parts(&next(&mut bridge)),
                 (topic("state"), "on".to_owned(), true),
                 "node {node}"
             );
             assert_eq!(
-                next_parts(&mut bridge),
+                parts(&next(&mut bridge)),
                 (topic("event"), "rang".to_owned(), false),
                 "node {node}"
             );

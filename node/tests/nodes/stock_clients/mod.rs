@@ -34,20 +34,6 @@ fn next(client: &mut Client) -> Publish {
     client.next_message(DELIVERY_TIMEOUT).expect("a message")
 }
 
-/// Topic, payload and RETAIN of the next message. Messages that were resent because their PUBACK was lost with a
-/// connection are skipped.
-#[track_caller]
-fn next_parts(client: &mut Client) -> (String, String, bool) {
-    let publish = loop {
-        let publish = next(client);
-        if !publish.dup {
-            break publish;
-        }
-    };
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (text(&publish.topic), text(&publish.payload), publish.retain)
-}
-
 /// Waits for a line in the log of node `index` that contains all of `parts`.
 #[track_caller]
 fn wait_for_log_line(cluster: &Cluster, index: usize, parts: &[&str]) {
