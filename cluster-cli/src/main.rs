@@ -10,6 +10,10 @@ mod broker;
 mod cell;
 mod checkpoint;
 mod client;
+#[allow(
+    rustdoc::broken_intra_doc_links,
+    reason = "comments on arguments are the text of --help, where brackets are literal"
+)]
 mod commands;
 mod error;
 mod help;
