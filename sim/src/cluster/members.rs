@@ -156,6 +156,14 @@ pub fn unreached(cluster: &Cluster, core: &[u64]) -> Option<String> {
     Some(format!("node {removed} was removed, but does not stop"))
 }
 
+/// Whether `node` runs, and the last membership in its log is joint.
+pub(super) fn is_joint(node: &SimNode) -> bool {
+    node.server().is_some_and(|server| {
+        let metrics = server.replica().raft().server_metrics();
+        seen(&metrics.borrow_watched().membership_config).is_some_and(|last| last.is_joint())
+    })
+}
+
 /// The membership of a node's log; `None` if it has none.
 #[must_use]
 pub fn seen(stored: &StoredMembership) -> Option<MembershipSeen> {

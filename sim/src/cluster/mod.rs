@@ -49,6 +49,15 @@ const IN_BETWEEN_US: Time = 40_000;
 /// Most segments in flight of one TCP connection: turmoil's TCP does not slow senders down.
 const TCP_CAPACITY: usize = 65_536;
 
+/// When a leader crashes during a change of voters.
+#[derive(Debug, Clone, Copy)]
+enum Moment {
+    At(Time),
+    /// As soon as a second node has the joint membership. The next leader then has to finish the change, which a random
+    /// time rarely achieves.
+    Replicated,
+}
+
 /// Parameters of a cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterSettings {
@@ -118,9 +127,9 @@ pub struct Cluster {
     memberships: Memberships,
     /// Nodes that will crash at their next write, with the latest time for it.
     dying: BTreeMap<u64, Time>,
-    /// Set if the leader is to crash while one set of voters is replacing another; the inner value is the time since
-    /// when it is.
-    in_between: Option<Option<Time>>,
+    /// Set if the leader is to crash while one set of voters is replacing another; the inner value is drawn when that
+    /// change begins.
+    in_between: Option<Option<Moment>>,
     now: Time,
     counters: ClusterCounters,
     settings: ClusterSettings,
@@ -225,15 +234,20 @@ impl Cluster {
     }
 
     fn crash_if_in_between(&mut self) {
-        let Some(at) = self.in_between else { return };
+        let Some(moment) = self.in_between else { return };
         if !self.memberships.possible().any(MembershipSeen::is_joint) {
             return;
         }
-        let at = at.unwrap_or_else(|| self.now + self.random.random_range(0..IN_BETWEEN_US));
-        self.in_between = Some(Some(at));
-        if self.now >= at
-            && let Some(leader) = self.leader().filter(|leader| self.up.contains(leader))
-        {
+        let moment = moment.unwrap_or_else(|| match self.random.random_bool(0.5) {
+            true => Moment::At(self.now + self.random.random_range(0..IN_BETWEEN_US)),
+            false => Moment::Replicated,
+        });
+        self.in_between = Some(Some(moment));
+        let is_due = match moment {
+            Moment::At(at) => self.now >= at,
+            Moment::Replicated => self.up.iter().filter(|id| members::is_joint(&self.nodes[id])).count() > 1,
+        };
+        if is_due && let Some(leader) = self.leader().filter(|leader| self.up.contains(leader)) {
             self.in_between = None;
             self.crash(leader, false, false);
         }

@@ -144,6 +144,7 @@ impl Faults {
         for fault in &mut self.faults {
             fault.heal(cluster, &mut self.damage_budget);
         }
+        cluster.crash_in_between(false);
         cluster.change_links(Links::heal);
         let (alive, core) = match self.healing {
             Healing::Whole => self.survivors(cluster),

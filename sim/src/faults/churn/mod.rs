@@ -91,7 +91,8 @@ impl Episode for Churn {
                 }
             }
         }
-        let crashes = world.random.random_bool(0.4);
+        // This outlasts the episode, because the voters often change later: a new node must catch up first.
+        let crashes = world.random.random_bool(0.6);
         world.cluster.crash_in_between(crashes);
         Some(underway)
     }
@@ -101,7 +102,6 @@ impl Episode for Churn {
     }
 
     fn end(&mut self, world: &mut World<'_>, underway: Underway) {
-        world.cluster.crash_in_between(false);
         if let Some(id) = underway.comes.filter(|_| underway.cut_off) {
             purge(world);
             let others = others(world, id);
