@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Each result is that of one snapshot, so a client never sees a part of a transaction. A query scans again only if its rights change,
-//! or if [the changes](upkeep) do not lead to its result. The client gets the difference in either case.
+//! or if the changes do not lead to its result. The client gets the difference in either case.
 //!
 //! | module | responsibility |
 //! |---|---|
