@@ -12,6 +12,7 @@ use banyan_core::keyspace::origin::{origin_key, origin_of_key};
 use banyan_core::keyspace::tombstone::{tombstone_age_key, tombstone_age_of_key};
 use banyan_core::keyspace::{KeyKind, OriginRow, RecordFields, Tombstone, TopicRecord, topic_key, topic_of_key};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
+use banyan_core::publisher;
 use bytes::Bytes;
 
 use crate::choices::Choices;
@@ -41,7 +42,8 @@ fn check_record(stored: &Bytes) {
     };
     assert!(!record.payload().is_empty());
     assert_eq!(record.payload(), record.payload_bytes());
-    assert_eq!(record.publisher_bytes(), record.publisher().as_bytes());
+    let publisher = record.publisher_bytes();
+    assert_eq!(record.publisher(), publisher::name(&publisher));
     // Metadata is not validated again when a record is read: any content must be handled safely.
     let (metadata, payload) = (record.metadata(), record.payload());
     assert_eq!(metadata.as_bytes(), record.metadata_bytes());
@@ -53,12 +55,14 @@ fn check_record(stored: &Bytes) {
         timestamp_us: record.timestamp_us(),
         expires_at_us: record.expires_at_us(),
         qos: record.qos(),
-        publisher: record.publisher().as_bytes(),
-        user: record.user(),
+        publisher: &publisher,
+        user: None,
         metadata: &metadata,
         payload: &payload,
     };
-    assert_eq!(fields.encode().as_bytes(), stored, "{record:?}");
+    // The user is either a part of the publisher, or stored beside it.
+    let encodings = [None, record.user()].map(|user| RecordFields { user, ..fields }.encode());
+    assert!(encodings.contains(&record), "{record:?}");
 }
 
 fn check_tombstone(stored: &[u8]) {

@@ -30,7 +30,7 @@ fn feed(stream: &[u8], lengths: [usize; 2], form: u8) -> (Vec<Effect>, BytesMut)
         rest = following;
         buf.extend_from_slice(piece);
         loop {
-            connection.on_bytes(&mut buf, 0, &mut effects);
+            read(&mut connection, &mut buf, &mut effects);
             let new = &effects[handled..];
             handled = effects.len();
             if !new.iter().any(|effect| matches!(effect, Effect::Authenticated(_))) {
@@ -70,7 +70,7 @@ fn feed(stream: &[u8], lengths: [usize; 2], form: u8) -> (Vec<Effect>, BytesMut)
             } => connection.release(packet_id, &mut effects),
             _ => continue,
         }
-        connection.on_bytes(&mut buf, 0, &mut effects);
+        read(&mut connection, &mut buf, &mut effects);
     }
     let close = effects.iter().position(|effect| matches!(effect, Effect::Close(_)));
     assert_eq!(
@@ -83,4 +83,16 @@ fn feed(stream: &[u8], lengths: [usize; 2], form: u8) -> (Vec<Effect>, BytesMut)
         buf.clear();
     }
     (effects, buf)
+}
+
+/// Passes `buf` to the connection as long as that consumes bytes, as a driver does. One call stops before a SUBSCRIBE that
+/// follows an event.
+fn read(connection: &mut Connection, buf: &mut BytesMut, effects: &mut Vec<Effect>) {
+    loop {
+        let before = buf.len();
+        connection.on_bytes(buf, 0, effects);
+        if buf.len() == before {
+            return;
+        }
+    }
 }
