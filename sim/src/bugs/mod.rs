@@ -667,8 +667,9 @@ pub const BUGS: &[PlantedBug] = &[
             PlantedIn::Entries(entries::batches_applied_after_gap),
         ],
         what: "a batch is applied although one before it is missing",
-        // If the batch changes no topic, only the position of its origin differs from the log's.
-        invariants: &["I-14", "I-7"],
+        // If the batch changes no topic, only the position of its origin differs from the log's. Its changes are blamed on
+        // older rules if a batch near it was returned for that reason.
+        invariants: &["I-14", "I-7", "I-52"],
         budget: 200,
         needs: &[Class::Partition],
     },
