@@ -269,8 +269,9 @@ pub const BUGS: &[PlantedBug] = &[
         planted_in: &[PlantedIn::Entries(entries::replaced_connections_continue)],
         what: "a connection continues after another one has taken its session over",
         // A restarted node does not know the replaced connection: what that connection still sends changes the state
-        // there only. Its end may also end its successor, whose will is then published.
-        invariants: &["I-25", "I-21", "I-7", "I-18", "I-26"],
+        // there only. Its end may also end its successor, whose will is then published. As with P-gap, its changes may be
+        // blamed on older rules.
+        invariants: &["I-25", "I-21", "I-7", "I-18", "I-26", "I-52"],
         budget: 200,
         needs: &[],
     },
