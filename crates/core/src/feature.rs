@@ -17,7 +17,7 @@ use std::fmt;
 pub struct FeatureLevel(u16);
 
 /// The changes of each level, in order.
-pub const LEVELS: [LevelInfo; 6] = [
+pub const LEVELS: [LevelInfo; 7] = [
     LevelInfo {
         level: FeatureLevel(1),
         version: "0.1",
@@ -47,6 +47,11 @@ pub const LEVELS: [LevelInfo; 6] = [
         level: FeatureLevel(6),
         version: "0.5",
         what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service; users have fair shares of stored and unacknowledged messages, idempotency keys and tokens; tenants; quotas; policies of groups for a filter; limits of subscriptions and connects; messages name their user; keep rules; links to other brokers; patches that make the first value; presence by user; large histories have partitions",
+    },
+    LevelInfo {
+        level: FeatureLevel(7),
+        version: "0.6",
+        what: "sinks count their messages exactly",
     },
 ];
 

@@ -28,7 +28,7 @@ const WRITES: u64 = 300;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The highest level of the previous version.
-const LEVEL_BEFORE: u16 = 5;
+const LEVEL_BEFORE: u16 = 6;
 
 /// The program of the old node, if it is not the current one with a setting.
 fn before() -> Option<OsString> {
