@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use banyan_core::keyspace::sync::Job;
+use banyan_core::keyspace::job::Job;
 use banyan_core::state::Jobs;
 use banyan_runtime::blocking;
 use banyan_service::Service;

@@ -8,7 +8,7 @@ use banyan_alarms::Alarms;
 use banyan_api::job::{self as api, JobProgress, JobSettings, JobState};
 use banyan_consensus::Replica;
 use banyan_core::command::{ChangeJob, ChangeSync, JobChange, Operation, SyncChange};
-use banyan_core::keyspace::sync::Job;
+use banyan_core::keyspace::job::Job;
 use banyan_core::state::{Definitions, Jobs, Outcome};
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::{counter, gauge};
@@ -63,7 +63,7 @@ pub fn describe(name: &str, job: &Job) -> api::Job {
     let settings = settings_of(job).unwrap_or_else(|error| {
         progress.error = Some(error);
         JobSettings {
-            database: job.source.to_string(),
+            database: job.input.to_string(),
             ..JobSettings::default()
         }
     });
@@ -84,7 +84,7 @@ pub fn describe(name: &str, job: &Job) -> api::Job {
 pub fn command(name: &str, job: &Job, change: JobChange) -> ChangeSync {
     let (name, revision) = (name.to_owned(), job.revision);
     ChangeSync {
-        topic: job.source.clone(),
+        topic: job.input.clone(),
         change: SyncChange::Job(ChangeJob { name, revision, change }),
     }
 }
@@ -242,7 +242,7 @@ mod tests {
     #[test]
     fn job_with_unreadable_settings_shows_an_error() {
         let job = Job {
-            source: TopicName::parse("shop").unwrap(),
+            input: TopicName::parse("shop").unwrap(),
             revision: 1,
             pass: 1,
             node_id: 1,

@@ -6,7 +6,7 @@ use banyan_alarms::AlarmKind;
 use banyan_api::job::JobState;
 use banyan_api::source::{self as api, SourceProgress, SourceSettings};
 use banyan_core::command::{ChangeJob, ChangeSource, JobChange};
-use banyan_core::keyspace::sync::Source;
+use banyan_core::keyspace::job::SourceJob;
 use banyan_core::state;
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::{counter, gauge};
@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The time of failures that raises the alarm, microseconds.
 const FAILING_US: u64 = 60_000_000;
 
-/// [`Source::definition`].
+/// [`SourceJob::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Definition {
     /// Without password and key.
@@ -36,7 +36,7 @@ pub struct Definition {
     pub runs: u64,
 }
 
-/// [`Source::report`].
+/// [`SourceJob::report`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// The revision of the source that it is about.
@@ -52,7 +52,7 @@ pub struct Report {
 impl Definition {
     /// # Errors
     /// This version cannot read it; the text is for operators. Such a source must not run.
-    pub fn of(source: &Source) -> Result<Self, String> {
+    pub fn of(source: &SourceJob) -> Result<Self, String> {
         serde_json::from_slice(&source.definition)
             .map_err(|error| format!("the stored settings are unreadable ({error}); upgrade all nodes"))
     }
@@ -67,7 +67,7 @@ impl Definition {
 impl Report {
     /// The last report, without the parts that a later change of the source has outdated.
     #[must_use]
-    pub fn of(source: &Source, definition: &Definition) -> Self {
+    pub fn of(source: &SourceJob, definition: &Definition) -> Self {
         let mut report: Self = serde_json::from_slice(&source.report).unwrap_or_default();
         let progress = &mut report.progress;
         if std::mem::replace(&mut report.revision, source.revision) != source.revision {
@@ -92,14 +92,14 @@ impl Report {
 
 /// The command for `change` of `source`. It has no effect if the source was set meanwhile.
 #[must_use]
-pub fn command(name: &str, source: &Source, change: JobChange) -> ChangeSource {
+pub fn command(name: &str, source: &SourceJob, change: JobChange) -> ChangeSource {
     let (name, revision) = (name.to_owned(), source.revision);
     ChangeSource(ChangeJob { name, revision, change })
 }
 
 /// A source as the API shows it.
 #[must_use]
-pub fn describe(name: &str, source: &Source) -> api::Source {
+pub fn describe(name: &str, source: &SourceJob) -> api::Source {
     let definition = Definition::of(source);
     let error = definition.as_ref().err().cloned();
     let definition = definition.unwrap_or_default();
@@ -114,7 +114,7 @@ pub fn describe(name: &str, source: &Source) -> api::Source {
         with_password: definition.has_password,
         client_id: definition.client_id,
         node: Some(source.node_id).filter(|node_id| *node_id != 0 && !source.is_paused),
-        received: source.source.received,
+        received: source.input.received,
         progress,
     }
 }

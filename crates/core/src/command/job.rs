@@ -1,4 +1,4 @@
-//! Changes a job, or a sink, which is a second kind of job.
+//! Changes a job of any kind.
 //!
 //! ```text
 //! job  name | revision u64 | kind u8 | body

@@ -142,7 +142,7 @@ pub enum Tenancy {
     Claimed(String),
 }
 
-/// A service that checks passwords. The secret with which its requests are signed has [a row of its own](crate::keyspace::sync).
+/// A service that checks passwords. The secret with which its requests are signed has [a row of its own](crate::keyspace::job).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoginService {
     /// The URL to which logins are posted.

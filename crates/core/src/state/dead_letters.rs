@@ -133,7 +133,7 @@ impl State {
             .definitions
             .sinks
             .get(name)
-            .is_some_and(|sink| sink.source.filters.is_empty());
+            .is_some_and(|sink| sink.input.filters.is_empty());
         // An earlier copy of this command has counted it.
         if !keeps_latest && position <= cursor {
             return Ok(());
@@ -186,7 +186,7 @@ impl State {
         let sink = match &retry.owner {
             LetterOwner::Group(_) => None,
             LetterOwner::Sink(name) => match self.definitions.sinks.get(name) {
-                Some(sink) => Some((name, sink.source.filters.is_empty())),
+                Some(sink) => Some((name, sink.input.filters.is_empty())),
                 None => return Ok(Outcome::NotFound),
             },
         };

@@ -17,8 +17,8 @@ use super::{ApplyError, ChangeKind, OpenError, State};
 use crate::gap::Gap;
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::group::POLICY_PREFIX;
+use crate::keyspace::job::own_backlog;
 use crate::keyspace::loss::{LOSS_PREFIX, Loss, loss_key};
-use crate::keyspace::sync::own_backlog;
 use crate::keyspace::{Audience, Message, MessageContent};
 use crate::position::MessagePosition;
 use crate::store::{Direction, StoreSnapshot};
@@ -69,9 +69,9 @@ impl State {
             .definitions
             .sinks
             .iter()
-            .filter(|(_, sink)| sink.source.cursor < position)
+            .filter(|(_, sink)| sink.input.cursor < position)
         {
-            let queue = &sink.source;
+            let queue = &sink.input;
             let has_waited = match &audience {
                 Some(audience) => {
                     audience.sinks.contains(sink_name) && own_backlog(sink_name).is_some_and(|own| is_of(&own))
@@ -202,7 +202,7 @@ impl State {
             }
         }
         let (sinks, others): (Vec<_>, _) = (self.sinks_of(topic, position).into_iter())
-            .partition(|name| self.definitions.sinks[name].source.sends_late);
+            .partition(|name| self.definitions.sinks[name].input.sends_late);
         others.iter().for_each(|name| self.count_for_sink(name, fate, 1));
         if !sinks.is_empty() {
             self.position.revision = revision;

@@ -53,7 +53,7 @@ impl StateSnapshot {
             && (self
                 .sinks()
                 .values()
-                .any(|sink| sink.source.matches(topic, MessagePosition::END))
+                .any(|sink| sink.input.matches(topic, MessagePosition::END))
                 || !self.groups.policies.is_empty() && self.groups.matching(topic).iter().any(has_policy))
     }
 

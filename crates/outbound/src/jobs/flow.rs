@@ -178,7 +178,7 @@ impl Flow<'_> {
 
     /// The leaves of the documents that match the filter, by id, in parts.
     fn offers(&self, results: Vec<Changed>) -> Vec<BTreeMap<String, Vec<String>>> {
-        let database = &self.runner.job.source;
+        let database = &self.runner.job.input;
         let filter = self
             .runner
             .settings

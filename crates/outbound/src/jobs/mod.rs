@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use axum::extract::Request;
 use axum::response::Response;
-use banyan_core::keyspace::sync::Job;
+use banyan_core::keyspace::job::Job;
 use banyan_service::Service;
 use banyan_settings::Remotes;
 use futures_util::future::BoxFuture;

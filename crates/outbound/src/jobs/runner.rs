@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use banyan_api::job::{FlowProgress, JobDirection, JobProgress, JobSettings, JobState};
 use banyan_api::url::RemoteUrl;
-use banyan_core::keyspace::sync::Job;
+use banyan_core::keyspace::job::Job;
 use banyan_runtime::backoff::Backoff;
 use banyan_service::Service;
 use banyan_service::jobs::{describe, settings_of};
@@ -112,7 +112,7 @@ impl Runner {
     async fn retry_until_done(&self) {
         let mut backoff = BACKOFF;
         loop {
-            let own = Side::own(&self.parts, &self.name, &self.job.source);
+            let own = Side::own(&self.parts, &self.name, &self.job.input);
             let begun = Instant::now();
             let Err(error) = Box::pin(self.attempt(&own)).await else {
                 break;
@@ -185,7 +185,7 @@ impl Runner {
         {
             return Err(JobError::new("the job has changed"));
         }
-        if snapshot.databases().get(&self.job.source).is_none() {
+        if snapshot.databases().get(&self.job.input).is_none() {
             return Err(JobError::new(
                 "this cluster: the database was dropped; create it again, or remove the job",
             ));

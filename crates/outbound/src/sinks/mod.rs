@@ -26,7 +26,7 @@ mod target;
 mod unlogged;
 mod webhook;
 
-use banyan_core::keyspace::sync::Sink;
+use banyan_core::keyspace::job::Sink;
 use banyan_service::Service;
 
 pub use self::postgres::PostgresUrl;

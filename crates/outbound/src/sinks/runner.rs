@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use banyan_api::job::JobState;
 use banyan_api::sink::{GapReason, SinkGap, SinkMode, SinkProgress};
-use banyan_core::keyspace::sync::Sink;
+use banyan_core::keyspace::job::Sink;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::backoff::Backoff;

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use banyan_api::link::MqttVersion;
 use banyan_api::url::BrokerUrl;
-use banyan_core::keyspace::sync::Source;
+use banyan_core::keyspace::job::SourceJob;
 use banyan_mqtt::packet::{RetainHandling, SubAck, Subscribe, SubscribeFilter};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS};
 use banyan_service::Service;
@@ -37,7 +37,7 @@ const TRIAL_TIME: Duration = Duration::from_secs(8);
 
 /// Runs the sources of this node until it is dropped. `record_bytes_max` is the size of the largest message that they write.
 pub async fn run(service: Service, permitted: Permitted, record_bytes_max: usize) {
-    let start = |name: &str, source: &Source| {
+    let start = |name: &str, source: &SourceJob| {
         runner::run(
             service.clone(),
             permitted.clone(),

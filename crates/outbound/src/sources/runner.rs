@@ -8,7 +8,7 @@ use banyan_api::job::JobState;
 use banyan_api::link::MqttVersion;
 use banyan_api::source::SourceGap;
 use banyan_core::command::{Import, JobChange, Operation};
-use banyan_core::keyspace::sync::Source;
+use banyan_core::keyspace::job::SourceJob;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_mqtt::packet::{Ack, Unsubscribe};
@@ -38,7 +38,13 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 type Result<T> = std::result::Result<T, String>;
 
 /// Runs until it is dropped.
-pub(super) async fn run(service: Service, permitted: Permitted, record_bytes_max: usize, name: String, source: Source) {
+pub(super) async fn run(
+    service: Service,
+    permitted: Permitted,
+    record_bytes_max: usize,
+    name: String,
+    source: SourceJob,
+) {
     // Every node shows the error of unreadable settings.
     let Ok(definition) = Definition::of(&source) else {
         return;
@@ -69,7 +75,7 @@ struct Runner {
     permitted: Permitted,
     record_bytes_max: usize,
     name: String,
-    source: Source,
+    source: SourceJob,
     definition: Definition,
     report: Report,
     /// The report that this runner has stored last, and when.

@@ -28,7 +28,7 @@ use std::time::Duration;
 use banyan_api::sink::{SinkMode, SinkSettings};
 use banyan_broker::Tap;
 use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
-use banyan_core::keyspace::sync::Sink;
+use banyan_core::keyspace::job::Sink;
 use banyan_core::state::{self, Retention};
 use banyan_core::topic::TopicFilter;
 use parking_lot::Mutex;
@@ -52,10 +52,10 @@ const EVENT_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub fn command(name: &str, sink: &Sink, change: JobChange) -> ChangeSink {
     let (name, revision) = (name.to_owned(), sink.revision);
     let filters = match change {
-        JobChange::Put { .. } => sink.source.filters.clone(),
+        JobChange::Put { .. } => sink.input.filters.clone(),
         _ => Vec::new(),
     };
-    let sends_late = sink.source.sends_late && !filters.is_empty();
+    let sends_late = sink.input.sends_late && !filters.is_empty();
     let hold = SinkHold {
         filters,
         ..SinkHold::default()
@@ -94,7 +94,7 @@ impl Sinks {
     pub fn source(&self, name: &str, sink: &Sink, settings: &SinkSettings) -> Source {
         // They were checked when they were set.
         let present = settings.filters.iter().filter_map(|text| TopicFilter::parse(text).ok());
-        let mut filters = Vec::from_iter(present.chain(sink.source.holders().map(|(filter, _)| filter.clone())));
+        let mut filters = Vec::from_iter(present.chain(sink.input.holders().map(|(filter, _)| filter.clone())));
         filters.sort();
         filters.dedup();
         let watches = self.layers.broker.watches();
@@ -116,7 +116,7 @@ impl Sinks {
         self.layers
             .broker
             .taps()
-            .open_unlogged(&sink.source.filters, EVENT_BYTES_MAX)
+            .open_unlogged(&sink.input.filters, EVENT_BYTES_MAX)
     }
 
     /// The report of a sink that this node begins to run.

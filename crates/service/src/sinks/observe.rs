@@ -7,7 +7,7 @@ use banyan_alarms::AlarmKind;
 use banyan_api::job::JobState;
 use banyan_api::sink::{self as api, GapReason, SinkMode};
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::keyspace::sync::{Sink, own_backlog};
+use banyan_core::keyspace::job::{Sink, own_backlog};
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
 use banyan_core::tally::DropCause;
@@ -45,7 +45,7 @@ const SINK_CAUSES: [DropCause; 5] = [
 /// A sink as the API shows it, also with a gap that its node has not seen.
 fn describe_in(snapshot: &StateSnapshot, name: &str, sink: &Sink) -> (api::Sink, Place) {
     let (mut described, place) = describe(name, sink);
-    let dropped = snapshot.dropped_of(&sink.source).map(|mark| ItemKey::new(0, mark));
+    let dropped = snapshot.dropped_of(&sink.input).map(|mark| ItemKey::new(0, mark));
     // A sink that runs may have sent them since its report.
     if let Some(dropped) =
         dropped.filter(|dropped| *dropped > place.read && described.progress.state != JobState::Running)
@@ -66,7 +66,7 @@ fn waiting_count(snapshot: &StateSnapshot, name: &str, sink: &Sink, batch: &Batc
     messages
         .chain(batch.expired.iter().copied())
         .try_fold(0, |count, position| {
-            let waits = position > sink.source.lost_through || snapshot.waits_for_sink(name, &sink.source, position)?;
+            let waits = position > sink.input.lost_through || snapshot.waits_for_sink(name, &sink.input, position)?;
             Ok(count + u64::from(waits))
         })
 }
@@ -135,7 +135,7 @@ impl Sinks {
     /// Seconds until retention drops a message of `sink`, if its backlog goes on growing as in the last `oldest_s`.
     fn left_s(&self, snapshot: &StateSnapshot, name: &str, sink: &Sink, oldest_s: u64) -> u64 {
         let backlogs = snapshot.largest_backlogs().take(BACKLOGS_MAX);
-        let names = Vec::from_iter(sink.source.filters.iter().cloned().chain(own_backlog(name)));
+        let names = Vec::from_iter(sink.input.filters.iter().cloned().chain(own_backlog(name)));
         let own = backlogs.filter(|size| size.name.as_ref().is_some_and(|name| names.contains(name)));
         let bytes_per_s = own.map(|size| size.bytes).sum::<u64>().div_ceil(oldest_s);
         let free_bytes = self.retention.keep_bytes.saturating_sub(snapshot.message_bytes);

@@ -4,7 +4,7 @@
 //! the stored cursor has not passed, and counts those among them that were dropped as *rescued*.
 
 use banyan_core::command::{GiveUp, JobChange, Operation};
-use banyan_core::keyspace::sync::Sink;
+use banyan_core::keyspace::job::Sink;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_core::store::StoreError;
@@ -67,7 +67,7 @@ impl Reporter {
     /// Changes the report so that it passes the messages at `positions`.
     pub fn pass(&self, positions: impl IntoIterator<Item = MessagePosition>, change: impl FnOnce(&mut Report)) {
         let current = &mut *self.current.lock();
-        if !self.sink.source.filters.is_empty() {
+        if !self.sink.input.filters.is_empty() {
             current.passed.extend(positions);
         }
         change(&mut current.report);
@@ -121,7 +121,7 @@ impl Reporter {
             JobChange::Report(self.layers.replica.node_id(), text.into()),
         );
         change.give_up = give_up;
-        if !self.sink.source.filters.is_empty() {
+        if !self.sink.input.filters.is_empty() {
             change.hold.cursor = report.place.cursor(self.layers.replica.feature_level());
         }
         change.seen_lost = (is_checked && !stored.unreleased.is_empty()).then_some(stored.lost_count);
@@ -139,7 +139,7 @@ impl Reporter {
             definitions
                 .sinks
                 .get(&self.name)?
-                .source
+                .input
                 .tally
                 .of(Fate::Dropped(DropCause::Retention)),
         )
@@ -152,7 +152,7 @@ impl Reporter {
             return Ok(0);
         }
         let snapshot = self.layers.replica.snapshot();
-        let Some(queue) = snapshot.sinks().get(&self.name).map(|sink| &sink.source) else {
+        let Some(queue) = snapshot.sinks().get(&self.name).map(|sink| &sink.input) else {
             return Ok(0);
         };
         let lost_count = queue.tally.of(Fate::Dropped(DropCause::Retention));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use banyan_api::sink::{SinkGap, SinkMode};
 use banyan_broker::{ChangeWatch, Message};
 use banyan_core::feature::ADDRESSES_SINKS;
-use banyan_core::keyspace::sync::SinkQueue;
+use banyan_core::keyspace::job::SinkQueue;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ByTopic, Change, ChangeKind, ChangeScan, StateSnapshot, WaitingRow};
 use banyan_core::store::StoreError;
@@ -92,7 +92,7 @@ impl Source {
         let Some(sink) = snapshot.sinks().get(&self.name).filter(|_| is_reached) else {
             return Ok(batch);
         };
-        let queue = &sink.source;
+        let queue = &sink.input;
         self.advance(&mut self.scan(), snapshot, queue, &mut batch.next.read);
         match self.mode {
             SinkMode::Messages => self.read_messages(snapshot, queue, &mut batch, ages)?,

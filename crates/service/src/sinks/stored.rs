@@ -3,7 +3,7 @@
 use banyan_api::counts::Counts;
 use banyan_api::job::JobState;
 use banyan_api::sink::{self as api, SinkCredential, SinkGap, SinkProgress, SinkSettings};
-use banyan_core::keyspace::sync::Sink;
+use banyan_core::keyspace::job::Sink;
 use banyan_core::tally::{DropCause, Fate};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -143,8 +143,8 @@ impl Report {
         if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
             progress.gap = None;
         }
-        if !sink.source.filters.is_empty() {
-            report.place.begin_after(sink.source.cursor);
+        if !sink.input.filters.is_empty() {
+            report.place.begin_after(sink.input.cursor);
         }
         report
     }
@@ -158,7 +158,7 @@ impl Report {
                 refused,
                 rescued,
             },
-        ) = (sink.source.tally, self.passed);
+        ) = (sink.input.tally, self.passed);
         tally.add(Fate::Delivered, delivered);
         tally.add(Fate::Dropped(DropCause::Expired), expired);
         tally.add(Fate::Dropped(DropCause::Refused), refused);

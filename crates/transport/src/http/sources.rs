@@ -9,7 +9,7 @@ use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::source::{self as api, SourceList, SourceSettings};
 use banyan_core::command::{ChangeJob, ChangeSource, JobChange, OperationKind};
-use banyan_core::keyspace::sync::Source;
+use banyan_core::keyspace::job::SourceJob;
 use banyan_core::limits::{SINK_FILTERS_MAX, SOURCES_MAX};
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
 use banyan_core::topic::TopicFilter;
@@ -199,7 +199,7 @@ fn combine(
     ))
 }
 
-fn stored(snapshot: &StateSnapshot, name: &str, source: &Source) -> Result<(Definition, Secrets), Failure> {
+fn stored(snapshot: &StateSnapshot, name: &str, source: &SourceJob) -> Result<(Definition, Secrets), Failure> {
     let definition = Definition::of(source).map_err(|error| Failure::unavailable(&error))?;
     let secret = blocking::read(true, || snapshot.source_secret(name));
     let secret = secret.map_err(|error| Failure::unavailable(&error.to_string()))?;
@@ -242,7 +242,7 @@ async fn latest(http: &Caller) -> Result<StateSnapshot, Failure> {
     Ok(http.service.reader().read(Consistency::Linearizable).await?)
 }
 
-fn find<'a>(snapshot: &'a StateSnapshot, name: &str) -> Result<&'a Source, Failure> {
+fn find<'a>(snapshot: &'a StateSnapshot, name: &str) -> Result<&'a SourceJob, Failure> {
     snapshot.definitions().sources.get(name).ok_or_else(|| {
         Failure::new(
             ProblemKind::SourceNotFound,
@@ -256,7 +256,7 @@ fn show(http: &Caller, snapshot: &StateSnapshot, name: &str) -> Answer {
 }
 
 /// The reason of a gap may name any topic.
-fn shown(http: &Caller, name: &str, source: &Source) -> api::Source {
+fn shown(http: &Caller, name: &str, source: &SourceJob) -> api::Source {
     let mut described = describe(name, source);
     let reads_all = TopicFilter::parse("#").is_ok_and(|all| http.access.among(&all).is_none());
     if let Some(gap) = described

@@ -13,29 +13,21 @@
 //! | 9 Piece | SHA-256, index (u32) | bytes of an attachment | the blob exists |
 //! | 10 Local | topic of a subtree, 0xFF, user (after 0xFE for a reader; only 0xFD if shared), 0xFF, id | [`Local`] | it is shared, or among the last written of its kind and database |
 //! | 11 LocalAge | topic of the database, 0xFF, serial (u64) | key of the `_local` document | that exists |
-//! | 12 Job | name | [`Job`] | it exists |
-//! | 13 Sink | name | [`Sink`] | it exists |
-//! | 14 Source | name | [`Source`] | it exists |
+//! | 12 Job, 13 Sink, 14 Source | name | see [`job`](super::job) | it exists |
 //!
 //! Values with a type begin with the version 1 (u8). UTF-8 never contains 0xFD to 0xFF.
 
 mod blob;
 mod database;
 mod document;
-mod job;
 mod local;
-mod sink;
-mod source;
 
 use bytes::Bytes;
 
 pub use self::blob::{Blob, blob_key, piece_key};
 pub use self::database::{Database, Phase, Subtree};
 pub use self::document::{Document, LostEdit, change_key, content_key, position_of_key};
-pub use self::job::{Job, login_secret_key, secret_key, sink_secret_key, source_secret_key};
 pub use self::local::{Local, local_age_key};
-pub use self::sink::{Sink, SinkQueue, own_backlog};
-pub use self::source::{Intake, Source};
 use super::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic, topic_of_stored};
 use super::{FormatError, KeyKind, TopicRecord};
 use crate::sync::Content;

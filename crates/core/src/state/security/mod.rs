@@ -14,8 +14,8 @@ use super::work::ROW_WORK;
 use super::{OpenError, Outcome, State, StateSnapshot};
 use crate::command::{ChangeSecurity, SecurityChange};
 use crate::keyspace::KeyKind;
+use crate::keyspace::job::login_secret_key;
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
-use crate::keyspace::sync::login_secret_key;
 use crate::limits::{
     ISSUER_KEYS_BYTES_MAX, RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX, SECURITY_ISSUERS_MAX, SECURITY_LIST_MAX,
     SECURITY_ROLES_MAX, SECURITY_TEXT_BYTES_MAX, SECURITY_TOKENS_MAX, SECURITY_USERS_MAX,

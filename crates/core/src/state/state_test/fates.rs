@@ -51,7 +51,7 @@ impl Harness {
     /// The messages that wait for a sink. Both ways of reading must find them.
     fn waiting_for(&mut self, name: &str) -> Vec<WaitingRow> {
         let snapshot = self.state.snapshot();
-        let queue = &snapshot.sinks()[name].source;
+        let queue = &snapshot.sinks()[name].input;
         let filters = Vec::from_iter(queue.holders().map(|(filter, _)| filter.clone()));
         let [by_position, by_topic] = [ByTopic::Never, ByTopic::Always].map(|way| {
             let read = ChangeScan::new(way).read_for_sink(&snapshot, (name, &filters), queue.cursor, 999, usize::MAX);
@@ -75,7 +75,7 @@ impl Harness {
     }
 
     fn of_sink(&self, name: &str) -> Tally {
-        self.state.definitions.sinks[name].source.tally
+        self.state.definitions.sinks[name].input.tally
     }
 
     fn of_session(&mut self, client: &str) -> Tally {
@@ -199,7 +199,7 @@ fn former_filters_apply_to_the_messages_before_their_change() {
     assert_eq!(
         (
             h.state.message_count(),
-            h.state.definitions.sinks["s"].source.former.len()
+            h.state.definitions.sinks["s"].input.former.len()
         ),
         (0, 0)
     );
@@ -291,7 +291,7 @@ fn a_message_of_many_filters_gives_only_those_a_gap() {
     let snapshot = h.state.snapshot();
     let has_gap = |text| snapshot.dropped_through(&TopicFilter::parse(text).unwrap()) > MessagePosition::default();
     assert_eq!(["+/a/a/a/a", "b/#"].map(has_gap), [true, false]);
-    assert_eq!(snapshot.dropped_of(&snapshot.sinks()["other"].source), None);
+    assert_eq!(snapshot.dropped_of(&snapshot.sinks()["other"].input), None);
 }
 
 #[test]
@@ -324,7 +324,7 @@ fn a_report_waits_until_its_node_has_seen_all_losses() {
     let end = MessagePosition::end_of(h.state.revision());
     for (seen, is_moved) in [(0, false), (1, true)] {
         h.report("s", |report| (report.hold.cursor, report.seen_lost) = (end, Some(seen)));
-        assert_eq!(h.state.definitions.sinks["s"].source.cursor == end, is_moved);
+        assert_eq!(h.state.definitions.sinks["s"].input.cursor == end, is_moved);
     }
 }
 

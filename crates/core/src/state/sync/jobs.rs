@@ -5,7 +5,8 @@ use imbl::OrdMap;
 
 use super::SyncRefusal;
 use crate::command::{ChangeJob, JobChange};
-use crate::keyspace::sync::{Job, Row, Table, secret_key};
+use crate::keyspace::job::{Job, secret_key};
+use crate::keyspace::sync::{Row, Table};
 use crate::limits::JOBS_MAX;
 use crate::state::{OpenError, Outcome, State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
@@ -43,7 +44,7 @@ impl State {
         Outcome::Synced
     }
 
-    /// Returns the job `old` after a change, and stores its secret. A `Put` gives it `source`. Fields are copied, so that they do not
+    /// Returns the job `old` after a change, and stores its secret. A `Put` gives it `input`. Fields are copied, so that they do not
     /// keep the log entry in memory.
     pub(super) fn changed_job<S>(
         &mut self,
@@ -51,7 +52,7 @@ impl State {
         ChangeJob { revision, change, .. }: ChangeJob,
         has_room: bool,
         secret_key: &[u8],
-        source: S,
+        input: S,
     ) -> Result<Option<Job<S>>, SyncRefusal> {
         if old.as_ref().map_or(0, |job| job.revision) != revision {
             return Err(SyncRefusal::Conflict);
@@ -72,7 +73,7 @@ impl State {
                 }
                 let (revision, continued) = (self.next_revision(), old.as_ref().filter(|_| !starts_over));
                 Some(Job {
-                    source,
+                    input,
                     revision,
                     pass: continued.map_or(revision, |old| old.pass),
                     node_id: old.as_ref().map_or(0, |old| old.node_id),
@@ -102,7 +103,7 @@ impl State {
         for (name, sink) in self.definitions.sinks.clone() {
             let mut sink = self.restored(sink);
             // The count of delivered messages is in the report.
-            sink.source.tally = Tally::default();
+            sink.input.tally = Tally::default();
             self.store_sink(name, Some(sink));
         }
         for (name, source) in self.definitions.sources.clone() {

@@ -5,8 +5,9 @@ use bytes::Bytes;
 use super::Jobs;
 use crate::command::{ChangeSink, JobChange, SinkHold};
 use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES};
+use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
 use crate::keyspace::message::message_key;
-use crate::keyspace::sync::{Row, Sink, SinkQueue, Table, own_backlog, sink_secret_key};
+use crate::keyspace::sync::{Row, Table};
 use crate::limits::{SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use crate::position::MessagePosition;
 use crate::state::backlog::has_entry;
@@ -28,13 +29,13 @@ impl State {
     ) -> Result<Outcome, ApplyError> {
         let (name, end) = (change.job.name.clone(), MessagePosition::end_of(self.position.revision));
         let old = self.definitions.sinks.get(&name).cloned();
-        let former_cursor = old.as_ref().map(|old| old.source.cursor);
+        let former_cursor = old.as_ref().map(|old| old.input.cursor);
         let mut queue = old.as_ref().map_or_else(
             || SinkQueue {
                 cursor: end,
                 ..SinkQueue::default()
             },
-            |old| old.source.clone(),
+            |old| old.input.clone(),
         );
         match change.job.change {
             JobChange::Put { .. } => {
@@ -64,7 +65,7 @@ impl State {
         let has_room = self.definitions.sinks.len() < SINKS_MAX;
         match self.changed_job(old, change.job, has_room, &sink_secret_key(&name), SinkQueue::default()) {
             Ok(new) => {
-                self.store_sink(name.clone(), new.map(|new| Sink { source: queue, ..new }));
+                self.store_sink(name.clone(), new.map(|new| Sink { input: queue, ..new }));
                 if let Some((give_up, cursor)) = change.give_up.zip(former_cursor) {
                     self.give_up_for_sink(&name, give_up, cursor, applied)?;
                 }
@@ -93,7 +94,7 @@ impl State {
     /// The names of the sinks that have yet to send the message of `topic` at `position`, by their filters.
     pub(in crate::state) fn sinks_of(&self, topic: &TopicName, position: MessagePosition) -> Vec<String> {
         let sinks = self.definitions.sinks.iter();
-        let waiting = sinks.filter(|(_, sink)| sink.source.cursor < position && sink.source.matches(topic, position));
+        let waiting = sinks.filter(|(_, sink)| sink.input.cursor < position && sink.input.matches(topic, position));
         waiting.map(|(name, _)| name.clone()).collect()
     }
 
@@ -109,7 +110,7 @@ impl State {
             return;
         };
         let old = sink.to_row();
-        change(&mut sink.source);
+        change(&mut sink.input);
         let new = sink.to_row();
         self.scratch.work.add(ROW_WORK + new.len());
         self.replace_row(Table::Sink.key(&[name.as_bytes()]), Some(old), Some(new));
@@ -121,7 +122,7 @@ impl State {
             if let Some(mark) = self
                 .interest
                 .index
-                .mark_after(&sink.source, self.position.dropped_through)
+                .mark_after(&sink.input, self.position.dropped_through)
             {
                 self.annotate_sink(&name, |queue| queue.lost_through = mark);
             }
@@ -145,7 +146,7 @@ impl State {
 
 impl Interest {
     fn replace_sink(&mut self, name: &str, old: Option<&Sink>, new: Option<&Sink>) {
-        let [old, new] = [old, new].map(|sink| sink.map(|sink| &sink.source).filter(|queue| !queue.filters.is_empty()));
+        let [old, new] = [old, new].map(|sink| sink.map(|sink| &sink.input).filter(|queue| !queue.filters.is_empty()));
         let own = own_backlog(name);
         // Added first, so that a filter stays in its tree.
         for (queue, change) in [

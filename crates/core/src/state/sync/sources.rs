@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use super::{Jobs, SyncRefusal};
 use crate::command::{ChangeSource, Delete, Import, Operation, Put};
-use crate::keyspace::sync::{Intake, Source, Table, source_secret_key};
+use crate::keyspace::job::{SourceJob, SourceOffset, source_secret_key};
+use crate::keyspace::sync::Table;
 use crate::limits::SOURCES_MAX;
 use crate::state::history::Author;
 use crate::state::rows::TopicKey;
@@ -12,14 +13,14 @@ use crate::state::{Applied, ApplyError, Outcome, State, StateSnapshot};
 use crate::store::{StoreError, StoreSnapshot};
 
 /// All sources, by name. Cheap to clone.
-pub type Sources = Jobs<Intake>;
+pub type Sources = Jobs<SourceOffset>;
 
 impl State {
     pub(in crate::state) fn change_source(&mut self, ChangeSource(job): ChangeSource) -> Outcome {
         let (name, has_room) = (job.name.clone(), self.definitions.sources.len() < SOURCES_MAX);
         let old = self.definitions.sources.get(&name).cloned();
-        let intake = old.as_ref().map(|old| old.source).unwrap_or_default();
-        match self.changed_job(old, job, has_room, &source_secret_key(&name), intake) {
+        let offset = old.as_ref().map(|old| old.input).unwrap_or_default();
+        match self.changed_job(old, job, has_room, &source_secret_key(&name), offset) {
             Ok(new) => self.store_source(name, new),
             Err(refusal) => return refusal.into(),
         }
@@ -28,23 +29,23 @@ impl State {
 
     /// Writes the first messages of `import`, as far as the entry has room. If the first is refused, that is the outcome.
     pub(in crate::state) fn import(&mut self, import: Import, applied: &mut Applied) -> Result<Outcome, ApplyError> {
-        let is_current = |source: &&Source| (source.revision, source.node_id) == (import.revision, import.node_id);
+        let is_current = |source: &&SourceJob| (source.revision, source.node_id) == (import.revision, import.node_id);
         let Some(mut source) = self.definitions.sources.get(&import.name).filter(is_current).cloned() else {
             return Ok(SyncRefusal::Conflict.into());
         };
-        let intake = &mut source.source;
-        if intake.peer != import.peer {
-            *intake = Intake {
-                received: intake.received,
+        let offset = &mut source.input;
+        if offset.peer != import.peer {
+            *offset = SourceOffset {
+                received: offset.received,
                 peer: import.peer,
-                ..Intake::default()
+                ..SourceOffset::default()
             };
         }
         let mut count = 0;
         for (message, position) in import.messages {
             let last = match message {
-                Operation::Event(_) => &mut intake.last_event,
-                _ => &mut intake.last_value,
+                Operation::Event(_) => &mut offset.last_event,
+                _ => &mut offset.last_value,
             };
             if !(position.is_some_and(|position| position <= *last) && self.is_known(&message)?) {
                 match self.by_author(Author::User(None), |state| state.publish_message(message, applied))? {
@@ -52,7 +53,7 @@ impl State {
                         return Ok(refusal);
                     }
                     Outcome::OverQuota(_) | Outcome::TimestampAhead { .. } => break,
-                    _ => intake.received += 1,
+                    _ => offset.received += 1,
                 }
             }
             *last = position.map_or(*last, |position| position.max(*last));
@@ -80,7 +81,7 @@ impl State {
         Ok(timestamp_us.is_some() && self.plausible_timestamp_us(&current) >= *timestamp_us)
     }
 
-    pub(super) fn store_source(&mut self, name: String, new: Option<Source>) {
+    pub(super) fn store_source(&mut self, name: String, new: Option<SourceJob>) {
         let old = self.definitions.sources.remove(&name);
         self.replace(Table::Source.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
         self.definitions.sources.extend(new.map(|source| (name, source)));

@@ -88,11 +88,11 @@ fn a_restored_sink_is_paused_and_keeps_its_messages_but_not_its_secret() {
     harness.restore();
     assert_eq!(stored(&mut harness, u64::MAX), [2]);
     let (sink, snapshot) = (harness.state.definitions.sinks["s"].clone(), harness.state.snapshot());
-    assert!(sink.is_paused && snapshot.sink_secret("s") == Ok(None) && snapshot.dropped_of(&sink.source).is_none());
+    assert!(sink.is_paused && snapshot.sink_secret("s") == Ok(None) && snapshot.dropped_of(&sink.input).is_none());
     assert!(stored(&mut harness, 0).is_empty());
     let snapshot = harness.state.snapshot();
     assert_eq!(
-        snapshot.dropped_of(&snapshot.sinks()["s"].source),
+        snapshot.dropped_of(&snapshot.sinks()["s"].input),
         Some(MessagePosition::first_of(2))
     );
 }

@@ -10,7 +10,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::sink::{self as api, SinkList, SinkMode};
 use banyan_core::command::{ChangeSink, JobChange, OperationKind};
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::keyspace::sync::Sink;
+use banyan_core::keyspace::job::Sink;
 use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
 use banyan_core::topic::{TopicFilter, TopicName};

@@ -92,8 +92,7 @@ impl Proposal {
                 starts_over,
             },
         };
-        if sink
-            .is_some_and(|sink| sink.source.former.len() >= SINK_FORMER_FILTERS_MAX && sink.source.filters != filters)
+        if sink.is_some_and(|sink| sink.input.former.len() >= SINK_FORMER_FILTERS_MAX && sink.input.filters != filters)
         {
             return Err(refused(format!(
                 "Messages of {SINK_FORMER_FILTERS_MAX} former sets of filters wait. Let the sink send them, or remove it."

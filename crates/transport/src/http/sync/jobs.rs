@@ -9,7 +9,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::record::encode_base64;
 use banyan_api::url::RemoteUrl;
 use banyan_core::command::{ChangeJob, ChangeSync, JobChange, SyncChange};
-use banyan_core::keyspace::sync::Job;
+use banyan_core::keyspace::job::Job;
 use banyan_core::state::{Jobs, Outcome, SyncRefusal};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::Consistency;
@@ -163,7 +163,7 @@ fn show(http: &Caller, jobs: &Jobs, name: &str) -> Answer {
 /// The job as this caller may see it.
 fn visible(http: &Caller, name: &str, job: &Job) -> banyan_api::job::Job {
     let mut described = describe(name, job);
-    let documents = TopicFilter::parse(&format!("{}/#", job.source));
+    let documents = TopicFilter::parse(&format!("{}/#", job.input));
     if !documents.is_ok_and(|documents| http.access.among(&documents).is_none()) {
         described.progress.hide_documents();
     }

@@ -6,8 +6,9 @@
 //! former count u16 | filter* | position
 //! ```
 
-use super::{Job, Row};
+use super::Job;
 use crate::command::SinkHold;
+use crate::keyspace::sync::Row;
 use crate::position::MessagePosition;
 use crate::tally::Tally;
 use crate::topic::{TopicFilter, TopicName};
@@ -23,17 +24,17 @@ pub type Sink = Job<SinkQueue>;
 pub struct SinkQueue {
     /// None if the sink needs only the latest values.
     pub filters: Vec<TopicFilter>,
-    /// It needs no message up to here.
+    /// The sink needs no message up to here.
     pub cursor: MessagePosition,
-    /// Its former filters, oldest first, each with the last position to which they apply. The cursor is before all of these.
+    /// The former filters, oldest first, each with the last position to which they apply. The cursor is before all of these.
     pub former: Vec<SinkHold>,
-    /// Whether it gets the writes that lose by their timestamp.
+    /// Whether the sink gets the writes that lose by their timestamp.
     pub sends_late: bool,
-    /// Its dead letters and dropped messages. Its node counts the delivered ones.
+    /// The counts of dead letters and dropped messages. The sink's node counts the delivered ones.
     pub tally: Tally,
-    /// The last of its messages that retention has dropped.
+    /// The last message of the sink that retention has dropped.
     pub lost_through: MessagePosition,
-    /// The last of its messages that is no change: a late write, or a dead letter that is sent again. No watch has their positions.
+    /// The last message of the sink that is no change: a late write, or a dead letter that is sent again. No watch has their positions.
     pub addressed_through: MessagePosition,
 }
 
@@ -51,13 +52,13 @@ impl SinkQueue {
         former.map_or(&self.filters, |former| &former.filters)
     }
 
-    /// Whether its filters match the message of `topic` at `position`.
+    /// Whether the sink's filters match the message of `topic` at `position`.
     #[must_use]
     pub fn matches(&self, topic: &TopicName, position: MessagePosition) -> bool {
         self.filters_at(position).iter().any(|filter| filter.matches(topic))
     }
 
-    /// Its present and former filters, each with the position after which it needs their messages.
+    /// The present and former filters, each with the position after which the sink needs their messages.
     pub fn holders(&self) -> impl Iterator<Item = (&TopicFilter, MessagePosition)> {
         let starts = std::iter::once(self.cursor).chain(self.former.iter().map(|former| former.cursor));
         let sets = self.former.iter().map(|former| &former.filters).chain([&self.filters]);

@@ -1,39 +1,44 @@
-//! Jobs, which link a database with another server, and sinks, which send messages to one. Apply stores their texts without reading them.
+//! Jobs: work that the leader gives to one node. A sync job links a database with another server, a sink sends messages to one, and a
+//! source receives messages from one. Apply stores their definitions and reports without reading them.
 //!
 //! ```text
-//! job     database | revision, pass, node id: u64 each | is paused u8 | definition | report, to the end
-//! sink    as a job, with its queue in place of the database
-//! source  as a job, with its intake in place of the database
-//! secret  key: 0x41 | name of the job; value: the header `Authorization`
+//! job     input | revision, pass, node id: u64 each | is paused u8 | definition | report, to the end
+//! input   the database of a sync job, the queue of a sink, or the offset of a source
+//! secret  key: 0x41 | name of the sync job; value: the header `Authorization`
 //!         key: 0x41 | `sink/` | name of the sink; value: its key, token or password
 //!         key: 0x41 | `source/` | name of the source; value: its password and private key
 //! ```
 //!
 //! Secrets have a kind of their own, which the digest and backups leave out.
 
+mod sink;
+mod source;
+
 use bytes::Bytes;
 
-use super::Row;
-use crate::keyspace::KeyKind;
+pub use self::sink::{Sink, SinkQueue, own_backlog};
+pub use self::source::{SourceJob, SourceOffset};
+use super::KeyKind;
+use super::sync::Row;
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_field, put_numbers};
 
-/// A job.
+/// The row of a job. Without a parameter, it is that of a sync job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job<S = TopicName> {
-    /// What it reads on this side: for a job of sync, a database.
-    pub source: S,
-    /// The revision that last set or started it.
+    /// What the job reads, and how far it has got: a database, a [`SinkQueue`] or a [`SourceOffset`].
+    pub input: S,
+    /// The revision that last set or started the job.
     pub revision: u64,
-    /// The revision at which it last had to start from the beginning.
+    /// The revision at which the job last had to start from the beginning.
     pub pass: u64,
-    /// The node that runs it; 0 until the leader has chosen one.
+    /// The node that runs the job; 0 until the leader has chosen one.
     pub node_id: u64,
-    /// Whether it is paused.
+    /// Whether the job is paused.
     pub is_paused: bool,
-    /// Its settings, as JSON.
+    /// The settings, as JSON.
     pub definition: Bytes,
-    /// Its progress as its node last reported it, as JSON; empty at the start of a pass.
+    /// The progress as the node last reported it, as JSON; empty at the start of a pass.
     pub report: Bytes,
 }
 
@@ -55,7 +60,7 @@ pub fn login_secret_key(name: &str) -> Bytes {
     secret_key(&format!("issuer/{name}"))
 }
 
-/// Key of the secret of the job `name`.
+/// Key of the secret of the sync job `name`.
 #[must_use]
 pub fn secret_key(name: &str) -> Bytes {
     [&[KeyKind::Secret as u8], name.as_bytes()].concat().into()
@@ -73,7 +78,7 @@ impl Row for TopicName {
 
 impl<S: Row> Row for Job<S> {
     fn encode(&self, out: &mut Vec<u8>) {
-        self.source.encode(out);
+        self.input.encode(out);
         put_numbers(out, &[self.revision, self.pass, self.node_id]);
         out.push(self.is_paused.into());
         put_field(out, &self.definition);
@@ -82,7 +87,7 @@ impl<S: Row> Row for Job<S> {
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
-            source: S::decode(reader)?,
+            input: S::decode(reader)?,
             revision: reader.u64()?,
             pass: reader.u64()?,
             node_id: reader.u64()?,

@@ -1,20 +1,21 @@
-//! Sources, which subscribe at another broker. A source is a third kind of job.
+//! Sources, which subscribe at another broker.
 //!
 //! ```text
-//! intake  received u64 | peer u64 | position of the last event | position of the last value
+//! offset  received u64 | peer u64 | position of the last event | position of the last value
 //! ```
 
-use super::{Job, Row};
+use super::Job;
+use crate::keyspace::sync::Row;
 use crate::position::MessagePosition;
 use crate::wire::{DecodeError, FieldReader, put_numbers, put_position};
 
 /// A source.
-pub type Source = Job<Intake>;
+pub type SourceJob = Job<SourceOffset>;
 
-/// The messages that a source has written.
+/// How far a source has written the messages of its broker.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Intake {
-    /// Their number.
+pub struct SourceOffset {
+    /// The number of written messages.
     pub received: u64,
     /// The Banyan cluster in whose log the positions are; 0 for another broker.
     pub peer: u64,
@@ -24,7 +25,7 @@ pub struct Intake {
     pub last_value: MessagePosition,
 }
 
-impl Row for Intake {
+impl Row for SourceOffset {
     fn encode(&self, out: &mut Vec<u8>) {
         put_numbers(out, &[self.received, self.peer]);
         put_position(out, self.last_event);
