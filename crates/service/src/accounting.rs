@@ -15,7 +15,7 @@ use banyan_runtime::metrics::sample::counter;
 
 use crate::counts::{quoted, summary};
 use crate::layers::Layers;
-use crate::sinks::{counts_of, letters};
+use crate::sinks::{counts_of, dead_letters};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which a drop raises the alarm, microseconds.
@@ -83,7 +83,7 @@ pub(crate) async fn keep_watching(layers: Layers) {
             letters = (0, None);
         } else if letters.0 != revision {
             let snapshot = replica.snapshot();
-            let owners = blocking::run(move || letters::owners(&snapshot)).await;
+            let owners = blocking::run(move || dead_letters::owners(&snapshot)).await;
             let texts = owners.iter().map(|owner| match owner {
                 LetterOwner::Group(name) => format!("the group {} has dead letters", quoted(name)),
                 LetterOwner::Sink(name) => format!("the sink {name} has dead letters"),

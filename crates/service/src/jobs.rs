@@ -30,7 +30,7 @@ const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// [`Job::report`].
 #[derive(Default, Serialize, Deserialize)]
-struct Report {
+struct SyncReport {
     /// The revision of the job that it is about.
     revision: u64,
     progress: JobProgress,
@@ -50,7 +50,7 @@ pub fn settings_of(job: &Job) -> Result<JobSettings, String> {
 #[must_use]
 pub fn describe(name: &str, job: &Job) -> api::Job {
     // A job has no report until it runs, and each report replaces the last one.
-    let Report { revision, mut progress } = serde_json::from_slice(&job.report).unwrap_or_default();
+    let SyncReport { revision, mut progress } = serde_json::from_slice(&job.report).unwrap_or_default();
     if revision != job.revision {
         progress.state = if job.is_paused {
             JobState::Paused
@@ -115,7 +115,7 @@ impl Scheduler {
 
     /// Stores the progress of a job of this node. Returns whether it did.
     pub async fn report(&self, name: &str, job: &Job, progress: JobProgress) -> bool {
-        let report = serde_json::to_vec(&Report {
+        let report = serde_json::to_vec(&SyncReport {
             revision: job.revision,
             progress,
         })

@@ -25,31 +25,31 @@ const FAILING_US: u64 = 60_000_000;
 
 /// [`SourceJob::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Definition {
-    /// Without password and key.
+pub struct SourceDefinition {
+    /// The settings, without password and key.
     pub settings: SourceSettings,
-    /// The client identifier of its session.
+    /// The client identifier of the source's session.
     pub client_id: String,
-    /// Whether its secret has a password.
+    /// Whether the source's secret has a password.
     pub has_password: bool,
-    /// How often an operator has told it to run, which acknowledges its gap.
+    /// How often an operator has requested the source to run, which acknowledges its gap.
     pub runs: u64,
 }
 
 /// [`SourceJob::report`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report {
-    /// The revision of the source that it is about.
+pub struct SourceReport {
+    /// The revision of the source that the report is about.
     revision: u64,
-    /// [`Definition::runs`] at that revision.
+    /// [`SourceDefinition::runs`] at that revision.
     runs: u64,
-    /// What operators see.
+    /// The progress that the API shows.
     pub progress: SourceProgress,
-    /// The subscriptions that its session may have. They are stored before they are sent. If there are any, a missing session is a gap.
+    /// The subscriptions that the session may have. They are stored before they are sent. If there are any, a missing session is a gap.
     pub filters: Vec<String>,
 }
 
-impl Definition {
+impl SourceDefinition {
     /// # Errors
     /// This version cannot read it; the text is for operators. Such a source must not run.
     pub fn of(source: &SourceJob) -> Result<Self, String> {
@@ -64,10 +64,10 @@ impl Definition {
     }
 }
 
-impl Report {
+impl SourceReport {
     /// The last report, without the parts that a later change of the source has outdated.
     #[must_use]
-    pub fn of(source: &SourceJob, definition: &Definition) -> Self {
+    pub fn of(source: &SourceJob, definition: &SourceDefinition) -> Self {
         let mut report: Self = serde_json::from_slice(&source.report).unwrap_or_default();
         let progress = &mut report.progress;
         if std::mem::replace(&mut report.revision, source.revision) != source.revision {
@@ -100,10 +100,10 @@ pub fn command(name: &str, source: &SourceJob, change: JobChange) -> ChangeSourc
 /// A source as the API shows it.
 #[must_use]
 pub fn describe(name: &str, source: &SourceJob) -> api::Source {
-    let definition = Definition::of(source);
+    let definition = SourceDefinition::of(source);
     let error = definition.as_ref().err().cloned();
     let definition = definition.unwrap_or_default();
-    let mut progress = Report::of(source, &definition).progress;
+    let mut progress = SourceReport::of(source, &definition).progress;
     progress.error = error.or(progress.error);
     api::Source {
         name: name.to_owned(),

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::checkpoint::{self, Checkpoints};
 use super::copy::{Copied, copy};
-use super::runner::Runner;
+use super::runner::SyncRunner;
 use super::side::Side;
 use super::{Result, excerpt};
 
@@ -36,7 +36,7 @@ const REFUSED_MAX: usize = 100;
 
 /// One direction of a job.
 pub(super) struct Flow<'a> {
-    pub(super) runner: &'a Runner,
+    pub(super) runner: &'a SyncRunner,
     pub(super) direction: JobDirection,
     pub(super) source: &'a Side,
 }

@@ -35,7 +35,7 @@ use banyan_service::Service;
 use banyan_settings::Remotes;
 use futures_util::future::BoxFuture;
 
-use self::runner::Runner;
+use self::runner::SyncRunner;
 use crate::connection::excerpt;
 use crate::spool::SpoolError;
 use crate::supervisor::supervise;
@@ -70,7 +70,7 @@ type Result<T> = std::result::Result<T, JobError>;
 /// Runs the jobs of this node until it is dropped. If two nodes run a job for a moment, revisions are sent twice, without effect.
 pub async fn run(parts: JobParts) {
     let (service, parts) = (parts.service.clone(), Arc::new(parts));
-    let start = |name: &str, job: &Job| Runner::new(Arc::clone(&parts), name, job).run();
+    let start = |name: &str, job: &Job| SyncRunner::new(Arc::clone(&parts), name, job).run();
     supervise(&service, || service.scheduler().jobs(), start).await;
 }
 

@@ -31,7 +31,7 @@ const QUIET_TIME: Duration = Duration::from_secs(1);
 const COMPARE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// One job at one revision of its settings.
-pub(super) struct Runner {
+pub(super) struct SyncRunner {
     parts: Arc<JobParts>,
     pub(super) name: String,
     pub(super) job: Job,
@@ -44,7 +44,7 @@ pub(super) struct Runner {
     changed: watch::Sender<()>,
 }
 
-impl Runner {
+impl SyncRunner {
     pub(super) fn new(parts: Arc<JobParts>, name: &str, job: &Job) -> Self {
         let described = describe(name, job);
         Self {

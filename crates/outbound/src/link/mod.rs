@@ -5,7 +5,7 @@
 //! | this one | the settings of a link, and its CONNECT |
 //! | `session` | packets on a connection |
 //! | `topics` | `strip` and `prefix` |
-//! | `circles` | keeps messages from returning to the broker that they came from |
+//! | `loop_detection` | keeps messages from returning to the broker that they came from |
 //!
 //! No packet of another broker may cause a panic: the lints deny unwrapping and indexing here.
 #![cfg_attr(
@@ -13,7 +13,7 @@
     deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
 )]
 
-pub(crate) mod circles;
+pub(crate) mod loop_detection;
 mod session;
 mod topics;
 

@@ -17,7 +17,7 @@ use banyan_mqtt::packet::{Ack, Publish};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
 use banyan_service::Service;
 use banyan_service::feeds::Message;
-use banyan_service::sinks::{Definition, Item, ItemKey, Secrets};
+use banyan_service::sinks::{Item, ItemKey, Secrets, SinkDefinition};
 use banyan_service::sources::PUBLISHER_PREFIX;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
@@ -25,7 +25,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Permitted;
 use super::target::{Blame, TargetError};
-use crate::link::circles::{self, Marks, Use};
+use crate::link::loop_detection::{self, LinkTopics, Marks};
 use crate::link::{Endpoint, Incoming, Session, SessionKind, client_id_of, explained};
 
 /// The messages in flight with 3.1.1, where a broker cannot state its limit. AWS IoT accepts no more.
@@ -38,7 +38,7 @@ const WRITER_COUNT: u64 = 64;
 pub(super) struct Broker {
     service: Service,
     endpoint: Endpoint,
-    own: Use,
+    own: LinkTopics,
     sink_id: String,
     /// The lock only makes the runner `Sync`.
     session: Mutex<Option<Session>>,
@@ -67,7 +67,7 @@ impl Broker {
         service: &Service,
         permitted: &Permitted,
         name: &str,
-        definition: &Definition,
+        definition: &SinkDefinition,
         secrets: Secrets,
     ) -> Result<Self, String> {
         let settings = &definition.settings;
@@ -87,7 +87,7 @@ impl Broker {
         )?;
         let broker = Self {
             service: service.clone(),
-            own: Use {
+            own: LinkTopics {
                 name: name.to_owned(),
                 broker: url,
                 filters: endpoint.renaming.filters(&settings.filters)?,
@@ -100,11 +100,12 @@ impl Broker {
             refused_through: None,
             next_at: Instant::now(),
         };
-        broker.refuse_returns().map(|()| broker)
+        broker.refuse_loops().map(|()| broker)
     }
 
-    fn refuse_returns(&self) -> Result<(), String> {
-        circles::subscribers(&self.service).try_for_each(|source| circles::refuse_returns(&self.own, &source))
+    fn refuse_loops(&self) -> Result<(), String> {
+        loop_detection::subscribers(&self.service)
+            .try_for_each(|source| loop_detection::refuse_loops(&self.own, &source))
     }
 
     /// The time between two messages that the setting `rate` demands.
@@ -138,7 +139,7 @@ impl Broker {
     async fn connect(&mut self) -> Result<Session, String> {
         let session = self.endpoint.connect(SessionKind::Clean).await?;
         self.own.is_v3 = session.version == ProtocolVersion::V3;
-        self.refuse_returns().map(|()| session)
+        self.refuse_loops().map(|()| session)
     }
 
     async fn publish_all<'a>(
@@ -153,7 +154,7 @@ impl Broker {
         };
         let is_of_source = |message: &Message| message.publisher().starts_with(PUBLISHER_PREFIX.as_bytes());
         let from_there = match items.iter().filter_map(Item::message).any(is_of_source) {
-            true => circles::publishers_from(&self.service, &self.endpoint.url),
+            true => loop_detection::publishers_from(&self.service, &self.endpoint.url),
             false => Vec::new(),
         };
         let mut needs_ping = true;

@@ -1,6 +1,6 @@
 //! Runs one sink. Each round reads a batch after the last confirmed item, and sends it.
 //!
-//! The place is stored several times a second, so a successor repeats a few batches: a table detects that, and so can a webhook.
+//! The offset is stored several times a second, so a successor repeats a few batches: a table detects that, and so can a webhook.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_service::feeds::{Message, Tap};
 use banyan_service::sinks::{
-    Attempt, BATCH_ITEMS_MAX, Batch, Content, Definition, Item, ItemKey, Place, REPORT_INTERVAL, Reporter, Secrets,
-    Source,
+    Attempt, BATCH_ITEMS_MAX, Batch, Content, Item, ItemKey, ItemReader, REPORT_INTERVAL, Reporter, Secrets,
+    SinkDefinition, SinkOffset,
 };
 use banyan_service::{Consistency, Service};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -29,9 +29,9 @@ use super::target::{Blame, Sent, Target, TargetError};
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// Shortest time between the starts of two batches, unless the first was full. Messages accumulate meanwhile.
 const LINGER: Duration = Duration::from_millis(20);
-/// Interval at which a sink without items moves its place past the changes of other topics.
+/// Interval at which a sink without items moves its offset past the changes of other topics.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which it compares its place with that of its table, which may have been restored, or pings its broker.
+/// Interval at which a sink compares its offset with that of its table, which may have been restored, or pings its broker.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) type Result<T> = std::result::Result<T, TargetError>;
@@ -39,7 +39,9 @@ pub(super) type Result<T> = std::result::Result<T, TargetError>;
 /// Runs until it is dropped.
 pub(super) async fn run(service: Service, permitted: Permitted, name: String, sink: Sink) {
     // Every node shows the error of unreadable settings.
-    let Ok(definition) = Definition::of(&sink) else { return };
+    let Ok(definition) = SinkDefinition::of(&sink) else {
+        return;
+    };
     tracing::info!(sink = name, "sink started");
     let reporter = service.sinks().reporter(&name, &sink, &definition);
     let keep_reporting = async {
@@ -48,8 +50,8 @@ pub(super) async fn run(service: Service, permitted: Permitted, name: String, si
             reporter.store().await;
         }
     };
-    let runner = Runner {
-        source: service.sinks().source(&name, &sink, &definition.settings),
+    let runner = SinkRunner {
+        reader: service.sinks().reader(&name, &sink, &definition.settings),
         tap: service.sinks().events(&sink),
         events: VecDeque::new(),
         service: &service,
@@ -69,17 +71,17 @@ pub(super) async fn run(service: Service, permitted: Permitted, name: String, si
     tokio::join!(runner.keep_sending(), keep_reporting);
 }
 
-pub(super) struct Runner<'a> {
+pub(super) struct SinkRunner<'a> {
     pub(super) service: &'a Service,
     permitted: &'a Permitted,
     pub(super) name: &'a str,
-    /// Of its settings.
+    /// The revision at which the sink's settings were last changed.
     revision: u64,
-    pub(super) definition: &'a Definition,
+    pub(super) definition: &'a SinkDefinition,
     pub(super) reporter: &'a Reporter,
-    source: Source,
+    reader: ItemReader,
     pub(super) tap: Tap,
-    /// Taken from the tap, and not sent yet.
+    /// The events that were taken from the tap, and are not sent yet.
     pub(super) events: VecDeque<Arc<Message>>,
     target: Option<Target>,
     pub(super) probe_at: Instant,
@@ -94,17 +96,17 @@ pub(super) struct Runner<'a> {
     pub(super) skip_lines: LogLimit,
 }
 
-impl Runner<'_> {
+impl SinkRunner<'_> {
     async fn keep_sending(mut self) {
         loop {
             let begun = Instant::now();
             match self.round().await {
                 Ok(true) => tokio::task::yield_now().await,
                 Ok(false) => {
-                    let place = self.place();
+                    let offset = self.offset();
                     tokio::select! {
                         biased;
-                        () = self.source.wait(&place) => {}
+                        () = self.reader.wait(&offset) => {}
                         () = self.tap.filled() => {}
                         () = sleep(IDLE_INTERVAL) => {}
                     }
@@ -150,12 +152,12 @@ impl Runner<'_> {
             return Ok(true);
         }
         if planted(Bug::Unconfirmed) {
-            self.reporter.with(|report| report.place = batch.next);
+            self.reporter.with(|report| report.offset = batch.next);
         }
         let is_probe_due = self.target.as_ref().is_some_and(Target::is_probed) && Instant::now() >= self.probe_at;
         if !batch.items.is_empty() || is_probe_due {
             let begun = Instant::now();
-            let sent = self.send(self.place().confirmed, &batch.items).await;
+            let sent = self.send(self.offset().confirmed, &batch.items).await;
             let key = |item: Option<&Item>| item.and_then(|item| item.key).unwrap_or_default();
             let attempt = Attempt {
                 items: batch.items.len(),
@@ -194,7 +196,7 @@ impl Runner<'_> {
         {
             return Ok(false);
         }
-        if let Sent::Elsewhere(stored) = self.send(self.place().confirmed, &[]).await? {
+        if let Sent::Elsewhere(stored) = self.send(self.offset().confirmed, &[]).await? {
             return self.continue_at(stored).await.map(|()| true);
         }
         self.reporter.with(|report| report.expiry_time_us = now_us);
@@ -226,7 +228,7 @@ impl Runner<'_> {
         self.reporter.with(|report| {
             report.table = mark;
             if starts_over {
-                report.place.start_over();
+                report.offset.start_over();
             }
         });
         starts_over
@@ -258,13 +260,13 @@ impl Runner<'_> {
     }
 
     fn read(&self, snapshot: &StateSnapshot, items_max: usize) -> Result<Batch> {
-        let (place, ages) = (self.place(), self.service.groups().ages());
+        let (offset, ages) = (self.offset(), self.service.groups().ages());
         let expiry_time_us = match self.definition.settings.table {
             Some(_) => self.reporter.with(|report| report.expiry_time_us),
             None => ages.now_us,
         };
         let batch = blocking::read(true, || {
-            self.source.read(snapshot, place, items_max, expiry_time_us, &ages)
+            self.reader.read(snapshot, offset, items_max, expiry_time_us, &ages)
         });
         batch.map_err(|error| TargetError::new(format!("this cluster: {error}")))
     }
@@ -297,14 +299,14 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Moves the place past `batch`, which the target has.
+    /// Moves the offset past `batch`, which the target has.
     fn confirm(&mut self, batch: &Batch) {
         let messages = || batch.items.iter().filter_map(|item| item.message().zip(item.key));
         let positions = messages()
             .map(|(_, key)| key.position())
             .chain(batch.expired.iter().copied());
         self.reporter.pass(positions, |report| {
-            report.place = batch.next;
+            report.offset = batch.next;
             report.passed.delivered += messages().count() as u64;
             report.passed.expired += batch.expired.len() as u64;
             report.progress.sent += batch.items.len() as u64;
@@ -316,9 +318,9 @@ impl Runner<'_> {
 
     /// Follows a table whose last item is not the confirmed one.
     pub(super) async fn continue_at(&mut self, stored: ItemKey) -> Result<()> {
-        let confirmed = self.place().confirmed;
+        let confirmed = self.offset().confirmed;
         match self.definition.settings.mode {
-            SinkMode::State => self.reporter.with(|report| report.place = Place::at(stored)),
+            SinkMode::State => self.reporter.with(|report| report.offset = SinkOffset::at(stored)),
             // The answer was lost, or a predecessor has got further.
             SinkMode::Messages if stored > confirmed => self.count_through(stored).await?,
             SinkMode::Messages => {
@@ -330,7 +332,7 @@ impl Runner<'_> {
                 {
                     Ok(sent) => self.update(|progress| progress.sent += u64::from(sent == Sent::Confirmed)),
                     // The table has no room for gaps. The alarm reports this one.
-                    Err(error) if error.is_refusal() => self.reporter.with(|report| report.place.confirmed = stored),
+                    Err(error) if error.is_refusal() => self.reporter.with(|report| report.offset.confirmed = stored),
                     Err(error) => return Err(error),
                 }
             }
@@ -349,7 +351,7 @@ impl Runner<'_> {
             if is_last {
                 batch.items.retain(|item| item.key <= Some(stored));
                 batch.expired.retain(|position| *position <= stored.position());
-                batch.next = self.place();
+                batch.next = self.offset();
                 batch.next.confirm(stored);
             }
             self.confirm(&batch);
@@ -415,8 +417,8 @@ impl Runner<'_> {
         }
     }
 
-    pub(super) fn place(&self) -> Place {
-        self.reporter.with(|report| report.place)
+    pub(super) fn offset(&self) -> SinkOffset {
+        self.reporter.with(|report| report.offset)
     }
 
     pub(super) fn update(&self, change: impl FnOnce(&mut SinkProgress)) {

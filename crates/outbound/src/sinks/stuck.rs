@@ -2,17 +2,17 @@
 //!
 //! | skipped | order | reason |
 //! |---|---|---|
-//! | by an operator | the letter, and later the gap | it must work while the target is down |
-//! | by `skip_refused` | the gap, and then the letter | the answer to the gap shows whether the target refuses everything |
+//! | by an operator | the dead letter, and later the gap | it must work while the target is down |
+//! | by `skip_refused` | the gap, and then the dead letter | the answer to the gap shows whether the target refuses everything |
 
 use banyan_api::sink::{GapReason, RefusedItem, SinkGap};
 use banyan_core::command::{GiveUp, failure_text};
 use banyan_core::dead_letter::{Failure, LetterCause, LetterOwner};
 use banyan_core::feature::RETRIES_LETTERS;
 use banyan_core::topic::TopicName;
-use banyan_service::sinks::{Batch, Content, Item, ItemKey, Place, Report};
+use banyan_service::sinks::{Batch, Content, Item, ItemKey, SinkOffset, SinkReport};
 
-use super::runner::{Result, Runner};
+use super::runner::{Result, SinkRunner};
 use super::target::{Blame, Sent, TargetError};
 
 const fn gap_of(key: ItemKey) -> SinkGap {
@@ -31,7 +31,7 @@ fn only_item(batch: &Batch) -> Option<(&Item, ItemKey)> {
     }
 }
 
-impl Runner<'_> {
+impl SinkRunner<'_> {
     /// Shows the first item of `batch` to operators, unless a smaller batch may still show that another one is the cause of `error`.
     pub(super) fn name_failing(&self, batch: &Batch, error: &TargetError) {
         let first = batch
@@ -64,7 +64,7 @@ impl Runner<'_> {
                 error,
                 deliveries,
             };
-            self.pass_over(batch, self.place().confirmed, failure, |report| {
+            self.pass_over(batch, self.offset().confirmed, failure, |report| {
                 let former = report.owed_gap.map(|(_, gap)| gap);
                 report.owed_gap = item
                     .message()
@@ -81,7 +81,7 @@ impl Runner<'_> {
         let Some((key, gap)) = self.reporter.with(|report| report.owed_gap) else {
             return Ok(false);
         };
-        let confirmed = self.place().confirmed;
+        let confirmed = self.offset().confirmed;
         let sent = match key > confirmed {
             true => self.send(confirmed, &[Item::new(Some(key), Content::Gap(gap))]).await,
             // The table had it already.
@@ -89,7 +89,7 @@ impl Runner<'_> {
         };
         match sent {
             Ok(Sent::Confirmed) => self.reporter.with(|report| {
-                report.place.confirmed = key;
+                report.offset.confirmed = key;
                 report.progress.sent += 1;
             }),
             Ok(Sent::Elsewhere(stored)) if stored == confirmed => {}
@@ -112,7 +112,7 @@ impl Runner<'_> {
                     error: String::new(),
                     deliveries: 0,
                 };
-                self.pass_over(batch, self.place().confirmed, failure, |_| {}).await;
+                self.pass_over(batch, self.offset().confirmed, failure, |_| {}).await;
             }
             (Content::Message(_), Some(key)) if self.definition.settings.skip_refused => {
                 self.reporter.with(|report| report.replacing = Some((key, error.text)));
@@ -138,7 +138,7 @@ impl Runner<'_> {
                 "this cluster: the progress of the sink cannot be stored",
             ));
         }
-        let previous = self.place().confirmed;
+        let previous = self.offset().confirmed;
         let confirmed = match self
             .send(previous, &[Item::new(Some(key), Content::Gap(gap_of(key)))])
             .await
@@ -169,27 +169,27 @@ impl Runner<'_> {
         Ok(true)
     }
 
-    /// Moves the place past the only item of `batch`, together with `change`. A message becomes a dead letter. `confirmed` is the last
+    /// Moves the offset past the only item of `batch`, together with `change`. A message becomes a dead letter. `confirmed` is the last
     /// key that the target has.
     async fn pass_over(
         &mut self,
         batch: &Batch,
         confirmed: ItemKey,
         failure: Failure,
-        change: impl FnOnce(&mut Report),
+        change: impl FnOnce(&mut SinkReport),
     ) {
         let Some((item, key)) = only_item(batch) else { return };
         self.failure_count = 0;
         let owner = LetterOwner::Sink(self.name.to_owned());
         let subtree = owner.subtree(self.definition.settings.dead_letters.as_deref());
-        let has_letters = self.service.levels().current() >= RETRIES_LETTERS;
-        let letter = TopicName::parse(&format!("{subtree}/{}", key.position()))
+        let has_dead_letters = self.service.levels().current() >= RETRIES_LETTERS;
+        let dead_letter = TopicName::parse(&format!("{subtree}/{}", key.position()))
             .ok()
-            .filter(|_| has_letters);
+            .filter(|_| has_dead_letters);
         let message_count = u64::from(item.message().is_some());
-        let refused_count = letter.as_ref().map_or(message_count, |_| 0);
-        let change = |report: &mut Report| {
-            (report.place, report.replacing) = (Place::after_skip(batch.next, confirmed), None);
+        let refused_count = dead_letter.as_ref().map_or(message_count, |_| 0);
+        let change = |report: &mut SinkReport| {
+            (report.offset, report.replacing) = (SinkOffset::after_skip(batch.next, confirmed), None);
             report.progress.skipped += message_count;
             report.passed.refused += refused_count;
             report.passed.expired += batch.expired.len() as u64;
@@ -206,7 +206,7 @@ impl Runner<'_> {
                 "sink skipped a refused item"
             );
         }
-        match item.message().and(letter) {
+        match item.message().and(dead_letter) {
             Some(topic) => {
                 self.reporter
                     .give_up(

@@ -6,7 +6,7 @@ use banyan_api::sink::SinkCredential;
 use banyan_api::url::BrokerUrl;
 use banyan_runtime::net::tls::remotes::Trust;
 use banyan_service::Service;
-use banyan_service::sinks::{Content, Definition, Item, ItemKey, Report, Secrets, TableMark};
+use banyan_service::sinks::{Content, Item, ItemKey, Secrets, SinkDefinition, SinkReport, TableMark};
 
 use super::Permitted;
 use super::broker::Broker;
@@ -26,7 +26,7 @@ const TRIAL_TIME: Duration = Duration::from_secs(8);
 /// Why a target has not confirmed a batch.
 #[derive(Debug, Default)]
 pub(super) struct TargetError {
-    /// For operators, with what to do.
+    /// The explanation for operators, with the remedy.
     pub(super) text: String,
     pub(super) blame: Blame,
     /// The wait that the target demands.
@@ -39,11 +39,11 @@ pub(super) enum Blame {
     /// The items have not reached the target.
     #[default]
     Connection,
-    /// They have, and the target has not said why it failed.
+    /// The items have reached the target, which has not reported why it failed.
     Unknown,
     /// The target objects to an item, so others may pass.
     Content,
-    /// The same, because a column needs a value that the item lacks. Gaps lack most values.
+    /// The target objects to an item, because a column needs a value that the item lacks. Gaps lack most values.
     MissingValue,
 }
 
@@ -64,7 +64,7 @@ enum Kind {
 /// A webhook, a table or a broker. It connects when it is used.
 pub struct Target {
     kind: Kind,
-    /// Removed from errors, which may quote the request.
+    /// The secrets to remove from errors, which may quote the request.
     secrets: Secrets,
 }
 
@@ -77,7 +77,7 @@ impl Target {
         service: &Service,
         permitted: &Permitted,
         name: &str,
-        definition: &Definition,
+        definition: &SinkDefinition,
         secrets: Secrets,
     ) -> Result<Self, String> {
         if !secrets.are_complete(definition) {
@@ -117,18 +117,18 @@ impl Target {
         sent.map(drop).map_err(|error| error.text)
     }
 
-    /// Whether it stores the key of its last item, which an empty batch compares.
+    /// Whether the target stores the key of its last item, which an empty batch compares.
     pub(super) const fn has_cursor(&self) -> bool {
         matches!(self.kind, Kind::Table(_))
     }
 
-    /// Whether it needs an empty batch now and then: to compare its cursor, or to keep its connection alive.
+    /// Whether the target needs an empty batch now and then: to compare its cursor, or to keep its connection alive.
     pub(super) const fn is_probed(&self) -> bool {
         matches!(self.kind, Kind::Table(_) | Kind::Broker(_))
     }
 
-    /// The same target, with what `report` has stored about it.
-    pub(super) fn after(mut self, report: &Report) -> Self {
+    /// Restores the facts that `report` has stored about the target.
+    pub(super) fn after(mut self, report: &SinkReport) -> Self {
         match &mut self.kind {
             Kind::Table(table) => table.mark = report.table,
             Kind::Broker(broker) => broker.refused_through = report.refused_through,
@@ -141,7 +141,7 @@ impl Target {
         matches!(self.kind, Kind::Broker(_))
     }
 
-    /// See [`Report::refused_through`].
+    /// See [`SinkReport::refused_through`].
     pub(super) fn refused_through(&self) -> Option<ItemKey> {
         match &self.kind {
             Kind::Broker(broker) => broker.refused_through,
@@ -205,7 +205,7 @@ impl TargetError {
         matches!(self.blame, Blame::Content | Blame::MissingValue)
     }
 
-    /// The same error with another blame.
+    /// Replaces the blame of the error.
     pub(super) fn blaming(self, blame: Blame) -> Self {
         Self { blame, ..self }
     }

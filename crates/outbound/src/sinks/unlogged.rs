@@ -4,11 +4,11 @@ use banyan_service::Consistency;
 use banyan_service::sinks::{BATCH_BYTES_MAX, Content, Item};
 use tokio::time::Instant;
 
-use super::runner::{Result, Runner};
+use super::runner::{Result, SinkRunner};
 use super::target::Sent;
 
-impl Runner<'_> {
-    /// Sends one batch of them. The target cannot recognise a repetition, so only a part that it has refused is sent again.
+impl SinkRunner<'_> {
+    /// Sends one batch of these events. The target cannot recognise a repetition, so only a part that it has refused is sent again.
     pub(super) async fn send_unlogged(&mut self) -> Result<()> {
         if self.events.is_empty() {
             let (events, counts) = self.tap.take(true);
@@ -32,7 +32,7 @@ impl Runner<'_> {
                 return Ok(());
             }
             while let Some(part) = parts.pop() {
-                match self.send(self.place().confirmed, part).await {
+                match self.send(self.offset().confirmed, part).await {
                     Ok(Sent::Confirmed) => sent_count += part.len() as u64,
                     Ok(Sent::Elsewhere(_)) => self.probe_at = Instant::now(),
                     Err(error) if !error.is_refusal() => return Err(error),

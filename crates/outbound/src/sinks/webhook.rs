@@ -11,7 +11,7 @@ use banyan_api::sink::{SinkCredential, SinkItem, SinkItemContent};
 use banyan_api::url::RemoteUrl;
 use banyan_service::Service;
 use banyan_service::record::{self, Shown};
-use banyan_service::sinks::{Content, Definition, Item, Secrets};
+use banyan_service::sinks::{Content, Item, Secrets, SinkDefinition};
 use futures_util::StreamExt;
 use tokio::time::{Instant, timeout};
 use xxhash_rust::xxh3::Xxh3;
@@ -70,7 +70,7 @@ impl Webhook {
         service: &Service,
         permitted: &Permitted,
         name: &str,
-        definition: &Definition,
+        definition: &SinkDefinition,
         secrets: &Secrets,
     ) -> Result<Self, String> {
         let url = RemoteUrl::parse_webhook(&definition.settings.to).map_err(|advice| format!("to: {advice}"))?;

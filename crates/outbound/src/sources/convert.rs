@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use crate::connection::excerpt;
 use crate::link::Endpoint;
-use crate::link::circles::Marks;
+use crate::link::loop_detection::Marks;
 
 /// Precedes the name of a publisher's property that an annotation of the other Banyan has replaced.
 const OWN_PREFIX: &str = "banyan-own-";

@@ -24,11 +24,11 @@ use banyan_mqtt::packet::{RetainHandling, SubAck, Subscribe, SubscribeFilter};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS};
 use banyan_service::Service;
 use banyan_service::sinks::Secrets;
-use banyan_service::sources::Definition;
+use banyan_service::sources::SourceDefinition;
 use tokio::time::timeout;
 
 use crate::connection::Permitted;
-use crate::link::circles::{self, Use};
+use crate::link::loop_detection::{self, LinkTopics};
 use crate::link::{Endpoint, Incoming, Session, SessionKind, client_id_of, explained};
 use crate::supervisor::supervise;
 
@@ -59,7 +59,7 @@ pub fn random_client_id(service: &Service) -> String {
 pub struct Upstream {
     service: Service,
     endpoint: Endpoint,
-    own: Use,
+    own: LinkTopics,
     filters: Vec<String>,
 }
 
@@ -70,7 +70,7 @@ impl Upstream {
         service: &Service,
         permitted: &Permitted,
         name: &str,
-        definition: &Definition,
+        definition: &SourceDefinition,
         secrets: Secrets,
     ) -> Result<Self, String> {
         let settings = &definition.settings;
@@ -99,19 +99,19 @@ impl Upstream {
         let upstream = Self {
             service: service.clone(),
             endpoint,
-            own: Use {
+            own: LinkTopics {
                 name: name.to_owned(),
                 broker: url,
-                filters: circles::plain_filters(&settings.filters),
+                filters: loop_detection::plain_filters(&settings.filters),
                 is_v3: settings.mqtt.version == Some(MqttVersion::V3),
             },
             filters: settings.filters.clone(),
         };
-        upstream.refuse_returns().map(|()| upstream)
+        upstream.refuse_loops().map(|()| upstream)
     }
 
-    fn refuse_returns(&self) -> Result<(), String> {
-        circles::publishers(&self.service).try_for_each(|sink| circles::refuse_returns(&sink, &self.own))
+    fn refuse_loops(&self) -> Result<(), String> {
+        loop_detection::publishers(&self.service).try_for_each(|sink| loop_detection::refuse_loops(&sink, &self.own))
     }
 
     async fn connect(&mut self) -> Result<Session, String> {
@@ -160,7 +160,7 @@ impl Upstream {
         let trial = async {
             let mut session = self.connect().await?;
             let is_new = !session.ack.session_present;
-            let mut result = self.refuse_returns();
+            let mut result = self.refuse_loops();
             if is_new && result.is_ok() {
                 result = self.try_subscribing(&mut session).await;
             }

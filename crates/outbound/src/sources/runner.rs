@@ -18,14 +18,14 @@ use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_security::Access;
 use banyan_service::sinks::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
-use banyan_service::sources::{Definition, PUBLISHER_PREFIX, Report, command};
+use banyan_service::sources::{PUBLISHER_PREFIX, SourceDefinition, SourceReport, command};
 use banyan_service::{Consistency, Service};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Upstream;
 use super::convert::{Converted, Converter, dropped};
 use crate::connection::Permitted;
-use crate::link::circles::plain_filters;
+use crate::link::loop_detection::plain_filters;
 use crate::link::{Incoming, Session};
 
 /// Waits after errors. They stay short, because the queue at the other broker is often short too.
@@ -46,12 +46,12 @@ pub(super) async fn run(
     source: SourceJob,
 ) {
     // Every node shows the error of unreadable settings.
-    let Ok(definition) = Definition::of(&source) else {
+    let Ok(definition) = SourceDefinition::of(&source) else {
         return;
     };
     tracing::info!(source = name, "source started");
-    let report = Report::of(&source, &definition);
-    let mut runner = Runner {
+    let report = SourceReport::of(&source, &definition);
+    let mut runner = SourceRunner {
         service,
         permitted,
         record_bytes_max,
@@ -70,16 +70,16 @@ pub(super) async fn run(
     }
 }
 
-struct Runner {
+struct SourceRunner {
     service: Service,
     permitted: Permitted,
     record_bytes_max: usize,
     name: String,
     source: SourceJob,
-    definition: Definition,
-    report: Report,
+    definition: SourceDefinition,
+    report: SourceReport,
     /// The report that this runner has stored last, and when.
-    stored: Option<(Report, Instant)>,
+    stored: Option<(SourceReport, Instant)>,
     /// Whether this runner has seen that the session has its subscriptions. A CONNECT without an answer may have replaced the session.
     is_subscribed: bool,
     backoff: Backoff,
@@ -88,7 +88,7 @@ struct Runner {
 
 /// The messages of one round.
 #[derive(Default)]
-struct Batch {
+struct ReceivedBatch {
     messages: Vec<(Operation, Option<MessagePosition>)>,
     /// For each PUBLISH of QoS 1: the number of `messages` up to it, and its packet identifier.
     acks: Vec<(usize, u16)>,
@@ -97,7 +97,7 @@ struct Batch {
     is_urgent: bool,
 }
 
-impl Runner {
+impl SourceRunner {
     /// Connects, and receives until something fails.
     async fn serve(&mut self) -> Result<std::convert::Infallible> {
         let mut upstream = self.upstream().await?;
@@ -172,7 +172,7 @@ impl Runner {
         if !session.ack.session_present && !std::mem::take(&mut self.report.filters).is_empty() {
             self.note_gap("the broker has lost the session, with the messages that waited in it".to_owned());
         }
-        upstream.refuse_returns()?;
+        upstream.refuse_loops()?;
         let former = Vec::from_iter(
             self.report
                 .filters
@@ -196,8 +196,13 @@ impl Runner {
         Ok(())
     }
 
-    fn take_batch(&mut self, upstream: &Upstream, session: &mut Session, converter: &Converter<'_>) -> Result<Batch> {
-        let mut batch = Batch::default();
+    fn take_batch(
+        &mut self,
+        upstream: &Upstream,
+        session: &mut Session,
+        converter: &Converter<'_>,
+    ) -> Result<ReceivedBatch> {
+        let mut batch = ReceivedBatch::default();
         while batch.messages.len() < BATCH_ITEMS_MAX && batch.bytes < BATCH_BYTES_MAX {
             let (converted, packet_id) = match session.take()? {
                 None => break,
@@ -251,7 +256,7 @@ impl Runner {
     }
 
     /// Commits `batch`, and queues the acknowledgements. Those before a refused message are sent at once.
-    async fn commit(&mut self, batch: Batch, session: &mut Session) -> Result<()> {
+    async fn commit(&mut self, batch: ReceivedBatch, session: &mut Session) -> Result<()> {
         if batch.is_urgent
             || self
                 .stored

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::place::ItemKey;
+use super::item::ItemKey;
 
 /// Full batches that must succeed before a size that has failed is tried again.
 const PATIENCE_MIN: u32 = 4;

@@ -6,20 +6,22 @@
 //! |---|---|
 //! | `stored` | the settings and the progress in its row |
 //! | `secrets` | its credential, and the values of its headers |
-//! | `place` | items, their order, and where a sink continues |
-//! | `source` | reads the next items |
+//! | `item` | items, and their order |
+//! | `offset` | where a sink continues |
+//! | `reader` | reads the next items |
 //! | `batch_size` | the number of items that a target takes at a time |
 //! | `reporter` | stores the progress |
-//! | [`letters`] | finds its dead letters, and those of groups |
+//! | [`dead_letters`] | finds its dead letters, and those of groups |
 //! | `observe` | waiting items, metrics and alarms |
 
 mod batch_size;
-pub mod letters;
+pub mod dead_letters;
+mod item;
 mod observe;
-mod place;
+mod offset;
+mod reader;
 mod reporter;
 mod secrets;
-mod source;
 mod stored;
 
 use std::collections::BTreeMap;
@@ -34,12 +36,13 @@ use banyan_core::topic::TopicFilter;
 use parking_lot::Mutex;
 
 pub use self::batch_size::{Attempt, BatchSize};
-pub use self::place::{Content, Item, ItemKey, Place};
+pub use self::item::{Content, Item, ItemKey};
+pub use self::offset::SinkOffset;
+pub use self::reader::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Batch, ItemReader};
 pub use self::reporter::Reporter;
 pub use self::secrets::Secrets;
-pub use self::source::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Batch, Source};
 pub(crate) use self::stored::counts_of;
-pub use self::stored::{Definition, Passed, Report, TableMark};
+pub use self::stored::{Passed, SinkDefinition, SinkReport, TableMark};
 use crate::layers::Layers;
 
 /// Interval at which a changed report is stored.
@@ -91,14 +94,14 @@ impl Sinks {
 
     /// The items of `sink` that are in the log.
     #[must_use]
-    pub fn source(&self, name: &str, sink: &Sink, settings: &SinkSettings) -> Source {
+    pub fn reader(&self, name: &str, sink: &Sink, settings: &SinkSettings) -> ItemReader {
         // They were checked when they were set.
         let present = settings.filters.iter().filter_map(|text| TopicFilter::parse(text).ok());
         let mut filters = Vec::from_iter(present.chain(sink.input.holders().map(|(filter, _)| filter.clone())));
         filters.sort();
         filters.dedup();
         let watches = self.layers.broker.watches();
-        Source {
+        ItemReader {
             name: name.to_owned(),
             watch: match settings.mode {
                 SinkMode::Messages => watches.watch_messages(&filters),
@@ -121,7 +124,7 @@ impl Sinks {
 
     /// The report of a sink that this node begins to run.
     #[must_use]
-    pub fn reporter(&self, name: &str, sink: &Sink, definition: &Definition) -> Reporter {
+    pub fn reporter(&self, name: &str, sink: &Sink, definition: &SinkDefinition) -> Reporter {
         Reporter::new(&self.layers, name, sink, definition)
     }
 }

@@ -15,8 +15,9 @@ use banyan_runtime::blocking;
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::{counter, gauge};
 
-use super::letters::{self, LETTERS_MAX};
-use super::place::{ItemKey, Place};
+use super::dead_letters::{self, DEAD_LETTERS_MAX};
+use super::item::ItemKey;
+use super::offset::SinkOffset;
 use super::stored::describe;
 use super::{BATCH_ITEMS_MAX, Batch, Sinks};
 use crate::counts::summary;
@@ -43,17 +44,17 @@ const SINK_CAUSES: [DropCause; 5] = [
 ];
 
 /// A sink as the API shows it, also with a gap that its node has not seen.
-fn describe_in(snapshot: &StateSnapshot, name: &str, sink: &Sink) -> (api::Sink, Place) {
-    let (mut described, place) = describe(name, sink);
+fn describe_in(snapshot: &StateSnapshot, name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
+    let (mut described, offset) = describe(name, sink);
     let dropped = snapshot.dropped_of(&sink.input).map(|mark| ItemKey::new(0, mark));
     // A sink that runs may have sent them since its report.
     if let Some(dropped) =
-        dropped.filter(|dropped| *dropped > place.read && described.progress.state != JobState::Running)
+        dropped.filter(|dropped| *dropped > offset.read && described.progress.state != JobState::Running)
     {
-        let gap = place.whole.gap_through(dropped, GapReason::Retention);
+        let gap = offset.whole.gap_through(dropped, GapReason::Retention);
         described.progress.gap = Some(gap.with(described.progress.gap));
     }
-    (described, place)
+    (described, offset)
 }
 
 /// The messages of `batch` that retention has not counted as dropped. Others may still be stored for another filter.
@@ -83,15 +84,15 @@ impl Sinks {
         ages: &Ages,
     ) -> Result<Vec<api::Sink>, StoreError> {
         let mut sinks = self.with_waiting(snapshot, only, ages)?;
-        let count_max = LETTERS_MAX / sinks.len().max(1);
+        let count_max = DEAD_LETTERS_MAX / sinks.len().max(1);
         for sink in &mut sinks {
             sink.stored_letters =
-                letters::find(snapshot, &LetterOwner::Sink(sink.name.clone()), u64::MAX, count_max)?.len() as u64;
+                dead_letters::find(snapshot, &LetterOwner::Sink(sink.name.clone()), u64::MAX, count_max)?.len() as u64;
         }
         Ok(sinks)
     }
 
-    /// The same without their dead letters.
+    /// The sinks as [`describe`](Self::describe) returns them, without the counts of their dead letters.
     fn with_waiting(
         &self,
         snapshot: &StateSnapshot,
@@ -106,21 +107,21 @@ impl Sinks {
         );
         let batches = COUNTED_BATCHES.div_ceil(sinks.len().max(1));
         let of_sink = |(name, sink): (&String, &Sink)| {
-            let (mut described, mut place) = describe_in(snapshot, name, sink);
-            let (source, mut oldest_at) = (self.source(name, sink, &described.settings), None);
+            let (mut described, mut offset) = describe_in(snapshot, name, sink);
+            let (reader, mut oldest_at) = (self.reader(name, sink, &described.settings), None);
             for _ in 0..batches {
-                let batch = source.read(snapshot, place, BATCH_ITEMS_MAX, ages.now_us, ages)?;
+                let batch = reader.read(snapshot, offset, BATCH_ITEMS_MAX, ages.now_us, ages)?;
                 described.waiting += match described.settings.mode {
                     SinkMode::Messages => waiting_count(snapshot, name, sink, &batch)?,
                     SinkMode::State => batch.items.len() as u64,
                 };
-                (place, described.waiting_is_partial) = (batch.next, batch.has_more);
+                (offset, described.waiting_is_partial) = (batch.next, batch.has_more);
                 oldest_at = oldest_at.or(batch.oldest_at_us);
                 if !batch.has_more {
                     break;
                 }
             }
-            described.letters_topic = letters::subtree_of_sink(snapshot, name);
+            described.letters_topic = dead_letters::subtree_of_sink(snapshot, name);
             let progress = &mut described.progress;
             progress.oldest_at = oldest_at.or(progress.oldest_at.filter(|_| described.waiting_is_partial));
             let oldest_s = progress.oldest_s(ages.now_us);

@@ -13,7 +13,7 @@ use banyan_runtime::blocking;
 use banyan_security::Access;
 use parking_lot::Mutex;
 
-use super::{Definition, Report, command};
+use super::{SinkDefinition, SinkReport, command};
 use crate::layers::Layers;
 use crate::writer::Writer;
 
@@ -33,22 +33,22 @@ pub struct Reporter {
 
 #[derive(Clone)]
 struct Current {
-    report: Report,
+    report: SinkReport,
     /// The messages that the report has passed since the last [`Reporter::store`].
     passed: Vec<MessagePosition>,
 }
 
 #[derive(Default)]
 struct Stored {
-    report: Option<Report>,
+    report: Option<SinkReport>,
     /// The passed messages after the stored cursor, all of which still waited when retention had dropped `lost_count`.
     unreleased: Vec<MessagePosition>,
     lost_count: u64,
 }
 
 impl Reporter {
-    pub(super) fn new(layers: &Layers, name: &str, sink: &Sink, definition: &Definition) -> Self {
-        let (report, passed) = (Report::of(sink, definition), Vec::new());
+    pub(super) fn new(layers: &Layers, name: &str, sink: &Sink, definition: &SinkDefinition) -> Self {
+        let (report, passed) = (SinkReport::of(sink, definition), Vec::new());
         Self {
             layers: layers.clone(),
             writer: Writer::new(layers),
@@ -60,12 +60,12 @@ impl Reporter {
     }
 
     /// Reads or changes the report.
-    pub fn with<R>(&self, change: impl FnOnce(&mut Report) -> R) -> R {
+    pub fn with<R>(&self, change: impl FnOnce(&mut SinkReport) -> R) -> R {
         change(&mut self.current.lock().report)
     }
 
     /// Changes the report so that it passes the messages at `positions`.
-    pub fn pass(&self, positions: impl IntoIterator<Item = MessagePosition>, change: impl FnOnce(&mut Report)) {
+    pub fn pass(&self, positions: impl IntoIterator<Item = MessagePosition>, change: impl FnOnce(&mut SinkReport)) {
         let current = &mut *self.current.lock();
         if !self.sink.input.filters.is_empty() {
             current.passed.extend(positions);
@@ -80,7 +80,7 @@ impl Reporter {
 
     /// Changes the report so that it passes a message, and stores it together with the dead letter of that message. Until that has
     /// succeeded, no other report is stored.
-    pub async fn give_up(&self, give_up: GiveUp, change: impl FnOnce(&mut Report)) {
+    pub async fn give_up(&self, give_up: GiveUp, change: impl FnOnce(&mut SinkReport)) {
         let stored = &mut *self.stored.lock().await;
         self.pass([give_up.position], change);
         while !self.propose(stored, Some(give_up.clone())).await {
@@ -122,7 +122,7 @@ impl Reporter {
         );
         change.give_up = give_up;
         if !self.sink.input.filters.is_empty() {
-            change.hold.cursor = report.place.cursor(self.layers.replica.feature_level());
+            change.hold.cursor = report.offset.cursor(self.layers.replica.feature_level());
         }
         change.seen_lost = (is_checked && !stored.unreleased.is_empty()).then_some(stored.lost_count);
         let seen_lost = change.seen_lost;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Definition;
+use super::SinkDefinition;
 
 /// Shorter values of headers are not hidden in errors, where they would match other text.
 const HIDDEN_BYTES_MIN: usize = 8;
@@ -13,7 +13,7 @@ const HIDDEN_BYTES_MIN: usize = 8;
 /// The secret of a sink's row: JSON if its definition names headers or a client certificate, and otherwise the credential alone.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Secrets {
-    /// Of the kind [`Definition::credential`].
+    /// The credential, of the kind [`SinkDefinition::credential`].
     pub credential: Option<String>,
     /// The values of a webhook's headers, by their names.
     pub headers: BTreeMap<String, String>,
@@ -25,7 +25,7 @@ pub struct Secrets {
 impl Secrets {
     /// Reads the secret that is `stored` with `definition`.
     #[must_use]
-    pub fn decode(stored: Option<&[u8]>, definition: &Definition) -> Self {
+    pub fn decode(stored: Option<&[u8]>, definition: &SinkDefinition) -> Self {
         match definition.settings.headers.is_empty() && !definition.has_certificate() {
             true => Self {
                 credential: stored.map(|text| String::from_utf8_lossy(text).into_owned()),
@@ -44,15 +44,15 @@ impl Secrets {
         }
     }
 
-    /// Whether these are all that `definition` names. After a restore they are not.
+    /// Whether these secrets are all that `definition` names. After a restore they are not.
     #[must_use]
-    pub fn are_complete(&self, definition: &Definition) -> bool {
+    pub fn are_complete(&self, definition: &SinkDefinition) -> bool {
         (definition.credential.is_none() || self.credential.is_some())
             && definition.has_certificate() == self.key.is_some()
             && definition.settings.headers.keys().eq(self.headers.keys())
     }
 
-    /// Removes them from `text`, which may quote a request.
+    /// Removes the secrets from `text`, which may quote a request.
     #[must_use]
     pub fn hide_in(&self, text: String) -> String {
         // A server may quote the token of `Bearer TOKEN` alone.

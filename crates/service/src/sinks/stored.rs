@@ -10,19 +10,20 @@ use serde::{Deserialize, Serialize};
 
 use super::BATCH_ITEMS_MAX;
 use super::batch_size::BatchSize;
-use super::place::{ItemKey, Place};
+use super::item::ItemKey;
+use super::offset::SinkOffset;
 use crate::counts::counts;
 
 /// [`Sink::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Definition {
-    /// Without credentials.
+pub struct SinkDefinition {
+    /// The settings, without credentials.
     pub settings: SinkSettings,
-    /// Random. A table recognises the sink by it, also after a restore, and tells it from one of the same name in another cluster.
+    /// A random identifier. A table recognises the sink by it, also after a restore, and tells it from one of the same name in another cluster.
     pub id: String,
-    /// The kind of its secret.
+    /// The kind of the sink's secret.
     pub credential: Option<SinkCredential>,
-    /// How often an operator has told it to run, which acknowledges its gap.
+    /// How often an operator has requested the sink to run, which acknowledges its gap.
     pub runs: u64,
     /// The cursor of the item that an operator has given up.
     pub skip: Option<String>,
@@ -30,16 +31,17 @@ pub struct Definition {
 
 /// [`Sink::report`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report {
-    /// The revision of the sink that it is about.
+pub struct SinkReport {
+    /// The revision of the sink that the report is about.
     revision: u64,
-    /// [`Definition::runs`] at that revision.
+    /// [`SinkDefinition::runs`] at that revision.
     runs: u64,
-    /// What operators see.
+    /// The progress that the API shows.
     pub progress: SinkProgress,
     /// Where the sink continues.
-    pub place: Place,
-    /// The messages up to that place.
+    #[serde(rename = "place")]
+    pub offset: SinkOffset,
+    /// The messages up to that offset.
     #[serde(default)]
     pub passed: Passed,
     /// The size of the next batch.
@@ -55,10 +57,10 @@ pub struct Report {
     /// The number of failed requests with the first item, and the last error, for its dead letter.
     #[serde(default)]
     pub last_failure: (u32, String),
-    /// In the mode `state`: the table at `place`.
+    /// In the mode `state`: the table at `offset`.
     #[serde(default)]
     pub table: Option<TableMark>,
-    /// For a table: the log time by which the events after `place` count as expired, microseconds. It is stored before it is used, so a
+    /// For a table: the log time by which the events after `offset` count as expired, microseconds. It is stored before it is used, so a
     /// successor finds the same events in a batch that the table has already.
     #[serde(default)]
     pub expiry_time_us: u64,
@@ -72,7 +74,7 @@ pub struct Report {
 pub struct TableMark {
     /// The sum of the numbers of its files. A new table and `TRUNCATE` change it, and so do `VACUUM FULL` and `CLUSTER`.
     pub files: i64,
-    /// Whether it has any row.
+    /// Whether the table has any row.
     pub has_rows: bool,
 }
 
@@ -89,7 +91,7 @@ pub struct Passed {
     pub rescued: u64,
 }
 
-impl Definition {
+impl SinkDefinition {
     /// # Errors
     /// This version cannot read it; the text is for operators. Such a sink must not run.
     pub fn of(sink: &Sink) -> Result<Self, String> {
@@ -97,7 +99,7 @@ impl Definition {
             .map_err(|error| format!("the stored settings are unreadable ({error}); upgrade all nodes"))
     }
 
-    /// Whether it shows a client certificate to a broker.
+    /// Whether the sink presents a client certificate to a broker.
     #[must_use]
     pub fn has_certificate(&self) -> bool {
         self.settings
@@ -123,10 +125,10 @@ impl Definition {
     }
 }
 
-impl Report {
+impl SinkReport {
     /// The last report, without the parts that a later change of the sink has outdated.
     #[must_use]
-    pub fn of(sink: &Sink, definition: &Definition) -> Self {
+    pub fn of(sink: &Sink, definition: &SinkDefinition) -> Self {
         let mut report: Self = serde_json::from_slice(&sink.report).unwrap_or_default();
         let progress = &mut report.progress;
         if std::mem::replace(&mut report.revision, sink.revision) != sink.revision {
@@ -144,7 +146,7 @@ impl Report {
             progress.gap = None;
         }
         if !sink.input.filters.is_empty() {
-            report.place.begin_after(sink.input.cursor);
+            report.offset.begin_after(sink.input.cursor);
         }
         report
     }
@@ -168,18 +170,18 @@ impl Report {
     }
 }
 
-/// A sink as the API shows it, without its waiting items, and its place.
-pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, Place) {
-    let definition = Definition::of(sink);
+/// A sink as the API shows it, without its waiting items, and its offset.
+pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
+    let definition = SinkDefinition::of(sink);
     let error = definition.as_ref().err().cloned();
     let definition = definition.unwrap_or_default();
-    let report = Report::of(sink, &definition);
+    let report = SinkReport::of(sink, &definition);
     let (counts, next_batch_items) = (
         report.counts(sink),
         report.size.items(definition.batch_items_max()) as u64,
     );
-    let Report {
-        mut progress, place, ..
+    let SinkReport {
+        mut progress, offset, ..
     } = report;
     progress.error = error.or(progress.error);
     let described = api::Sink {
@@ -195,10 +197,10 @@ pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, Place) {
         next_batch_items,
         ..api::Sink::default()
     };
-    (described, place)
+    (described, offset)
 }
 
 /// The fates of the messages of `sink`.
 pub(crate) fn counts_of(sink: &Sink) -> Counts {
-    Report::of(sink, &Definition::of(sink).unwrap_or_default()).counts(sink)
+    SinkReport::of(sink, &SinkDefinition::of(sink).unwrap_or_default()).counts(sink)
 }

@@ -20,7 +20,7 @@
 //! | `couch`, `sync` | databases over the CouchDB protocol; their settings, conflicts and jobs |
 //! | `sinks` | webhooks, tables and brokers that receive messages |
 //! | `sources`, `links` | subscriptions at other brokers; the checks that they share with sinks |
-//! | `letters` | dead letters of sinks and groups |
+//! | `dead_letters` | dead letters of sinks and groups |
 //! | `security` | users, roles and tokens |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
@@ -36,12 +36,12 @@ mod connection;
 mod console;
 mod cors;
 mod couch;
+mod dead_letters;
 mod extract;
 mod fallback;
 mod feeds;
 mod history;
 mod layers;
-mod letters;
 mod links;
 mod openapi;
 mod respond;

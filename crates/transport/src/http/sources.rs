@@ -17,7 +17,7 @@ use banyan_outbound::sources::{Upstream, random_client_id};
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
 use banyan_service::sinks::Secrets;
-use banyan_service::sources::{Definition, command, describe};
+use banyan_service::sources::{SourceDefinition, command, describe};
 
 use crate::http::access::Caller;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
@@ -58,7 +58,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let snapshot = latest(&http).await?;
     let source = snapshot.definitions().sources.get(name);
     let former = source.map(|source| stored(&snapshot, name, source)).transpose()?;
-    let session = |definition: &Definition| (definition.settings.from.clone(), definition.client_id.clone());
+    let session = |definition: &SourceDefinition| (definition.settings.from.clone(), definition.client_id.clone());
     let former_session = former.as_ref().map(|(definition, _)| session(definition));
     let (definition, secrets) = combine(&http, settings, former)?;
     let upstream = Upstream::new(
@@ -154,8 +154,8 @@ async fn restart(http: &Caller, target: &RequestTarget, is_paused: bool) -> Answ
 fn combine(
     http: &Caller,
     mut settings: SourceSettings,
-    former: Option<(Definition, Secrets)>,
-) -> Result<(Definition, Secrets), Failure> {
+    former: Option<(SourceDefinition, Secrets)>,
+) -> Result<(SourceDefinition, Secrets), Failure> {
     if !(1..=SINK_FILTERS_MAX).contains(&settings.filters.len()) {
         return Err(Failure::body(format!("filters: write 1 to {SINK_FILTERS_MAX}.")));
     }
@@ -178,7 +178,7 @@ fn combine(
     };
     let key = take_key(&mut settings.mqtt, Some(&former.settings.mqtt), stored.key)?;
     let random_id = Some(former.client_id).filter(|id| !id.is_empty() && former.settings.mqtt.client_id.is_none());
-    let definition = Definition {
+    let definition = SourceDefinition {
         client_id: settings
             .mqtt
             .client_id
@@ -199,8 +199,8 @@ fn combine(
     ))
 }
 
-fn stored(snapshot: &StateSnapshot, name: &str, source: &SourceJob) -> Result<(Definition, Secrets), Failure> {
-    let definition = Definition::of(source).map_err(|error| Failure::unavailable(&error))?;
+fn stored(snapshot: &StateSnapshot, name: &str, source: &SourceJob) -> Result<(SourceDefinition, Secrets), Failure> {
+    let definition = SourceDefinition::of(source).map_err(|error| Failure::unavailable(&error))?;
     let secret = blocking::read(true, || snapshot.source_secret(name));
     let secret = secret.map_err(|error| Failure::unavailable(&error.to_string()))?;
     Ok((

@@ -190,7 +190,7 @@ fn a_full_quota_stops_either_link_without_a_loss() {
 }
 
 #[test]
-fn mistakes_and_circles_are_refused() {
+fn mistakes_and_loops_are_refused() {
     let (here, there) = (Node::start(), Node::start());
     let (own, other) = (url(&here), url(&there));
     for (line, advice) in [

@@ -83,7 +83,7 @@ fn a_repetition_has_no_second_effect_and_values_keep_their_time() {
 }
 
 #[test]
-fn the_same_topics_in_both_directions_do_not_circle() {
+fn the_same_topics_in_both_directions_do_not_loop() {
     let (site, centre) = (Node::start(), Node::start());
     ok(&site, &format!("sink add out t/# --to {}", url(&centre)));
     ok(&site, &format!("source add in t/# --from {}", url(&centre)));

@@ -21,7 +21,7 @@ mod url;
 
 use banyan_api::sink::SinkMode;
 use banyan_service::Service;
-use banyan_service::sinks::{Content, Definition, Item, ItemKey, TableMark};
+use banyan_service::sinks::{Content, Item, ItemKey, SinkDefinition, TableMark};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row};
@@ -58,7 +58,7 @@ impl Table {
         service: &Service,
         permitted: &Permitted,
         name: &str,
-        definition: &Definition,
+        definition: &SinkDefinition,
         password: Option<&str>,
     ) -> Result<Self, String> {
         let settings = &definition.settings;

@@ -15,7 +15,7 @@ use banyan_security::Access;
 use banyan_service::counts::counts;
 use banyan_service::groups::Ages;
 use banyan_service::sessions::{GroupLag, group_lags, message_at};
-use banyan_service::sinks::letters::{self, LETTERS_MAX};
+use banyan_service::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
 use bytes::Bytes;
 
 use super::{policies, selection};
@@ -85,8 +85,8 @@ pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
             policy: policy.map(policies::render),
             scoped_policies: scoped.into_iter().map(policies::render_scoped).collect(),
             dead_letters: policy.cloned().unwrap_or_default().dead_letters_of(&name),
-            stored_letters: letters::find(snapshot, &LetterOwner::Group(name.clone()), u64::MAX, LETTERS_MAX)?.len()
-                as u64,
+            stored_letters: dead_letters::find(snapshot, &LetterOwner::Group(name.clone()), u64::MAX, DEAD_LETTERS_MAX)?
+                .len() as u64,
             items: renderer.groups(snapshot, &groups)?,
         };
         Ok(Json(named).into_response())

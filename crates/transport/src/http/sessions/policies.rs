@@ -18,10 +18,10 @@ use banyan_service::Consistency;
 use banyan_service::groups::reach;
 
 use crate::http::access::Caller;
+use crate::http::dead_letters;
 use crate::http::extract::consistency;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{NameRule, RequestTarget};
-use crate::http::letters;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
 use crate::request::require_level;
@@ -162,7 +162,7 @@ pub(crate) async fn retry(http: Caller, target: RequestTarget) -> Answer {
     if snapshot.policies_named(&name).next().is_none() && snapshot.groups_named(&name).next().is_none() {
         return Err(not_found());
     }
-    letters::retry(&http, &target, &snapshot, LetterOwner::Group(name)).await
+    dead_letters::retry(&http, &target, &snapshot, LetterOwner::Group(name)).await
 }
 
 fn dead_letter_topic(policy: &GroupPolicy, name: &str, position: MessagePosition) -> Result<TopicName, Failure> {

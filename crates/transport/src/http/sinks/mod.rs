@@ -15,13 +15,13 @@ use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::Consistency;
-use banyan_service::sinks::{Definition, Report, command};
+use banyan_service::sinks::{SinkDefinition, SinkReport, command};
 
 use self::settings::Proposal;
 use crate::http::access::Caller;
+use crate::http::dead_letters;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::extract::{body, consistency};
-use crate::http::letters;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::require_level;
 
@@ -95,7 +95,7 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
         .get("cursor")
         .ok_or_else(|| Failure::parameter("cursor", "write that of the item that the sink shows as failing."))?;
     restart(&http, &target, false, |sink, definition| {
-        let progress = Report::of(sink, definition).progress;
+        let progress = SinkReport::of(sink, definition).progress;
         let item = progress
             .failing
             .or(progress.refused)
@@ -111,7 +111,7 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
 pub(crate) async fn retry(http: Caller, target: RequestTarget) -> Answer {
     let (name, snapshot) = (target.name(&JOB_NAME)?, latest(&http).await?);
     find(&snapshot, &name)?;
-    letters::retry(&http, &target, &snapshot, LetterOwner::Sink(name)).await
+    dead_letters::retry(&http, &target, &snapshot, LetterOwner::Sink(name)).await
 }
 
 /// Stores a changed definition, at which the node of the sink starts it again.
@@ -119,11 +119,11 @@ async fn restart(
     http: &Caller,
     target: &RequestTarget,
     starts_over: bool,
-    change: impl FnOnce(&Sink, &mut Definition) -> Result<(), Failure>,
+    change: impl FnOnce(&Sink, &mut SinkDefinition) -> Result<(), Failure>,
 ) -> Answer {
     let (name, snapshot) = (&target.name(&JOB_NAME)?, latest(http).await?);
     let sink = find(&snapshot, name)?;
-    let mut definition = Definition::of(sink).map_err(refused)?;
+    let mut definition = SinkDefinition::of(sink).map_err(refused)?;
     // A restore pauses a sink without changing its definition.
     definition.settings.paused = sink.is_paused;
     // Otherwise the sink may have yet to skip its item. It never returns to one that it has passed.

@@ -11,7 +11,7 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_outbound::sinks::{PostgresUrl, Target};
 use banyan_runtime::blocking;
-use banyan_service::sinks::{BATCH_ITEMS_MAX, Definition, Secrets};
+use banyan_service::sinks::{BATCH_ITEMS_MAX, Secrets, SinkDefinition};
 
 use super::{refused, too_many};
 use crate::http::access::Caller;
@@ -41,12 +41,12 @@ impl Proposal {
         check_options(http, name, &settings)?;
         let (sink, need) = (snapshot.sinks().get(name), need_of(&settings));
         let former = match sink {
-            Some(sink) => Definition::of(sink).map_err(refused)?,
+            Some(sink) => SinkDefinition::of(sink).map_err(refused)?,
             None if snapshot.sinks().len() >= SINKS_MAX => return Err(too_many()),
-            None => Definition {
+            None => SinkDefinition {
                 settings: settings.clone(),
                 id: format!("{:016x}{:016x}", http.service.random(), http.service.random()),
-                ..Definition::default()
+                ..SinkDefinition::default()
             },
         };
         if former.settings.mode != settings.mode {
@@ -69,7 +69,7 @@ impl Proposal {
             )
         };
         let starts_over = is_state && selection(&former.settings) != selection(&settings);
-        let definition = Definition {
+        let definition = SinkDefinition {
             settings,
             credential,
             skip: None,
@@ -186,7 +186,7 @@ fn filters_of(http: &Caller, settings: &SinkSettings) -> Result<Vec<TopicFilter>
 /// Removes the secrets from `settings`. Those that it omits are `stored` with the `former` definition.
 fn take_secrets(
     settings: &mut SinkSettings,
-    former: &Definition,
+    former: &SinkDefinition,
     mut stored: Secrets,
 ) -> Result<(Option<SinkCredential>, Secrets), Failure> {
     // A secret never goes to another server than the one it was given for.

@@ -12,8 +12,8 @@ use banyan_core::security::{Bounds, Tenancy};
 use banyan_core::state::{Outcome, StepResult};
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::TopicFilter;
-use banyan_service::sinks::Definition;
-use banyan_service::sources;
+use banyan_service::sinks::SinkDefinition;
+use banyan_service::sources::SourceDefinition;
 
 use super::End;
 
@@ -231,7 +231,7 @@ fn of_sink(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
             starts_over,
             ..
         } => {
-            let Definition { settings, skip, .. } = serde_json::from_slice(definition).unwrap_or_default();
+            let SinkDefinition { settings, skip, .. } = serde_json::from_slice(definition).unwrap_or_default();
             format!(
                 "sink {name} set: filters {}, to {}, table {}, skip_refused {}, paused {}, from_start {starts_over}, skip {}",
                 list(&settings.filters),
@@ -250,7 +250,7 @@ fn of_sink(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
 fn of_source(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
     Some(match change {
         JobChange::Put { definition, .. } => {
-            let sources::Definition { settings, .. } = serde_json::from_slice(definition).unwrap_or_default();
+            let SourceDefinition { settings, .. } = serde_json::from_slice(definition).unwrap_or_default();
             format!(
                 "source {name} set: filters {}, from {}, strip {}, prefix {}, paused {}",
                 list(&settings.filters),

@@ -1,4 +1,4 @@
-//! Reads the next items of a sink from a snapshot. A read changes nothing, so after a failure the sink reads again from the same place.
+//! Reads the next items of a sink from a snapshot. A read changes nothing, so after a failure the sink reads again from the same offset.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use banyan_core::state::{ByTopic, Change, ChangeKind, ChangeScan, StateSnapshot,
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
 
-use super::place::{Content, Item, ItemKey, Place};
+use super::item::{Content, Item, ItemKey};
+use super::offset::SinkOffset;
 use crate::groups::Ages;
 
 /// Most items of a batch.
@@ -28,20 +29,20 @@ const CHUNKS_MAX: usize = 64;
 /// Messages are read by topic if few rows match.
 const MESSAGES_BY_TOPIC: ByTopic = ByTopic::Sparse(16);
 
-/// The items after a place.
+/// The items after an offset.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// By their keys.
+    /// The items, ordered by their keys.
     pub items: Vec<Item>,
-    /// The place once the target has confirmed them.
-    pub next: Place,
+    /// The offset once the target has confirmed them.
+    pub next: SinkOffset,
     /// Whether the snapshot may have further items.
     pub has_more: bool,
     /// Messages that retention has dropped, in this batch or ahead of it.
     pub gap: Option<SinkGap>,
     /// The positions of the events before `next` that are not sent, because they have expired.
     pub expired: Vec<MessagePosition>,
-    /// Since when its first message waits, microseconds of log time.
+    /// Since when the first message waits, microseconds of log time.
     pub oldest_at_us: Option<u64>,
     bytes: usize,
     items_max: usize,
@@ -52,43 +53,43 @@ pub struct Batch {
 type Chunk = (Vec<WaitingRow>, Option<MessagePosition>);
 
 /// Reads the items of one sink.
-pub struct Source {
+pub struct ItemReader {
     pub(super) name: String,
-    /// Including the former ones whose messages wait.
+    /// The filters of the sink, including the former ones whose messages wait.
     pub(super) filters: Vec<TopicFilter>,
     pub(super) mode: SinkMode,
-    /// Earlier passes are void.
+    /// The revision before which all passes are void.
     pub(super) first_pass: u64,
-    /// Has the positions of recent matches, so that a sink that keeps up reads no others.
+    /// The positions of recent matches, so that a sink that keeps up reads no others.
     pub(super) watch: ChangeWatch,
 }
 
-impl Source {
-    /// Completes when there may be an item after `place`.
-    pub async fn wait(&self, place: &Place) {
-        self.watch.changed_after(place.read.position()).await;
+impl ItemReader {
+    /// Completes when there may be an item after `offset`.
+    pub async fn wait(&self, offset: &SinkOffset) {
+        self.watch.changed_after(offset.read.position()).await;
     }
 
-    /// Up to `items_max` items after `place`, without the events that have expired by `expiry_time_us`. Blocks.
+    /// Up to `items_max` items after `offset`, without the events that have expired by `expiry_time_us`. Blocks.
     ///
     /// # Errors
     /// The store could not be read.
     pub fn read(
         &self,
         snapshot: &StateSnapshot,
-        place: Place,
+        offset: SinkOffset,
         items_max: usize,
         expiry_time_us: u64,
         ages: &Ages,
     ) -> Result<Batch, StoreError> {
         let mut batch = Batch {
-            next: place,
+            next: offset,
             items_max,
             expiry_time_us,
             ..Batch::default()
         };
-        // The place may be that of a runner with a newer state. Older values must not become a part of its pass.
-        let is_reached = snapshot.revision >= place.read.pass.max(place.read.revision);
+        // The offset may be that of a runner with a newer state. Older values must not become a part of its pass.
+        let is_reached = snapshot.revision >= offset.read.pass.max(offset.read.revision);
         let Some(sink) = snapshot.sinks().get(&self.name).filter(|_| is_reached) else {
             return Ok(batch);
         };
@@ -98,7 +99,7 @@ impl Source {
             SinkMode::Messages => self.read_messages(snapshot, queue, &mut batch, ages)?,
             SinkMode::State => self.read_state(snapshot, queue, &mut batch, ages)?,
         }
-        batch.next.confirmed = batch.items.last().and_then(|item| item.key).unwrap_or(place.confirmed);
+        batch.next.confirmed = batch.items.last().and_then(|item| item.key).unwrap_or(offset.confirmed);
         Ok(batch)
     }
 
@@ -109,7 +110,7 @@ impl Source {
         batch: &mut Batch,
         ages: &Ages,
     ) -> Result<(), StoreError> {
-        // The sink has sent the messages up to its place, and its watch has excluded any after that.
+        // The sink has sent the messages up to its offset, and its watch has excluded any after that.
         let unread = batch.next.read;
         let mark = snapshot.dropped_of(queue).map(|mark| ItemKey::new(0, mark));
         batch.next.dropped = batch.next.dropped.or(mark.filter(|mark| *mark > unread));
@@ -140,7 +141,7 @@ impl Source {
         // A pass has sent no topic that was deleted before it began.
         let needs_deletions_after = read.position().max(MessagePosition::end_of(read.pass));
         if read.pass < self.first_pass || !snapshot.has_deletions_after(needs_deletions_after) {
-            batch.next = Place::at(ItemKey::new(snapshot.revision, MessagePosition::default()));
+            batch.next = SinkOffset::at(ItemKey::new(snapshot.revision, MessagePosition::default()));
             batch.push(batch.next.read, Content::Reset);
         }
         self.fill(snapshot, queue, batch, ages)?;

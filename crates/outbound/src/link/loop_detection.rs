@@ -1,10 +1,10 @@
-//! Keeps a message from returning to a broker that it has passed.
+//! Loop detection: keeps a message from returning to a broker that it has passed.
 //!
 //! | way | prevented by |
 //! |---|---|
 //! | in by a source, and out to the same broker | the publisher of the message, which names the source |
 //! | out by a sink, and in again, with MQTT 5 | a [`Marks`] of this cluster, also through further brokers |
-//! | the same with 3.1.1, which has no properties | [`refuse_returns`] |
+//! | the same with 3.1.1, which has no properties | [`refuse_loops`] |
 
 use banyan_api::link::MqttVersion;
 use banyan_api::url::BrokerUrl;
@@ -88,7 +88,7 @@ pub(crate) fn publishers_from(service: &Service, broker: &BrokerUrl) -> Vec<Stri
 }
 
 /// A link with the topics that it uses at its broker.
-pub(crate) struct Use {
+pub(crate) struct LinkTopics {
     pub(crate) name: String,
     pub(crate) broker: BrokerUrl,
     pub(crate) filters: Vec<TopicFilter>,
@@ -102,10 +102,10 @@ pub(crate) fn plain_filters(texts: &[String]) -> Vec<TopicFilter> {
 }
 
 /// The sources of this cluster.
-pub(crate) fn subscribers(service: &Service) -> impl Iterator<Item = Use> + use<> {
+pub(crate) fn subscribers(service: &Service) -> impl Iterator<Item = LinkTopics> + use<> {
     service.sources().all().into_iter().filter_map(|(name, source)| {
-        let settings = sources::Definition::of(&source).ok()?.settings;
-        Some(Use {
+        let settings = sources::SourceDefinition::of(&source).ok()?.settings;
+        Some(LinkTopics {
             name,
             broker: BrokerUrl::parse(&settings.from).ok()?,
             filters: plain_filters(&settings.filters),
@@ -115,11 +115,11 @@ pub(crate) fn subscribers(service: &Service) -> impl Iterator<Item = Use> + use<
 }
 
 /// The sinks of this cluster that publish to a broker.
-pub(crate) fn publishers(service: &Service) -> impl Iterator<Item = Use> + use<> {
+pub(crate) fn publishers(service: &Service) -> impl Iterator<Item = LinkTopics> + use<> {
     service.sinks().all().into_iter().filter_map(|(name, sink)| {
-        let settings = sinks::Definition::of(&sink).ok()?.settings;
+        let settings = sinks::SinkDefinition::of(&sink).ok()?.settings;
         let link = settings.mqtt.unwrap_or_default();
-        Some(Use {
+        Some(LinkTopics {
             name,
             broker: BrokerUrl::parse(&settings.to).ok()?,
             filters: Renaming::of(&link).ok()?.filters(&settings.filters).ok()?,
@@ -130,7 +130,7 @@ pub(crate) fn publishers(service: &Service) -> impl Iterator<Item = Use> + use<>
 
 /// # Errors
 /// `source` would receive messages of `sink`, and could not recognise them.
-pub(crate) fn refuse_returns(sink: &Use, source: &Use) -> Result<(), String> {
+pub(crate) fn refuse_loops(sink: &LinkTopics, source: &LinkTopics) -> Result<(), String> {
     let mut pairs = sink
         .filters
         .iter()

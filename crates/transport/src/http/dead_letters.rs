@@ -6,19 +6,19 @@ use banyan_api::counts::Retried;
 use banyan_core::command::{OperationKind, RetryLetters};
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::state::{Outcome, StateSnapshot};
-use banyan_service::sinks::letters::{self, LETTERS_MAX};
+use banyan_service::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
 
 use crate::http::access::Caller;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::require_level;
 
-/// The most letters of one command.
-const COMMAND_LETTERS_MAX: usize = 256;
-/// The same as the size of their topics, bytes.
+/// The most dead letters of one command.
+const COMMAND_TOPICS_MAX: usize = 256;
+/// The largest size of the topics of one command, bytes.
 const COMMAND_BYTES_MAX: usize = 128 * 1024;
 
-/// Takes the letters that `owner` has in `snapshot`.
+/// Takes the dead letters that `owner` has in `snapshot`.
 pub(super) async fn retry(
     http: &Caller,
     target: &RequestTarget,
@@ -29,13 +29,13 @@ pub(super) async fn retry(
     require_level(&http.service, OperationKind::RetryLetters.need()).await?;
     let searched = owner.clone();
     let found = http.service.inspector().run(snapshot, move |snapshot| {
-        letters::find(snapshot, &searched, unchanged_since, LETTERS_MAX)
+        dead_letters::find(snapshot, &searched, unchanged_since, DEAD_LETTERS_MAX)
     });
     let found = found.await?;
     let (mut left, mut retried) = (found.as_slice(), 0);
     while !left.is_empty() {
         let mut bytes = 0;
-        let topics = left.iter().take(COMMAND_LETTERS_MAX).take_while(|topic| {
+        let topics = left.iter().take(COMMAND_TOPICS_MAX).take_while(|topic| {
             bytes += topic.len();
             bytes <= COMMAND_BYTES_MAX
         });
@@ -55,7 +55,7 @@ pub(super) async fn retry(
     let answer = Retried {
         retried,
         kept: found.len() as u64 - retried,
-        more: found.len() == LETTERS_MAX && retried > 0,
+        more: found.len() == DEAD_LETTERS_MAX && retried > 0,
         unchanged_since,
     };
     Ok(Json(answer).into_response())

@@ -9,10 +9,10 @@ use banyan_core::store::{Direction, StoreError};
 use banyan_core::tally::Fate;
 use banyan_core::topic::{TopicFilter, TopicName};
 
-use super::Definition;
+use super::SinkDefinition;
 
-/// The most letters that one request counts or sends again.
-pub const LETTERS_MAX: usize = 10_000;
+/// The most dead letters that one request counts or sends again.
+pub const DEAD_LETTERS_MAX: usize = 10_000;
 /// Approximate size of one read, bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
 /// Topics of one read, at most.
@@ -20,15 +20,15 @@ const CHUNK_ROWS: usize = 256;
 /// Other values in the subtree that a search passes, at most.
 const OTHERS_MAX: usize = 10_000;
 
-/// The topic beneath which the sink `name` writes its letters now.
+/// The topic beneath which the sink `name` writes its dead letters now.
 #[must_use]
 pub fn subtree_of_sink(snapshot: &StateSnapshot, name: &str) -> String {
     let sink = snapshot.sinks().get(name);
-    let root = sink.and_then(|sink| Definition::of(sink).ok()?.settings.dead_letters);
+    let root = sink.and_then(|sink| SinkDefinition::of(sink).ok()?.settings.dead_letters);
     LetterOwner::Sink(name.to_owned()).subtree(root.as_deref())
 }
 
-/// The topics beneath which `owner` may write its letters now.
+/// The topics beneath which `owner` may write its dead letters now.
 fn subtrees_of(snapshot: &StateSnapshot, owner: &LetterOwner) -> BTreeSet<String> {
     let name = match owner {
         LetterOwner::Group(name) => name,
@@ -44,7 +44,7 @@ fn subtrees_of(snapshot: &StateSnapshot, owner: &LetterOwner) -> BTreeSet<String
         .collect()
 }
 
-/// Up to `count_max` letters of `owner` that were written up to the revision `through`, in the order of their writing. Blocks.
+/// Up to `count_max` dead letters of `owner` that were written up to the revision `through`, in the order of their writing. Blocks.
 ///
 /// # Errors
 /// The store could not be read.
@@ -54,27 +54,29 @@ pub fn find(
     through: u64,
     count_max: usize,
 ) -> Result<Vec<TopicName>, StoreError> {
-    let (mut letters, mut other_count) = (BTreeMap::new(), 0);
+    let (mut dead_letters, mut other_count) = (BTreeMap::new(), 0);
     let subtrees = subtrees_of(snapshot, owner).into_iter();
-    // No letter fits beneath a subtree that is no valid filter.
+    // No dead letter fits beneath a subtree that is no valid filter.
     for filter in subtrees.filter_map(|subtree| TopicFilter::parse(&format!("{subtree}/#")).ok()) {
         let (mut scan, mut has_more) = (snapshot.scan(Selection::Filter(filter), Direction::Ascending), true);
-        while has_more && letters.len() < count_max && other_count < OTHERS_MAX {
+        while has_more && dead_letters.len() < count_max && other_count < OTHERS_MAX {
             let mut rows = Vec::new();
-            has_more = scan.next_chunk((count_max - letters.len()).min(CHUNK_ROWS), CHUNK_BYTES, &mut rows)?;
+            has_more = scan.next_chunk((count_max - dead_letters.len()).min(CHUNK_ROWS), CHUNK_BYTES, &mut rows)?;
             for (topic, record) in rows {
                 match owner.has_written(&record) {
-                    true if record.revision() <= through => drop(letters.insert(record.position(), topic.detach())),
+                    true if record.revision() <= through => {
+                        drop(dead_letters.insert(record.position(), topic.detach()))
+                    }
                     true => {}
                     false => other_count += 1,
                 }
             }
         }
     }
-    Ok(letters.into_values().collect())
+    Ok(dead_letters.into_values().collect())
 }
 
-/// The sinks and groups that have letters. Blocks.
+/// The sinks and groups that have dead letters. Blocks.
 pub(crate) fn owners(snapshot: &StateSnapshot) -> Vec<LetterOwner> {
     let counted = snapshot
         .groups_after(None)
@@ -87,6 +89,6 @@ pub(crate) fn owners(snapshot: &StateSnapshot) -> Vec<LetterOwner> {
         .into_iter()
         .map(|name| LetterOwner::Group(name.to_owned()));
     let all = snapshot.sinks().keys().cloned().map(LetterOwner::Sink).chain(groups);
-    all.filter(|owner| find(snapshot, owner, u64::MAX, 1).is_ok_and(|letters| !letters.is_empty()))
+    all.filter(|owner| find(snapshot, owner, u64::MAX, 1).is_ok_and(|dead_letters| !dead_letters.is_empty()))
         .collect()
 }
