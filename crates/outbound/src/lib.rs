@@ -2,11 +2,11 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | [`jobs`] | replication with other clusters and CouchDB |
+//! | `jobs` | replication with other clusters and CouchDB |
 //! | [`sinks`] | sends to webhooks, PostgreSQL and other brokers |
 //! | [`sources`] | receives from other brokers |
 //! | `link` | the MQTT client of both |
-//! | `supervisor` | runs the jobs, sinks and sources that the leader has given to this node |
+//! | `frame` | starts and ends the jobs of these three kinds, and times their retries |
 //! | [`provider`] | fetching the keys of an identity provider |
 //! | [`login_service`] | asking a service about a password |
 //! | [`signature`] | the signature of requests to webhooks and login services |
@@ -14,7 +14,8 @@
 //! | [`spool`] | HTTP bodies of any size |
 
 mod connection;
-pub mod jobs;
+mod frame;
+mod jobs;
 mod link;
 pub mod login_service;
 pub mod provider;
@@ -22,4 +23,18 @@ pub mod signature;
 pub mod sinks;
 pub mod sources;
 pub mod spool;
-mod supervisor;
+
+use std::sync::Arc;
+
+use self::frame::supervise;
+pub use self::frame::{JobParts, ServeCouch};
+
+/// Runs the jobs that the leader has assigned to this node, until it is dropped.
+pub async fn run_jobs(parts: JobParts) {
+    let parts = &Arc::new(parts);
+    tokio::join!(
+        supervise(parts, jobs::run),
+        supervise(parts, sinks::run),
+        supervise(parts, sources::run),
+    );
+}

@@ -90,7 +90,8 @@ impl Caller {
         }
         let parsed = RemoteUrl::parse_document(url)?;
         let pool = Arc::new(Pool {
-            connector: Connector::new(&self.service, parsed.clone(), Ca::System).map_err(ConnectError::for_issuers)?,
+            connector: Connector::new(&self.service.handle(), parsed.clone(), Ca::System)
+                .map_err(ConnectError::for_issuers)?,
             url: parsed,
             created_at: Instant::now(),
             idle: Mutex::default(),

@@ -76,7 +76,7 @@ async fn fetch(service: &Service, url: &str, iss: &str) -> Result<String> {
 }
 
 async fn get(service: &Service, url: &RemoteUrl) -> Result<Document> {
-    let connector = Connector::new(service, url.clone(), Ca::System).map_err(ConnectError::for_issuers)?;
+    let connector = Connector::new(&service.handle(), url.clone(), Ca::System).map_err(ConnectError::for_issuers)?;
     let mut connection = connector
         .connect(&Remotes::default())
         .await

@@ -11,7 +11,7 @@ use std::time::Duration;
 use axum::body::Body;
 use banyan_api::problem::ProblemKind;
 use banyan_couch::Scanner;
-use banyan_service::Service;
+use banyan_service::local_node::LocalNode;
 use flate2::write::MultiGzDecoder;
 use futures_util::StreamExt;
 use tokio::time::{Instant, timeout_at};
@@ -52,20 +52,21 @@ impl SpoolError {
     }
 }
 
-/// The place for the file of a spool.
+/// The directory for the file of a spool.
 #[derive(Clone)]
 pub struct Folder {
     path: PathBuf,
-    /// With less free space on its disk, the cluster refuses writes.
+    /// The free space on its disk below which the cluster refuses writes, bytes.
     floor_bytes: u64,
 }
 
 impl Folder {
     /// The data directory of a node.
-    pub fn of(service: &Service) -> Self {
+    pub fn of(node: &dyn LocalNode) -> Self {
+        let (path, floor_bytes) = node.data_dir_and_floor();
         Self {
-            path: service.data_dir().to_owned(),
-            floor_bytes: service.disk_floor_bytes(),
+            path: path.to_owned(),
+            floor_bytes,
         }
     }
 }
@@ -73,9 +74,9 @@ impl Folder {
 /// How long a body may take.
 #[derive(Clone, Copy)]
 pub enum Patience {
-    /// It may pause for so long, any number of times.
+    /// The body may pause for so long, any number of times.
     Pause(Duration),
-    /// It may pause for so long, and fall so far behind `REQUEST_RATE_MIN`.
+    /// The body may pause for so long, and fall so far behind `REQUEST_RATE_MIN`.
     Request(Duration),
 }
 

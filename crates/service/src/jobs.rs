@@ -1,257 +1,197 @@
-//! The jobs of the cluster as every node sees them, and the leader's choice of nodes for them, sinks and sources. `banyan_outbound::jobs` runs them.
+//! The frame of all jobs: sync jobs, sinks and sources. A job is a row with a definition and a report, which the leader assigns to one
+//! node. A change of the definition gives the row a new revision, and apply refuses each command that names another revision or node.
+//!
+//! | a kind of job has | in |
+//! |---|---|
+//! | its stored forms, alarms and metrics | an implementation of [`JobKind`], and an entry in `scheduler::KINDS` |
+//! | its work | a function that takes an [`Assignment`], and a line in `banyan_outbound::run_jobs` |
+//! | its routes | an implementation of `ServedKind` in `banyan_transport` |
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
-use std::time::Duration;
-
-use banyan_alarms::Alarms;
-use banyan_api::job::{self as api, JobProgress, JobSettings, JobState};
-use banyan_consensus::Replica;
-use banyan_core::command::{ChangeJob, ChangeSync, JobChange, Operation, SyncChange};
+use banyan_alarms::AlarmKind;
+use banyan_api::job::JobState;
+use banyan_core::command::{ChangeJob, JobChange, Operation};
 use banyan_core::keyspace::job::Job;
-use banyan_core::state::{Definitions, Jobs, Outcome};
+use banyan_core::state::{Definitions, Jobs, Outcome, StateSnapshot};
+use banyan_origin::ProposeError;
 use banyan_runtime::metrics::Families;
-use banyan_runtime::metrics::sample::{counter, gauge};
-use banyan_security::Access;
-use futures_util::future::{join, join_all};
-use serde::{Deserialize, Serialize};
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use crate::drain::Drain;
-use crate::layers::Layers;
-use crate::writer::Writer;
-use crate::{sinks, sources};
+use crate::Service;
+use crate::local_node::NodeHandle;
+use crate::reader::ReadError;
 
-/// Interval at which the leader checks the nodes of the jobs.
-const SPREAD_INTERVAL: Duration = Duration::from_millis(200);
-/// A node that has not answered for so long loses its jobs. Members request each other's status every second.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
-/// A node that is further behind the leader loses its jobs, or gets none: it runs them only once it has caught up.
-const LAG_MAX: Duration = Duration::from_secs(10);
+/// A kind of job.
+pub trait JobKind: Sync + 'static {
+    /// The type of [`Job::input`].
+    type Input: Clone + Send + Sync;
+    /// The content of [`Job::definition`].
+    type Definition: Default + DeserializeOwned;
+    /// The content of [`Job::report`].
+    type Report: Default + Serialize + DeserializeOwned + Sync;
+    /// The command that changes such a job.
+    type Command: Into<Operation> + Send;
 
-/// [`Job::report`].
-#[derive(Default, Serialize, Deserialize)]
-struct SyncReport {
-    /// The revision of the job that it is about.
-    revision: u64,
-    progress: JobProgress,
-}
+    /// The alarms that [`alarms`](Self::alarms) may return.
+    const ALARMS: &[AlarmKind];
+    /// The remedy for a definition that this version cannot read.
+    const UNREADABLE_REMEDY: &str = "upgrade all nodes";
 
-/// The stored settings of a job.
-///
-/// # Errors
-/// This version cannot read them; the text is for operators. Such a job must not run.
-pub fn settings_of(job: &Job) -> Result<JobSettings, String> {
-    serde_json::from_slice(&job.definition).map_err(|error| {
-        format!("the stored settings are unreadable ({error}); upgrade all nodes, or set the job again")
-    })
-}
+    /// The jobs of this kind.
+    fn all(definitions: &Definitions) -> &Jobs<Self::Input>;
 
-/// A job as the API shows it.
-#[must_use]
-pub fn describe(name: &str, job: &Job) -> api::Job {
-    // A job has no report until it runs, and each report replaces the last one.
-    let SyncReport { revision, mut progress } = serde_json::from_slice(&job.report).unwrap_or_default();
-    if revision != job.revision {
-        progress.state = if job.is_paused {
-            JobState::Paused
-        } else {
-            JobState::Running
-        };
-        (progress.error, progress.next_try_at, progress.in_sync) = (None, None, None);
-        (progress.push.pending, progress.pull.pending) = (None, None);
-    }
-    let settings = settings_of(job).unwrap_or_else(|error| {
-        progress.error = Some(error);
-        JobSettings {
-            database: job.input.to_string(),
-            ..JobSettings::default()
-        }
-    });
-    let is_active = matches!(progress.state, JobState::Running | JobState::Waiting);
-    api::Job {
-        name: name.to_owned(),
-        settings: JobSettings {
-            paused: job.is_paused,
-            ..settings
-        },
-        node: Some(job.node_id).filter(|node_id| *node_id != 0 && is_active),
-        progress,
-    }
-}
+    /// Completes `change` of a job with `input` to a command.
+    fn complete(input: &Self::Input, change: ChangeJob) -> Self::Command;
 
-/// The command for `change` of `job`. It has no effect if the job was set or started meanwhile.
-#[must_use]
-pub fn command(name: &str, job: &Job, change: JobChange) -> ChangeSync {
-    let (name, revision) = (name.to_owned(), job.revision);
-    ChangeSync {
-        topic: job.input.clone(),
-        change: SyncChange::Job(ChangeJob { name, revision, change }),
-    }
-}
+    /// The fields that the reports of all kinds have.
+    fn status(report: &mut Self::Report) -> JobStatus<'_>;
 
-/// Assigns jobs to nodes, and stores their progress.
-pub struct Scheduler {
-    replica: Arc<Replica>,
-    alarms: Alarms,
-    writer: Writer,
-    drain: Arc<Drain>,
-}
+    /// Removes the further parts of `report` that a change of `job` has outdated. `is_former`: the report is about an earlier revision.
+    fn refresh(report: &mut Self::Report, job: &Job<Self::Input>, definition: &Self::Definition, is_former: bool);
 
-impl Scheduler {
-    pub(crate) fn new(layers: &Layers, drain: &Arc<Drain>) -> Self {
-        Self {
-            replica: Arc::clone(&layers.replica),
-            alarms: layers.alarms.clone(),
-            writer: Writer::new(layers),
-            drain: Arc::clone(drain),
-        }
+    /// The alarms about one job at the log time `now_us`, with their details. A detail contains no topic, URL or error, which its
+    /// readers may have no right to see.
+    fn alarms(snapshot: &StateSnapshot, name: &str, job: &Job<Self::Input>, now_us: u64) -> Vec<(AlarmKind, String)>;
+
+    /// Adds the samples of this kind, which are the same on all nodes.
+    fn gather(service: &Service, families: &mut Families);
+
+    /// The jobs of this kind, or `only` the one with that name.
+    fn select<'a>(
+        definitions: &'a Definitions,
+        only: Option<&'a str>,
+    ) -> impl Iterator<Item = (&'a String, &'a Job<Self::Input>)> {
+        let all = Self::all(definitions).iter();
+        all.filter(move |(name, _)| only.is_none_or(|only| only == *name))
     }
 
-    /// The jobs that this node has applied.
+    /// The command for `change` of `job`. It has no effect if the job was set meanwhile.
     #[must_use]
-    pub fn jobs(&self) -> Jobs {
-        self.replica.definitions().jobs
+    fn command(name: &str, job: &Job<Self::Input>, change: JobChange) -> Self::Command {
+        let (name, revision) = (name.to_owned(), job.revision);
+        Self::complete(&job.input, ChangeJob { name, revision, change })
     }
 
-    /// Stores the progress of a job of this node. Returns whether it did.
-    pub async fn report(&self, name: &str, job: &Job, progress: JobProgress) -> bool {
-        let report = serde_json::to_vec(&SyncReport {
-            revision: job.revision,
-            progress,
-        })
-        .expect("JSON supports the type");
-        if self
-            .replica
-            .definitions()
-            .jobs
-            .get(name)
-            .is_some_and(|stored| stored.report == report)
-        {
-            return true;
-        }
-        let change = command(name, job, JobChange::Report(self.replica.node_id(), report.into()));
-        matches!(
-            self.writer.change_sync(&Access::free(), change).await,
-            Ok(Outcome::Synced)
-        )
-    }
-
-    /// While this node leads, spreads the jobs over the nodes that are ready.
-    pub(crate) async fn spread(self: Arc<Self>) {
-        // The applied index at each of the last checks.
-        let mut applied = VecDeque::from(vec![0; LAG_MAX.div_duration_f64(SPREAD_INTERVAL) as usize]);
-        loop {
-            tokio::time::sleep(SPREAD_INTERVAL).await;
-            applied.push_back(self.replica.applied().index);
-            let index_min = applied.pop_front().unwrap_or(0);
-            let Definitions {
-                jobs, sinks, sources, ..
-            } = self.replica.definitions();
-            if jobs.is_empty() && sinks.is_empty() && sources.is_empty() || !self.replica.is_leader() {
-                continue;
-            }
-            let (access, ready) = (Access::free(), self.ready_nodes(index_min));
-            let of_jobs = assignments(&jobs, &ready, command);
-            let of_sinks = assignments(&sinks, &ready, sinks::command)
-                .into_iter()
-                .map(Operation::from);
-            let of_sources = assignments(&sources, &ready, sources::command)
-                .into_iter()
-                .map(Operation::from);
-            join(
-                join_all(
-                    of_jobs
-                        .into_iter()
-                        .map(|change| self.writer.change_sync(&access, change)),
-                ),
-                join_all(
-                    of_sinks
-                        .chain(of_sources)
-                        .map(|change| self.writer.write(&access, change)),
-                ),
+    /// The stored definition of `job`.
+    ///
+    /// # Errors
+    /// This version cannot read the definition; the text is for operators. Such a job must not run.
+    fn definition(job: &Job<Self::Input>) -> Result<Self::Definition, String> {
+        let definition = serde_json::from_slice(&job.definition);
+        definition.map_err(|error| {
+            format!(
+                "the stored settings are unreadable ({error}); {}",
+                Self::UNREADABLE_REMEDY
             )
-            .await;
-        }
+        })
     }
 
-    fn ready_nodes(&self, index_min: u64) -> Vec<u64> {
-        let is_ready = |node_id: &u64| match *node_id == self.replica.node_id() {
-            true => !self.drain.is_draining(),
-            false => self.alarms.is_serving(*node_id, SILENCE_MAX, index_min),
-        };
-        self.replica
-            .members()
-            .iter()
-            .map(|member| member.node_id)
-            .filter(is_ready)
-            .collect()
+    /// The last report of `job`, without the parts that a later change has outdated.
+    #[must_use]
+    fn report(job: &Job<Self::Input>, definition: &Self::Definition) -> Self::Report {
+        // A job has no report until it runs.
+        let mut report = serde_json::from_slice(&job.report).unwrap_or_default();
+        let status = Self::status(&mut report);
+        let is_former = std::mem::replace(status.revision, job.revision) != job.revision;
+        if is_former {
+            *status.state = if job.is_paused {
+                JobState::Paused
+            } else {
+                JobState::Running
+            };
+            (*status.error, *status.next_try_at) = (None, None);
+        }
+        Self::refresh(&mut report, job, definition, is_former);
+        report
     }
 
-    /// Adds the samples of databases and jobs, which are the same on all nodes.
-    #[rustfmt::skip] // one line a row
-    pub(crate) fn gather(&self, families: &mut Families) {
-        let definitions = self.replica.definitions();
-        families.add(definitions.databases.iter().map(|database| {
-            gauge("banyan_sync_conflicts", database.conflict_count, "Documents in conflict.").label("database", database.name.as_str())
-        }));
-        for (name, job) in definitions.jobs.iter().filter(|(_, job)| !job.is_paused) {
-            let progress = describe(name, job).progress;
-            let lag_s = progress.lag_s(self.replica.log_time_us());
-            // Prometheus itself uses the label `job`.
-            families.add([
-                gauge("banyan_sync_waiting", progress.state == JobState::Waiting, "1 while a job waits after an error."),
-                gauge("banyan_sync_lag", lag_s, "Time since a job last had all changes.").seconds(),
-                gauge("banyan_sync_equal", progress.in_sync, "1 if both sides of a job have one digest."),
-            ].map(|sample| sample.label("link", name.as_str())));
-            for (direction, flow) in [("push", &progress.push), ("pull", &progress.pull)] {
-                families.add([
-                    gauge("banyan_sync_pending", flow.pending, "Changed documents that wait."),
-                    gauge("banyan_sync_refused", flow.refused.len(), "Documents that were refused."),
-                    counter("banyan_sync_revisions", flow.revisions, "Revisions that were copied."),
-                ].map(|sample| sample.label("link", name.as_str()).label("direction", direction)));
-            }
+    /// The definition and the report of `job` for operators. An unreadable definition is the default, with an error in the report.
+    #[must_use]
+    fn shown(job: &Job<Self::Input>) -> (Self::Definition, Self::Report) {
+        let definition = Self::definition(job);
+        let error = definition.as_ref().err().cloned();
+        let definition = definition.unwrap_or_default();
+        let mut report = Self::report(job, &definition);
+        if error.is_some() {
+            *Self::status(&mut report).error = error;
         }
+        (definition, report)
     }
 }
 
-/// Moves the jobs whose node is not `ready`, or has two more than another.
-fn assignments<S, C>(jobs: &Jobs<S>, ready: &[u64], command: fn(&str, &Job<S>, JobChange) -> C) -> Vec<C> {
-    let active = || jobs.iter().filter(|(_, job)| !job.is_paused);
-    let count_of = |node_id| active().filter(|(_, job)| job.node_id == node_id).count();
-    let mut counts: BTreeMap<_, _> = ready.iter().map(|node_id| (*node_id, count_of(*node_id))).collect();
-    let mut changes = Vec::new();
-    for (name, job) in active() {
-        let Some((&least_busy, &least)) = counts.iter().min_by_key(|(_, count)| **count) else {
-            break;
-        };
-        if counts.get(&job.node_id).is_none_or(|count| *count > least + 1) {
-            counts.entry(job.node_id).and_modify(|count| *count -= 1);
-            counts.insert(least_busy, least + 1);
-            changes.push(command(name, job, JobChange::Assign(least_busy)));
-        }
-    }
-    changes
+/// The fields that the reports of all kinds have.
+pub struct JobStatus<'a> {
+    /// The revision of the job that the report is about.
+    pub revision: &'a mut u64,
+    /// The state of the job.
+    pub state: &'a mut JobState,
+    /// The error after which the job waits.
+    pub error: &'a mut Option<String>,
+    /// The log time of the next attempt, microseconds.
+    pub next_try_at: &'a mut Option<u64>,
 }
 
-#[cfg(test)]
-mod tests {
-    use banyan_core::topic::TopicName;
+impl JobStatus<'_> {
+    /// Records that the job works. Returns whether it had failed before.
+    #[must_use]
+    pub fn recover(self) -> bool {
+        (*self.state, *self.next_try_at) = (JobState::Running, None);
+        self.error.take().is_some()
+    }
+}
 
-    use super::*;
+/// The stored form of a definition or a report.
+#[must_use]
+pub fn encode(value: &impl Serialize) -> Bytes {
+    serde_json::to_vec(value).expect("JSON supports the type").into()
+}
 
-    #[test]
-    fn job_with_unreadable_settings_shows_an_error() {
-        let job = Job {
-            input: TopicName::parse("shop").unwrap(),
-            revision: 1,
-            pass: 1,
-            node_id: 1,
-            is_paused: false,
-            definition: r#"{"of_a_later_version":1}"#.into(),
-            report: "".into(),
-        };
-        let shown = describe("link", &job);
-        assert_eq!(shown.settings.database, "shop");
-        assert!(shown.progress.error.unwrap().contains("set the job again"));
+/// The node that runs `job`.
+pub(crate) fn node_of<S>(job: &Job<S>) -> Option<u64> {
+    Some(job.node_id).filter(|node_id| *node_id != 0 && !job.is_paused)
+}
+
+/// A job at one revision, which the leader has assigned to this node.
+pub struct Assignment<K: JobKind> {
+    /// This node.
+    pub node: NodeHandle,
+    /// The name of the job.
+    pub name: String,
+    /// The row of the job when this node began to run it.
+    pub row: Job<K::Input>,
+}
+
+impl<K: JobKind> Assignment<K> {
+    /// Whether the job has this revision and this node in `snapshot`.
+    #[must_use]
+    pub fn is_valid_in(&self, snapshot: &StateSnapshot) -> bool {
+        let current = K::all(snapshot.definitions()).get(&self.name);
+        current.is_some_and(|job| (job.revision, job.node_id) == (self.row.revision, self.node.id()))
+    }
+
+    /// Reads the state linearizably, and returns it if the assignment is still valid. Each job does so before it connects: a node that
+    /// is cut off must not compete with its successor, and the secret of newer settings may be for another server.
+    ///
+    /// # Errors
+    /// This node has no contact with a quorum.
+    pub async fn confirm(&self) -> Result<Option<StateSnapshot>, ReadError> {
+        Ok(Some(self.node.read().await?).filter(|snapshot| self.is_valid_in(snapshot)))
+    }
+
+    /// Stores `report`, unless the row has it already. Returns `false` if the assignment is no longer valid.
+    ///
+    /// # Errors
+    /// The command had no effect, or its outcome is unknown.
+    pub async fn store(&self, report: &K::Report) -> Result<bool, ProposeError> {
+        let report = encode(report);
+        let stored = K::all(&self.node.definitions())
+            .get(&self.name)
+            .map(|job| job.report.clone());
+        if stored.as_ref() == Some(&report) {
+            return Ok(true);
+        }
+        let command = K::command(&self.name, &self.row, JobChange::Report(self.node.id(), report));
+        Ok(self.node.write(command.into()).await? == Outcome::Synced)
     }
 }

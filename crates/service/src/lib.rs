@@ -13,9 +13,10 @@
 //! | [`changes`], [`feeds`] | reading the changes after a cursor; waking change feeds, and message streams |
 //! | [`past`] | earlier values, earlier states and reverts |
 //! | [`record`] | records as the items of all these |
-//! | [`documents`], [`jobs`] | revising the documents that clients read; the choice of a node for each job |
+//! | [`documents`] | revising the documents that clients read |
 //! | [`keeps`] | rules that turn messages into values |
-//! | [`sinks`], [`sources`] | the items that wait for webhooks, tables and brokers; subscriptions at other brokers |
+//! | [`jobs`], `scheduler`, [`local_node`] | the frame of all kinds of jobs; their nodes and alarms; the part of a node that they use |
+//! | [`sync_jobs`], [`sinks`], [`sources`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
 //! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
 //! | `survey` | one request to several members |
@@ -59,6 +60,7 @@ pub mod last_backup;
 mod layers;
 pub mod lists;
 pub mod live;
+pub mod local_node;
 pub mod logins;
 pub mod members;
 pub mod metrics;
@@ -68,12 +70,14 @@ pub mod peer_requests;
 pub mod reader;
 pub mod readiness;
 pub mod record;
+mod scheduler;
 pub mod selector;
 pub mod sessions;
 pub mod sinks;
 pub mod sources;
 pub mod status;
 mod survey;
+pub mod sync_jobs;
 pub mod sys_topics;
 #[cfg(test)]
 mod testing;
@@ -114,7 +118,6 @@ use self::feeds::Feeds;
 use self::groups::Groups;
 use self::history::History;
 use self::issuer_keys::IssuerKeys;
-use self::jobs::Scheduler;
 use self::keeps::Keeps;
 use self::last_backup::LastBackup;
 pub use self::layers::Layers;
@@ -127,7 +130,6 @@ pub use self::reader::{Consistency, ReadError};
 use self::readiness::{Readiness, WhileCopying};
 use self::sessions::Inspector;
 use self::sinks::Sinks;
-use self::sources::Sources;
 use self::status::Status;
 pub use self::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
 use self::writer::Writer;
@@ -205,12 +207,8 @@ parts! {
     views: Arc<Views>,
     /// The documents of sync.
     documents: Arc<Documents>,
-    /// The jobs of sync.
-    scheduler: Arc<Scheduler>,
     /// The sinks.
     sinks: Arc<Sinks>,
-    /// The sources.
-    sources: Sources,
     /// The keep rules.
     keeps: Keeps,
     /// MQTT clients.
@@ -287,9 +285,7 @@ impl Service {
             queries: live::Queries::default(),
             feeds: Feeds::new(layers, &authenticator, &reader),
             documents: Arc::new(Documents::new(layers)),
-            scheduler: Arc::new(Scheduler::new(layers, &drain)),
             sinks: Arc::new(Sinks::new(layers, settings.retention)),
-            sources: Sources::new(layers),
             keeps: Keeps::new(layers),
             clients: Clients::new(layers, &views, settings.write_timeout),
             connections: Connections::new(layers),
@@ -342,14 +338,14 @@ impl Service {
         tasks.spawn("unacknowledged messages", unacknowledged::keep_bounding(layers.clone()));
         tasks.spawn("load history", Arc::clone(&parts.history).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
-        tasks.spawn("job placement", Arc::clone(&parts.scheduler).spread());
+        tasks.spawn("job placement", scheduler::keep_spreading(self.clone()));
         tasks.spawn("alarms of drops", accounting::keep_watching(layers.clone()));
+        tasks.spawn("alarms of jobs", scheduler::keep_watching(self.clone()));
         tasks.spawn(
-            "alarms of sinks",
-            Arc::clone(&parts.sinks).keep_watching(Arc::clone(&parts.groups)),
+            "counts of sinks",
+            Arc::clone(&parts.sinks).keep_counting(Arc::clone(&parts.groups)),
         );
         tasks.spawn("alarm of keep rules", parts.keeps.clone().keep_watching());
-        tasks.spawn("alarms of sources", parts.sources.clone().keep_watching());
         tasks.spawn("views", Arc::clone(&parts.views).run());
     }
 

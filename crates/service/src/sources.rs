@@ -1,25 +1,21 @@
-//! The sources of the cluster as every node sees them. `banyan_outbound::sources` runs them.
-
-use std::time::Duration;
+//! The sources of the cluster as every node sees them. `banyan_outbound` runs them.
 
 use banyan_alarms::AlarmKind;
-use banyan_api::job::JobState;
 use banyan_api::source::{self as api, SourceProgress, SourceSettings};
-use banyan_core::command::{ChangeJob, ChangeSource, JobChange};
-use banyan_core::keyspace::job::SourceJob;
-use banyan_core::state;
+use banyan_core::command::{ChangeJob, ChangeSource};
+use banyan_core::keyspace::job::{SourceJob, SourceOffset};
+use banyan_core::state::{Definitions, Sources, StateSnapshot};
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::{counter, gauge};
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::counts::summary;
-use crate::layers::Layers;
+use crate::Service;
+use crate::jobs::{JobKind, JobStatus, node_of};
+use crate::local_node::LocalNode;
 
 /// The publisher of a source's messages is this and its name. No client can have it ([`banyan_core::publisher`]).
 pub const PUBLISHER_PREFIX: &str = "$source/";
 
-const INTERVAL: Duration = Duration::from_secs(1);
 /// The time of failures that raises the alarm, microseconds.
 const FAILING_US: u64 = 60_000_000;
 
@@ -49,62 +45,10 @@ pub struct SourceReport {
     pub filters: Vec<String>,
 }
 
-impl SourceDefinition {
-    /// # Errors
-    /// This version cannot read it; the text is for operators. Such a source must not run.
-    pub fn of(source: &SourceJob) -> Result<Self, String> {
-        serde_json::from_slice(&source.definition)
-            .map_err(|error| format!("the stored settings are unreadable ({error}); upgrade all nodes"))
-    }
-
-    /// The stored form.
-    #[must_use]
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("JSON supports the type").into()
-    }
-}
-
-impl SourceReport {
-    /// The last report, without the parts that a later change of the source has outdated.
-    #[must_use]
-    pub fn of(source: &SourceJob, definition: &SourceDefinition) -> Self {
-        let mut report: Self = serde_json::from_slice(&source.report).unwrap_or_default();
-        let progress = &mut report.progress;
-        if std::mem::replace(&mut report.revision, source.revision) != source.revision {
-            progress.state = if source.is_paused {
-                JobState::Paused
-            } else {
-                JobState::Running
-            };
-            (
-                progress.connected,
-                progress.error,
-                progress.failing_since,
-                progress.next_try_at,
-            ) = (None, None, None, None);
-        }
-        if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
-            progress.gap = None;
-        }
-        report
-    }
-}
-
-/// The command for `change` of `source`. It has no effect if the source was set meanwhile.
-#[must_use]
-pub fn command(name: &str, source: &SourceJob, change: JobChange) -> ChangeSource {
-    let (name, revision) = (name.to_owned(), source.revision);
-    ChangeSource(ChangeJob { name, revision, change })
-}
-
 /// A source as the API shows it.
 #[must_use]
 pub fn describe(name: &str, source: &SourceJob) -> api::Source {
-    let definition = SourceDefinition::of(source);
-    let error = definition.as_ref().err().cloned();
-    let definition = definition.unwrap_or_default();
-    let mut progress = SourceReport::of(source, &definition).progress;
-    progress.error = error.or(progress.error);
+    let (definition, SourceReport { progress, .. }) = SourceKind::shown(source);
     api::Source {
         name: name.to_owned(),
         settings: SourceSettings {
@@ -113,58 +57,65 @@ pub fn describe(name: &str, source: &SourceJob) -> api::Source {
         },
         with_password: definition.has_password,
         client_id: definition.client_id,
-        node: Some(source.node_id).filter(|node_id| *node_id != 0 && !source.is_paused),
+        node: node_of(source),
         received: source.input.received,
         progress,
     }
 }
 
-/// Observes the sources.
-#[derive(Clone)]
-pub struct Sources {
-    layers: Layers,
-}
+/// The jobs that subscribe at another broker.
+pub struct SourceKind;
 
-impl Sources {
-    pub(crate) fn new(layers: &Layers) -> Self {
-        Self { layers: layers.clone() }
+impl JobKind for SourceKind {
+    type Input = SourceOffset;
+    type Definition = SourceDefinition;
+    type Report = SourceReport;
+    type Command = ChangeSource;
+
+    const ALARMS: &[AlarmKind] = &[AlarmKind::SourceFailing, AlarmKind::SourceGap];
+
+    fn all(definitions: &Definitions) -> &Sources {
+        &definitions.sources
     }
 
-    /// The sources that this node has applied.
-    #[must_use]
-    pub fn all(&self) -> state::Sources {
-        self.layers.replica.definitions().sources
+    fn complete(_: &SourceOffset, change: ChangeJob) -> ChangeSource {
+        ChangeSource(change)
     }
 
-    /// Never returns. All nodes find the same, so only the leader raises the alarms.
-    pub(crate) async fn keep_watching(self) {
-        let replica = &self.layers.replica;
-        loop {
-            tokio::time::sleep(INTERVAL).await;
-            let (mut failing, mut gaps) = (Vec::new(), Vec::new());
-            for (name, source) in self.all().iter().filter(|_| replica.is_leader()) {
-                let progress = describe(name, source).progress;
-                let failing_us = progress
-                    .failing_since
-                    .map_or(0, |since| replica.log_time_us().saturating_sub(since));
-                if failing_us >= FAILING_US {
-                    failing.push(format!(
-                        "the source {name} has failed for {} min",
-                        failing_us / 60_000_000
-                    ));
-                }
-                gaps.extend(progress.gap.map(|_| format!("the source {name} has a gap")));
-            }
-            for (kind, details) in [(AlarmKind::SourceFailing, failing), (AlarmKind::SourceGap, gaps)] {
-                self.layers.alarms.set(kind, replica.node_id(), summary(&details));
-            }
+    fn status(SourceReport { revision, progress, .. }: &mut SourceReport) -> JobStatus<'_> {
+        JobStatus {
+            revision,
+            state: &mut progress.state,
+            error: &mut progress.error,
+            next_try_at: &mut progress.next_try_at,
         }
     }
 
-    /// Adds the samples of sources, which are the same on all nodes.
+    fn refresh(report: &mut SourceReport, _: &SourceJob, definition: &SourceDefinition, is_former: bool) {
+        if is_former {
+            (report.progress.connected, report.progress.failing_since) = (None, None);
+        }
+        if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
+            report.progress.gap = None;
+        }
+    }
+
+    fn alarms(_: &StateSnapshot, name: &str, source: &SourceJob, now_us: u64) -> Vec<(AlarmKind, String)> {
+        let progress = describe(name, source).progress;
+        let failing_us = progress.failing_since.map_or(0, |since| now_us.saturating_sub(since));
+        let failing = (failing_us >= FAILING_US).then(|| {
+            let detail = format!("the source {name} has failed for {} min", failing_us / 60_000_000);
+            (AlarmKind::SourceFailing, detail)
+        });
+        let gap = progress
+            .gap
+            .map(|_| (AlarmKind::SourceGap, format!("the source {name} has a gap")));
+        failing.into_iter().chain(gap).collect()
+    }
+
     #[rustfmt::skip] // one line a row
-    pub(crate) fn gather(&self, families: &mut Families) {
-        for (name, source) in &self.all() {
+    fn gather(service: &Service, families: &mut Families) {
+        for (name, source) in &service.definitions().sources {
             let api::Source { received, progress, .. } = describe(name, source);
             families.add([
                 gauge("banyan_source_connected", progress.connected.is_some(), "1 while a source is subscribed at its broker."),

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
-use banyan_outbound::jobs::JobParts;
-use banyan_outbound::{jobs, login_service, provider, sinks};
+use banyan_outbound::{JobParts, login_service, provider, run_jobs, sinks};
 use banyan_runtime::blocking;
 use banyan_runtime::tasks::Tasks;
 use banyan_security::OwnNames;
@@ -44,7 +43,7 @@ impl Serving {
     }
 }
 
-/// Serves the clients of `listeners`, runs jobs and sinks, and publishes the status topics.
+/// Serves the clients of `listeners`, runs jobs, and publishes the status topics.
 pub(super) fn serve_clients(
     service: &Service,
     settings: &Settings,
@@ -80,11 +79,6 @@ pub(super) fn serve_clients(
         remotes: settings.sync_remotes.clone(),
         ca: settings.sync_ca.clone().map(Into::into),
     };
-    let sinks = sinks::run(service.clone(), sink_targets.clone());
-    chores.spawn("sinks", blocking::spawn_aside(sinks).map(drop));
-    let record_bytes_max = banyan_transport::record_bytes_max(settings.packet_bytes_max) as usize;
-    let sources = banyan_outbound::sources::run(service.clone(), sink_targets.clone(), record_bytes_max);
-    chores.spawn("sources", blocking::spawn_aside(sources).map(drop));
     let http_settings = HttpSettings {
         sink_targets,
         packet_bytes_max: settings.packet_bytes_max,
@@ -104,11 +98,11 @@ pub(super) fn serve_clients(
         }),
         ..HttpSettings::default()
     };
-    let jobs = jobs::run(JobParts {
-        service: service.clone(),
+    let jobs = run_jobs(JobParts {
+        node: service.handle(),
+        permitted: http_settings.sink_targets.clone(),
         couch: http::serve_couch(service.clone(), http_settings.clone(), stop.clone()),
-        remotes: settings.sync_remotes.clone(),
-        ca: settings.sync_ca.clone().map(Into::into),
+        record_bytes_max: banyan_transport::record_bytes_max(settings.packet_bytes_max) as usize,
     });
     chores.spawn("jobs", blocking::spawn_aside(jobs).map(drop));
     let routes = http::router(service.clone(), http_settings, stop.clone());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use banyan_runtime::blocking;
 use banyan_runtime::net::BoxStream;
 use banyan_runtime::net::tls::remotes::{self, Identity, Trust};
-use banyan_service::Service;
+use banyan_service::local_node::NodeHandle;
 use banyan_settings::Remotes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rustls::pki_types::ServerName;
@@ -55,25 +55,24 @@ impl Tls {
 /// Tries the `permitted` addresses of `host` in turn, from a random one, until `greet` succeeds with a stream: a name can stand for all
 /// nodes of a cluster.
 pub(crate) async fn dial<T, E: From<ConnectError>, F: Future<Output = Result<T, E>>>(
-    service: &Service,
+    node: &NodeHandle,
     host: &str,
     port: u16,
     permitted: Option<&Remotes>,
     greet: impl Fn(BoxStream) -> F,
 ) -> Result<T, E> {
-    let mut addresses = service
+    let mut addresses = node
         .net()
         .resolve(&format!("{host}:{port}"))
         .await
         .map_err(ConnectError::from)?;
     addresses.retain(|address| permitted.is_none_or(|permitted| permitted.permit(host, address.ip())));
-    addresses.sort_by_cached_key(|_| service.random());
+    addresses.sort_by_cached_key(|_| node.random());
     let (greet, mut attempts) = (&greet, Vec::new());
     for address in addresses {
         attempts.push(in_time(async move {
             greet(
-                service
-                    .net()
+                node.net()
                     .connect(&address.to_string())
                     .await
                     .map_err(ConnectError::from)?,

@@ -12,6 +12,7 @@ mod proxy;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use axum::body::Body;
@@ -23,7 +24,7 @@ use banyan_api::url::RemoteUrl;
 use banyan_runtime::blocking;
 use banyan_runtime::net::BoxStream;
 use banyan_runtime::net::tls::remotes::{Authorities, Trust};
-use banyan_service::Service;
+use banyan_service::local_node::NodeHandle;
 use banyan_settings::Remotes;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
@@ -39,7 +40,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 
 /// Opens connections to one server.
 pub(crate) struct Connector {
-    service: Service,
+    node: NodeHandle,
     url: RemoteUrl,
     tls: Option<Tls>,
     proxy: Option<HttpProxy>,
@@ -54,7 +55,7 @@ pub(crate) enum Ca<'a> {
     Pem(&'a str),
 }
 
-/// The servers to which sinks and sources may connect.
+/// The servers to which jobs may connect.
 #[derive(Debug, Clone, Default)]
 pub struct Permitted {
     /// The setting `sync_remotes`.
@@ -64,7 +65,7 @@ pub struct Permitted {
 }
 
 impl Permitted {
-    /// The authorities of a sink or source: its `own`, or else those of the node.
+    /// The authorities of a job: its `own`, or else those of the node.
     pub(crate) fn authorities<'a>(&'a self, own: Option<&'a str>) -> Ca<'a> {
         own.map_or(Ca::of(self.ca.as_deref()), Ca::Pem)
     }
@@ -78,7 +79,7 @@ pub(crate) enum ConnectError {
     /// Other authorities may remedy it.
     #[error("TLS: {0}")]
     Tls(String),
-    /// With what to do.
+    /// An error whose text says what to do.
     #[error("{0}")]
     Explained(String),
     #[error("{0}")]
@@ -114,9 +115,9 @@ impl<'a> Ca<'a> {
 
 impl Connector {
     /// Reads the trusted authorities, and the proxy of the environment.
-    pub(crate) fn new(service: &Service, url: RemoteUrl, ca: Ca<'_>) -> Result<Self, ConnectError> {
+    pub(crate) fn new(node: &NodeHandle, url: RemoteUrl, ca: Ca<'_>) -> Result<Self, ConnectError> {
         Ok(Self {
-            service: service.clone(),
+            node: Arc::clone(node),
             tls: url
                 .has_tls
                 .then(|| Tls::new(ca.trust(Trust::Host)?, &url.host))
@@ -128,15 +129,15 @@ impl Connector {
 
     /// Opens a connection.
     pub(crate) async fn connect(&self, permitted: &Remotes) -> Result<Connection, ConnectError> {
-        let (service, RemoteUrl { host, port, .. }) = (&self.service, &self.url);
+        let (node, RemoteUrl { host, port, .. }) = (&self.node, &self.url);
         let secure = async |stream| match &self.tls {
             Some(tls) => tls.secure(stream).await.map(BoxStream::new),
             None => Ok(stream),
         };
-        let direct = dial::dial(service, host, *port, Some(permitted), secure);
+        let direct = dial::dial(node, host, *port, Some(permitted), secure);
         let (stream, proxy) = match &self.proxy {
             Some(proxy) => {
-                let proxied = dial::in_time(async { secure(proxy.open(service, &self.url, permitted).await?).await });
+                let proxied = dial::in_time(async { secure(proxy.open(node, &self.url, permitted).await?).await });
                 proxy.choose(&self.url, proxied, direct).await?
             }
             None => (direct.await?, None),
@@ -174,7 +175,7 @@ impl Connection {
 }
 
 impl ConnectError {
-    /// Its text for the provider or login service of an issuer.
+    /// The text of the error for the provider or login service of an issuer.
     pub(crate) fn for_issuers(self) -> String {
         match self {
             Self::NotPermitted => "link-local addresses are not permitted".to_owned(),
@@ -185,7 +186,7 @@ impl ConnectError {
         }
     }
 
-    /// Its text for a job.
+    /// The text of the error for a sync job.
     pub(crate) fn with_settings_of_jobs(&self) -> String {
         match self {
             Self::Tls(_) => format!("{self}; the setting `sync_ca` names the trusted authorities"),
@@ -195,12 +196,12 @@ impl ConnectError {
 }
 
 /// The wait that a response demands. The header has seconds or a date (RFC 9110, section 10.2.3).
-pub(crate) fn retry_after(headers: &HeaderMap, service: &Service) -> Duration {
+pub(crate) fn retry_after(headers: &HeaderMap, node: &NodeHandle) -> Duration {
     let text = headers
         .get(RETRY_AFTER)
         .and_then(|value| value.to_str().ok())
         .unwrap_or_default();
-    let now = UNIX_EPOCH + Duration::from_micros(service.log_time_us());
+    let now = UNIX_EPOCH + Duration::from_micros(node.log_time_us());
     let until_date = || httpdate::parse_http_date(text).ok()?.duration_since(now).ok();
     let wait = text.parse().ok().map(Duration::from_secs).or_else(until_date);
     wait.unwrap_or_default().min(RETRY_AFTER_MAX)

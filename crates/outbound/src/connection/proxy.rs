@@ -12,7 +12,7 @@ use banyan_runtime::net::BoxStream;
 use banyan_runtime::net::proxies::Proxy;
 use banyan_runtime::net::tls::remotes::Trust;
 use banyan_runtime::simulation;
-use banyan_service::Service;
+use banyan_service::local_node::NodeHandle;
 use banyan_settings::Remotes;
 use futures_util::future::{Either, TryFutureExt};
 use percent_encoding::percent_decode_str;
@@ -99,13 +99,13 @@ impl HttpProxy {
     /// Opens a stream for the requests to `target`, or for its TLS.
     pub(super) async fn open(
         &self,
-        service: &Service,
+        node: &NodeHandle,
         target: &RemoteUrl,
         permitted: &Remotes,
     ) -> Result<BoxStream, ConnectError> {
         let address = format!("{}:{}", target.host, target.port);
         // The proxy chooses among the addresses.
-        let is_permitted = match timeout(LOOKUP_TIME, service.net().resolve(&address)).await {
+        let is_permitted = match timeout(LOOKUP_TIME, node.net().resolve(&address)).await {
             Ok(Ok(found)) if !found.is_empty() => found.iter().all(|one| permitted.permit(&target.host, one.ip())),
             _ => permitted.permit_name(&target.host),
         };
@@ -121,7 +121,7 @@ impl HttpProxy {
             }
             Ok(stream)
         };
-        dial(service, &self.server.host, self.server.port, None, greet)
+        dial(node, &self.server.host, self.server.port, None, greet)
             .await
             .map_err(|error| match error {
                 ConnectError::Tls(cause) | ConnectError::Explained(cause) | ConnectError::Other(cause) => {

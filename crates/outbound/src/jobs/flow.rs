@@ -70,7 +70,7 @@ impl Flow<'_> {
         if !self.runner.has(self.direction) {
             return Ok(());
         }
-        let random = self.runner.service().random();
+        let random = self.runner.job.node.random();
         let mut checkpoints = Checkpoints::load(self.source, target, &self.checkpoint_id(), random).await?;
         let (copied, mut saved) = watch::channel(checkpoints.seq().to_owned());
         let save = async {
@@ -178,7 +178,7 @@ impl Flow<'_> {
 
     /// The leaves of the documents that match the filter, by id, in parts.
     fn offers(&self, results: Vec<Changed>) -> Vec<BTreeMap<String, Vec<String>>> {
-        let database = &self.runner.job.input;
+        let database = &self.runner.job.row.input;
         let filter = self
             .runner
             .settings
@@ -211,7 +211,7 @@ impl Flow<'_> {
 
     fn list_refused(&self, offered: &BTreeMap<String, Vec<String>>, copied: Copied) {
         if let Some((id, reason)) = copied.refused.first_key_value() {
-            let (job, count) = (&self.runner.name, copied.refused.len());
+            let (job, count) = (&self.runner.job.name, copied.refused.len());
             tracing::warn!(job, count, first = excerpt(id), reason, "sync job: documents refused");
         }
         self.runner.update(self.direction, |flow| {
@@ -235,7 +235,7 @@ impl Flow<'_> {
             "pull"
         };
         let hash =
-            xxhash_rust::xxh3::xxh3_64_with_seed(self.runner.name.as_bytes(), self.runner.service().cluster_id());
-        format!("banyan-{hash:016x}-{}-{way}", self.runner.job.pass)
+            xxhash_rust::xxh3::xxh3_64_with_seed(self.runner.job.name.as_bytes(), self.runner.job.node.cluster_id());
+        format!("banyan-{hash:016x}-{}-{way}", self.runner.job.row.pass)
     }
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{JobError, JobParts, Result};
-use crate::connection::{Ca, ConnectError, Connection, Connector};
+use crate::connection::{ConnectError, Connection, Connector};
 
 /// A connection that was unused for longer is not used again: a router may have forgotten it.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(25);
@@ -30,7 +30,7 @@ impl Remote {
     pub(super) fn new(parts: &Arc<JobParts>, url: RemoteUrl, secret: Option<&[u8]>) -> Result<Self> {
         Ok(Self {
             parts: Arc::clone(parts),
-            connector: Connector::new(&parts.service, url, Ca::of(parts.ca.as_deref()))?,
+            connector: Connector::new(&parts.node, url, parts.permitted.authorities(None))?,
             authorization: secret.map(HeaderValue::from_bytes).transpose().map_err(JobError::new)?,
             idle: Mutex::default(),
         })
@@ -49,7 +49,7 @@ impl Remote {
         {
             return Ok(answered);
         }
-        self.send_on(self.connector.connect(&self.parts.remotes).await?, make()?)
+        self.send_on(self.connector.connect(&self.parts.permitted.remotes).await?, make()?)
             .await
     }
 

@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use banyan_api::job::{FlowProgress, JobDirection, JobProgress, JobSettings, JobState};
 use banyan_api::url::RemoteUrl;
-use banyan_core::keyspace::job::Job;
 use banyan_runtime::backoff::Backoff;
-use banyan_service::Service;
-use banyan_service::jobs::{describe, settings_of};
-use parking_lot::Mutex;
+use banyan_service::jobs::{Assignment, JobKind};
+use banyan_service::sync_jobs::{SyncKind, SyncReport};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::flow::Flow;
 use super::side::Side;
 use super::{JobError, JobParts, Result, excerpt};
+use crate::frame::{Retries, of_cluster};
 
 /// Waits after errors.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
@@ -33,10 +33,9 @@ const COMPARE_INTERVAL: Duration = Duration::from_secs(60);
 /// One job at one revision of its settings.
 pub(super) struct SyncRunner {
     parts: Arc<JobParts>,
-    pub(super) name: String,
-    pub(super) job: Job,
+    pub(super) job: Assignment<SyncKind>,
     pub(super) settings: JobSettings,
-    progress: Mutex<JobProgress>,
+    report: Mutex<SyncReport>,
     /// The directions that have not completed a batch in this attempt. The last error is shown until then.
     unproven: Mutex<Vec<JobDirection>>,
     /// Whether this attempt has copied a revision or advanced a checkpoint.
@@ -44,57 +43,57 @@ pub(super) struct SyncRunner {
     changed: watch::Sender<()>,
 }
 
-impl SyncRunner {
-    pub(super) fn new(parts: Arc<JobParts>, name: &str, job: &Job) -> Self {
-        let described = describe(name, job);
-        Self {
-            parts,
-            name: described.name,
-            job: job.clone(),
-            settings: described.settings,
-            progress: described.progress.into(),
-            unproven: Mutex::default(),
-            has_progressed: AtomicBool::default(),
-            changed: watch::Sender::default(),
-        }
+/// Runs until the job is done, or until it is dropped. If two nodes run a job for a moment, revisions are sent twice, without effect.
+pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SyncKind>) {
+    let (settings, report) = SyncKind::shown(&job.row);
+    let runner = SyncRunner {
+        parts,
+        job,
+        settings,
+        report: report.into(),
+        unproven: Mutex::default(),
+        has_progressed: AtomicBool::default(),
+        changed: watch::Sender::default(),
+    };
+    let is_done = || runner.progress().state == JobState::Done;
+    if is_done() {
+        return;
     }
-
-    pub(super) fn service(&self) -> &Service {
-        &self.parts.service
-    }
-
-    pub(super) async fn run(self) {
-        let is_done = || self.progress.lock().state == JobState::Done;
-        if is_done() {
-            return;
-        }
-        tracing::info!(job = self.name, remote = self.settings.remote, "sync job started");
-        let keep_reporting = async {
-            loop {
-                sleep(REPORT_INTERVAL).await;
-                if let (true, Ok(())) = (is_done(), self.report().await) {
-                    return;
-                }
+    tracing::info!(
+        job = runner.job.name,
+        remote = runner.settings.remote,
+        "sync job started"
+    );
+    let keep_reporting = async {
+        loop {
+            sleep(REPORT_INTERVAL).await;
+            if let (true, Ok(())) = (is_done(), runner.report().await) {
+                return;
             }
-        };
-        tokio::join!(self.retry_until_done(), keep_reporting);
+        }
+    };
+    tokio::join!(runner.retry_until_done(), keep_reporting);
+}
+
+impl SyncRunner {
+    fn progress(&self) -> MappedMutexGuard<'_, JobProgress> {
+        MutexGuard::map(self.report.lock(), |report| &mut report.progress)
     }
 
     pub(super) async fn report(&self) -> Result<()> {
-        let progress = self.progress.lock().clone();
-        let is_stored = self.service().scheduler().report(&self.name, &self.job, progress).await;
-        is_stored
-            .then_some(())
-            .ok_or_else(|| JobError::new("this cluster: the progress could not be stored"))
+        let report = self.report.lock().clone();
+        match self.job.store(&report).await {
+            Ok(true) => Ok(()),
+            _ => Err(JobError::new(of_cluster("the progress could not be stored"))),
+        }
     }
 
     /// Records that `direction` has completed a batch.
     pub(super) fn has_worked(&self, direction: JobDirection) {
-        let (mut unproven, mut progress) = (self.unproven.lock(), self.progress.lock());
+        let mut unproven = self.unproven.lock();
         unproven.retain(|other| *other != direction);
-        if unproven.is_empty() && progress.error.take().is_some() {
-            (progress.state, progress.next_try_at) = (JobState::Running, None);
-            tracing::info!(job = self.name, "sync job recovered");
+        if unproven.is_empty() && SyncKind::status(&mut self.report.lock()).recover() {
+            tracing::info!(job = self.job.name, "sync job recovered");
         }
     }
 
@@ -105,37 +104,33 @@ impl SyncRunner {
 
     /// Records that documents have changed on one side.
     pub(super) fn note_change(&self) {
-        self.progress.lock().in_sync = None;
+        self.progress().in_sync = None;
         self.changed.send_replace(());
     }
 
     async fn retry_until_done(&self) {
-        let mut backoff = BACKOFF;
+        let mut retries = Retries::new(&self.job.node, BACKOFF);
         loop {
-            let own = Side::own(&self.parts, &self.name, &self.job.input);
+            let own = Side::own(&self.parts, &self.job.name, &self.job.row.input);
             let begun = Instant::now();
             let Err(error) = Box::pin(self.attempt(&own)).await else {
                 break;
             };
             let was_steady = begun.elapsed() >= STEADY_TIME && self.unproven.lock().is_empty();
             if self.has_progressed.swap(false, Ordering::Relaxed) || was_steady {
-                backoff.reset();
+                retries.reset();
             }
-            let wait = backoff.next_wait().max(error.retry_after);
-            self.wait_after(&error, wait, &own).await;
+            self.wait_after(&error, &mut retries, &own).await;
         }
-        self.progress.lock().state = JobState::Done;
-        tracing::info!(job = self.name, "sync job done");
+        self.progress().state = JobState::Done;
+        tracing::info!(job = self.job.name, "sync job done");
     }
 
-    async fn wait_after(&self, error: &JobError, wait: Duration, own: &Side) {
-        let (error, until) = (excerpt(&error.text), Instant::now() + wait);
-        tracing::warn!(job = self.name, error, wait_s = wait.as_secs(), "sync job failed");
-        {
-            let mut progress = self.progress.lock();
-            (progress.state, progress.error, progress.in_sync) = (JobState::Waiting, Some(error), None);
-            progress.next_try_at = Some(self.service().log_time_us() + wait.as_micros() as u64);
-        }
+    async fn wait_after(&self, error: &JobError, retries: &mut Retries, own: &Side) {
+        let (error, retry_after) = (excerpt(&error.text), error.retry_after);
+        let wait = retries.fail(SyncKind::status(&mut self.report.lock()), &error, retry_after);
+        tracing::warn!(job = self.job.name, error, wait_s = wait.seconds, "sync job failed");
+        self.progress().in_sync = None;
         if self.has(JobDirection::Pull) {
             self.set_pending(JobDirection::Pull, None);
         }
@@ -146,11 +141,11 @@ impl SyncRunner {
                 self.flow(JobDirection::Push, own).count_pending().await,
             );
         }
-        sleep_until(until).await;
+        sleep_until(wait.until).await;
     }
 
     async fn attempt(&self, own: &Side) -> Result<()> {
-        settings_of(&self.job).map_err(JobError::new)?;
+        SyncKind::definition(&self.job.row).map_err(JobError::new)?;
         let directions = [JobDirection::Push, JobDirection::Pull];
         *self.unproven.lock() = directions
             .into_iter()
@@ -176,21 +171,18 @@ impl SyncRunner {
     }
 
     async fn connect(&self) -> Result<Side> {
-        let snapshot = self.service().reader().local();
-        // The secret of newer settings may be for another server.
-        if snapshot
-            .jobs()
-            .get(&self.name)
-            .is_none_or(|job| job.revision != self.job.revision)
-        {
-            return Err(JobError::new("the job has changed"));
-        }
-        if snapshot.databases().get(&self.job.input).is_none() {
+        let confirmed = self
+            .job
+            .confirm()
+            .await
+            .map_err(|error| JobError::new(of_cluster(error)))?;
+        let snapshot = confirmed.ok_or_else(|| JobError::new("the job has changed"))?;
+        if snapshot.databases().get(&self.job.row.input).is_none() {
             return Err(JobError::new(
                 "this cluster: the database was dropped; create it again, or remove the job",
             ));
         }
-        let secret = snapshot.job_secret(&self.name).map_err(JobError::new)?;
+        let secret = snapshot.job_secret(&self.job.name).map_err(JobError::new)?;
         drop(snapshot);
         let url = RemoteUrl::parse(&self.settings.remote).map_err(JobError::new)?;
         Side::other(&self.parts, url, secret.as_deref()).await
@@ -200,7 +192,7 @@ impl SyncRunner {
         let mut changed = self.changed.subscribe();
         let is_behind = || {
             let is_starting = !self.unproven.lock().is_empty();
-            let progress = self.progress.lock();
+            let progress = self.progress();
             is_starting || progress.push.behind_since.or(progress.pull.behind_since).is_some()
         };
         loop {
@@ -215,7 +207,7 @@ impl SyncRunner {
             let changed = self.changed.subscribe();
             let (own, other) = tokio::join!(own.digest(), other.digest());
             let digests = own.zip(other).filter(|_| matches!(changed.has_changed(), Ok(false)));
-            self.progress.lock().in_sync = digests.map(|(own, other)| own == other);
+            self.progress().in_sync = digests.map(|(own, other)| own == other);
         }
     }
 
@@ -225,7 +217,7 @@ impl SyncRunner {
     }
 
     pub(super) fn set_pending(&self, direction: JobDirection, pending: Option<u64>) {
-        let now_us = self.service().log_time_us();
+        let now_us = self.job.node.log_time_us();
         self.update(direction, |flow| {
             flow.pending = pending;
             flow.behind_since = (pending != Some(0)).then(|| flow.behind_since.unwrap_or(now_us));
@@ -233,7 +225,7 @@ impl SyncRunner {
     }
 
     pub(super) fn update(&self, direction: JobDirection, change: impl FnOnce(&mut FlowProgress)) {
-        let progress = &mut *self.progress.lock();
+        let progress = &mut *self.progress();
         change(if direction == JobDirection::Push {
             &mut progress.push
         } else {

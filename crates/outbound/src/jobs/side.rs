@@ -42,9 +42,9 @@ pub(super) struct Side {
     parts: Arc<JobParts>,
     server: Server,
     path: String,
-    /// Names it in errors.
+    /// The name of the side in errors.
     pub(super) label: String,
-    /// Whether it has Banyan's additions to the protocol.
+    /// Whether the server has Banyan's additions to the protocol.
     pub(super) is_banyan: bool,
     /// Only in Banyan: the `instance_start_time` of the database when the attempt began.
     pub(super) instance: Option<String>,
@@ -79,9 +79,9 @@ struct Refusal {
 impl Side {
     pub(super) fn own(parts: &Arc<JobParts>, job: &str, database: &TopicName) -> Self {
         let started_at_us = parts
-            .service
-            .documents()
-            .databases()
+            .node
+            .definitions()
+            .databases
             .get(database)
             .map(|database| database.started_at_us);
         Self {
@@ -162,7 +162,7 @@ impl Side {
     }
 
     pub(super) fn spool(&self) -> Spool {
-        Spool::new(Ok(Folder::of(&self.parts.service)))
+        Spool::new(Ok(Folder::of(&*self.parts.node)))
     }
 
     async fn exchange(&self, method: Method, rest: &str, body: Spool) -> Result<Spool> {
@@ -236,7 +236,7 @@ impl Side {
             .map(|Refusal { reason }| format!("{status} {}", excerpt(&reason)));
         Err(JobError {
             status: Some(status),
-            retry_after: retry_after(&head.headers, &self.parts.service),
+            retry_after: retry_after(&head.headers, &self.parts.node),
             text: refusal.unwrap_or_else(|_| head.status.to_string()),
         })
     }

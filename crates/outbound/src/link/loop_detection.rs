@@ -11,7 +11,10 @@ use banyan_api::url::BrokerUrl;
 use banyan_core::metadata::{Metadata, MetadataError};
 use banyan_core::security::meet;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter};
-use banyan_service::{Service, sinks, sources};
+use banyan_service::jobs::JobKind;
+use banyan_service::local_node::NodeHandle;
+use banyan_service::sinks::SinkKind;
+use banyan_service::sources::{PUBLISHER_PREFIX, SourceKind};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Renaming;
@@ -80,10 +83,10 @@ impl Marks {
 }
 
 /// The publishers of the sources that subscribe at `broker`.
-pub(crate) fn publishers_from(service: &Service, broker: &BrokerUrl) -> Vec<String> {
-    let from_there = subscribers(service).filter(|source| source.broker.is_same(broker));
+pub(crate) fn publishers_from(node: &NodeHandle, broker: &BrokerUrl) -> Vec<String> {
+    let from_there = subscribers(node).filter(|source| source.broker.is_same(broker));
     from_there
-        .map(|source| [sources::PUBLISHER_PREFIX, &source.name].concat())
+        .map(|source| [PUBLISHER_PREFIX, &source.name].concat())
         .collect()
 }
 
@@ -102,9 +105,9 @@ pub(crate) fn plain_filters(texts: &[String]) -> Vec<TopicFilter> {
 }
 
 /// The sources of this cluster.
-pub(crate) fn subscribers(service: &Service) -> impl Iterator<Item = LinkTopics> + use<> {
-    service.sources().all().into_iter().filter_map(|(name, source)| {
-        let settings = sources::SourceDefinition::of(&source).ok()?.settings;
+pub(crate) fn subscribers(node: &NodeHandle) -> impl Iterator<Item = LinkTopics> + use<> {
+    node.definitions().sources.into_iter().filter_map(|(name, source)| {
+        let settings = SourceKind::definition(&source).ok()?.settings;
         Some(LinkTopics {
             name,
             broker: BrokerUrl::parse(&settings.from).ok()?,
@@ -115,9 +118,9 @@ pub(crate) fn subscribers(service: &Service) -> impl Iterator<Item = LinkTopics>
 }
 
 /// The sinks of this cluster that publish to a broker.
-pub(crate) fn publishers(service: &Service) -> impl Iterator<Item = LinkTopics> + use<> {
-    service.sinks().all().into_iter().filter_map(|(name, sink)| {
-        let settings = sinks::SinkDefinition::of(&sink).ok()?.settings;
+pub(crate) fn publishers(node: &NodeHandle) -> impl Iterator<Item = LinkTopics> + use<> {
+    node.definitions().sinks.into_iter().filter_map(|(name, sink)| {
+        let settings = SinkKind::definition(&sink).ok()?.settings;
         let link = settings.mqtt.unwrap_or_default();
         Some(LinkTopics {
             name,

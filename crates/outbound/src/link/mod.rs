@@ -17,6 +17,8 @@ pub(crate) mod loop_detection;
 mod session;
 mod topics;
 
+use std::sync::Arc;
+
 use banyan_api::link::{LinkSettings, MqttVersion};
 use banyan_api::url::BrokerUrl;
 use banyan_mqtt::packet::Connect;
@@ -24,8 +26,8 @@ use banyan_mqtt::{ProtocolVersion, ReasonCode};
 use banyan_runtime::files::pem;
 use banyan_runtime::net::BoxStream;
 use banyan_runtime::net::tls::remotes::Trust;
+use banyan_service::local_node::NodeHandle;
 use banyan_service::sinks::Secrets;
-use banyan_service::{Consistency, Service};
 use bytes::Bytes;
 
 use self::session::Greeting;
@@ -50,15 +52,15 @@ pub(crate) fn client_id_of(hex: &str) -> String {
 /// The session that a connection requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SessionKind {
-    /// A new one that ends with the connection.
+    /// A new session that ends with the connection.
     Clean,
-    /// That of a source.
+    /// The lasting session of a source.
     Persistent,
 }
 
 /// The other broker of a link, and the login there.
 pub(crate) struct Endpoint {
-    service: Service,
+    node: NodeHandle,
     permitted: Permitted,
     pub(crate) url: BrokerUrl,
     pub(crate) settings: LinkSettings,
@@ -72,7 +74,7 @@ impl Endpoint {
     /// # Errors
     /// A setting is invalid; the text says what to write.
     pub(crate) fn new(
-        service: &Service,
+        node: &NodeHandle,
         permitted: &Permitted,
         url: BrokerUrl,
         (settings, ca): (&LinkSettings, Option<&str>),
@@ -92,7 +94,7 @@ impl Endpoint {
             return Err("certificates have no effect without TLS; write mqtts:// in the URL".to_owned());
         }
         let endpoint = Self {
-            service: service.clone(),
+            node: Arc::clone(node),
             permitted: permitted.clone(),
             url,
             renaming: Renaming::of(settings)?,
@@ -127,7 +129,7 @@ impl Endpoint {
     /// Connects and logs in.
     ///
     /// # Errors
-    /// For operators, with what to do.
+    /// The broker is unreachable or refuses the login; the text says what to do.
     pub(crate) async fn connect(&self, kind: SessionKind) -> Result<Session, String> {
         let (v5, v3) = ((ProtocolVersion::V5, false), (ProtocolVersion::V3, false));
         // Only a client that calls itself a bridge gets the retain flag of new messages with 3.1.1. Not all brokers accept that.
@@ -174,7 +176,7 @@ impl Endpoint {
             None => Ok(stream),
         };
         dial::dial(
-            &self.service,
+            &self.node,
             &self.url.host,
             self.url.port,
             Some(&self.permitted.remotes),
@@ -213,14 +215,14 @@ impl Endpoint {
         if version == ProtocolVersion::V5 {
             return None;
         }
-        let state = self.service.reader().read(Consistency::Linearizable).await.ok()?;
+        let state = self.node.read().await.ok()?;
         Some(state.session(self.client_id.as_bytes())?.connection.as_ref()?.fence)
     }
 
     /// With 3.1.1 the broker does not name itself, but this cluster would have another connection than the `former` one.
     async fn refuse_own_cluster(&self, session: Session, former: Option<u64>) -> Result<Session, String> {
         let is_own = match session.peer {
-            Some(peer) => peer == self.service.cluster_id(),
+            Some(peer) => peer == self.node.cluster_id(),
             None => self.own_connection(session.version).await > former,
         };
         match is_own {

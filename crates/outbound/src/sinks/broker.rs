@@ -4,6 +4,7 @@
 //! effect. A number that has been refused or overtaken cannot be used again, so the rest of that batch is sent without numbers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::link::MqttVersion;
@@ -15,8 +16,8 @@ use banyan_core::topic::TopicName;
 use banyan_mqtt::codec::encoded_len;
 use banyan_mqtt::packet::{Ack, Publish};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
-use banyan_service::Service;
 use banyan_service::feeds::Message;
+use banyan_service::local_node::NodeHandle;
 use banyan_service::sinks::{Item, ItemKey, Secrets, SinkDefinition};
 use banyan_service::sources::PUBLISHER_PREFIX;
 use parking_lot::Mutex;
@@ -36,7 +37,7 @@ const V3_WINDOW: u16 = 100;
 const WRITER_COUNT: u64 = 64;
 
 pub(super) struct Broker {
-    service: Service,
+    node: NodeHandle,
     endpoint: Endpoint,
     own: LinkTopics,
     sink_id: String,
@@ -64,7 +65,7 @@ struct Flight<'a> {
 
 impl Broker {
     pub(super) fn new(
-        service: &Service,
+        node: &NodeHandle,
         permitted: &Permitted,
         name: &str,
         definition: &SinkDefinition,
@@ -78,7 +79,7 @@ impl Broker {
         let link = settings.mqtt.clone().unwrap_or_default();
         let client_id = link.client_id.clone().unwrap_or_else(|| client_id_of(&definition.id));
         let endpoint = Endpoint::new(
-            service,
+            node,
             permitted,
             url.clone(),
             (&link, settings.ca.as_deref()),
@@ -86,7 +87,7 @@ impl Broker {
             secrets,
         )?;
         let broker = Self {
-            service: service.clone(),
+            node: Arc::clone(node),
             own: LinkTopics {
                 name: name.to_owned(),
                 broker: url,
@@ -104,8 +105,7 @@ impl Broker {
     }
 
     fn refuse_loops(&self) -> Result<(), String> {
-        loop_detection::subscribers(&self.service)
-            .try_for_each(|source| loop_detection::refuse_loops(&self.own, &source))
+        loop_detection::subscribers(&self.node).try_for_each(|source| loop_detection::refuse_loops(&self.own, &source))
     }
 
     /// The time between two messages that the setting `rate` demands.
@@ -154,7 +154,7 @@ impl Broker {
         };
         let is_of_source = |message: &Message| message.publisher().starts_with(PUBLISHER_PREFIX.as_bytes());
         let from_there = match items.iter().filter_map(Item::message).any(is_of_source) {
-            true => loop_detection::publishers_from(&self.service, &self.endpoint.url),
+            true => loop_detection::publishers_from(&self.node, &self.endpoint.url),
             false => Vec::new(),
         };
         let mut needs_ping = true;
@@ -245,7 +245,7 @@ impl Broker {
     ) -> Result<Option<Publish>, String> {
         let time_us = item.time_us().filter(|_| message.retain());
         let marks = Marks::of(message.metadata(), message.payload(), time_us);
-        if marks.contain(self.service.cluster_id()) || session.peer.is_some_and(|peer| marks.contain(peer)) {
+        if marks.contain(self.node.cluster_id()) || session.peer.is_some_and(|peer| marks.contain(peer)) {
             return Ok(None);
         }
         let topic = self.endpoint.renaming.rename(message.topic().as_str());
@@ -261,7 +261,7 @@ impl Broker {
         let has_ack = item.key.is_some() && session.ack.maximum_qos != Some(0);
         let left_us = message
             .expires_at_us()
-            .map(|at_us| at_us.saturating_sub(self.service.log_time_us()));
+            .map(|at_us| at_us.saturating_sub(self.node.log_time_us()));
         let publish = Publish {
             dup: false,
             qos: if has_ack { QoS::AtLeastOnce } else { QoS::AtMostOnce },
@@ -299,7 +299,7 @@ impl Broker {
         marks: &Marks,
         time_us: Option<u64>,
     ) -> Result<Metadata, String> {
-        let own = self.service.cluster_id();
+        let own = self.node.cluster_id();
         let written = if session.peer.is_some() {
             // Stored properties are data, also if they have the name of a control property.
             let is_control = |name: &str| match ControlNames::default().meaning(name) {
@@ -332,7 +332,7 @@ impl Broker {
         let writer = format!(
             "{}{}-{}-{}-{}",
             self.sink_id,
-            self.service.cluster_id(),
+            self.node.cluster_id(),
             key.pass,
             key.revision >> 31,
             xxh3_64(&number.to_be_bytes()) % WRITER_COUNT

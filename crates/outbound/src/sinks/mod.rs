@@ -3,7 +3,6 @@
 //!
 //! | file | responsibility |
 //! |---|---|
-//! | this one | runs the sinks that the leader has given to this node |
 //! | `runner` | one sink: its batches and retries |
 //! | `stuck` | items that fail: naming them, skipping them, and their gaps |
 //! | `unlogged` | events of QoS 0 that bypass the log |
@@ -26,18 +25,7 @@ mod target;
 mod unlogged;
 mod webhook;
 
-use banyan_core::keyspace::job::Sink;
-use banyan_service::Service;
-
 pub use self::postgres::PostgresUrl;
+pub(crate) use self::runner::run;
 pub use self::target::Target;
 pub use crate::connection::Permitted;
-use crate::supervisor::supervise;
-
-/// Runs the sinks of this node until it is dropped. If two nodes run a sink for a moment, a table accepts each batch once, and a webhook
-/// gets repetitions.
-pub async fn run(service: Service, permitted: Permitted) {
-    let start =
-        |name: &str, sink: &Sink| runner::run(service.clone(), permitted.clone(), name.to_owned(), sink.clone());
-    supervise(&service, || service.sinks().all(), start).await;
-}

@@ -6,24 +6,23 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_api::job::JobState;
 use banyan_api::sink::{GapReason, SinkGap, SinkMode, SinkProgress};
-use banyan_core::keyspace::job::Sink;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_service::feeds::{Message, Tap};
+use banyan_service::jobs::{Assignment, JobKind};
 use banyan_service::sinks::{
     Attempt, BATCH_ITEMS_MAX, Batch, Content, Item, ItemKey, ItemReader, REPORT_INTERVAL, Reporter, Secrets,
-    SinkDefinition, SinkOffset,
+    SinkDefinition, SinkKind, SinkOffset, unlogged_events,
 };
-use banyan_service::{Consistency, Service};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Permitted;
 use super::target::{Blame, Sent, Target, TargetError};
+use crate::frame::{JobParts, Retries, of_cluster};
 
 /// Waits after errors.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
@@ -36,14 +35,14 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) type Result<T> = std::result::Result<T, TargetError>;
 
-/// Runs until it is dropped.
-pub(super) async fn run(service: Service, permitted: Permitted, name: String, sink: Sink) {
+/// Runs until it is dropped. If two nodes run a sink for a moment, a table accepts each batch once, and a webhook gets repetitions.
+pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SinkKind>) {
     // Every node shows the error of unreadable settings.
-    let Ok(definition) = SinkDefinition::of(&sink) else {
+    let Ok(definition) = SinkKind::definition(&job.row) else {
         return;
     };
-    tracing::info!(sink = name, "sink started");
-    let reporter = service.sinks().reporter(&name, &sink, &definition);
+    tracing::info!(sink = job.name, "sink started");
+    let reporter = Reporter::new(&job, &definition);
     let keep_reporting = async {
         loop {
             sleep(REPORT_INTERVAL).await;
@@ -51,18 +50,16 @@ pub(super) async fn run(service: Service, permitted: Permitted, name: String, si
         }
     };
     let runner = SinkRunner {
-        reader: service.sinks().reader(&name, &sink, &definition.settings),
-        tap: service.sinks().events(&sink),
+        reader: ItemReader::new(job.node.broker(), &job.name, &job.row, &definition.settings),
+        tap: unlogged_events(job.node.broker(), &job.row),
         events: VecDeque::new(),
-        service: &service,
-        permitted: &permitted,
-        name: &name,
-        revision: sink.revision,
+        job: &job,
+        permitted: &parts.permitted,
         definition: &definition,
         reporter: &reporter,
         target: None,
         probe_at: Instant::now(),
-        backoff: BACKOFF,
+        retries: Retries::new(&job.node, BACKOFF),
         failure_count: 0,
         has_advanced_expiry: false,
         skip: definition.skip.clone(),
@@ -72,11 +69,8 @@ pub(super) async fn run(service: Service, permitted: Permitted, name: String, si
 }
 
 pub(super) struct SinkRunner<'a> {
-    pub(super) service: &'a Service,
+    pub(super) job: &'a Assignment<SinkKind>,
     permitted: &'a Permitted,
-    pub(super) name: &'a str,
-    /// The revision at which the sink's settings were last changed.
-    revision: u64,
     pub(super) definition: &'a SinkDefinition,
     pub(super) reporter: &'a Reporter,
     reader: ItemReader,
@@ -85,8 +79,7 @@ pub(super) struct SinkRunner<'a> {
     pub(super) events: VecDeque<Arc<Message>>,
     target: Option<Target>,
     pub(super) probe_at: Instant,
-    /// The waits after the next errors.
-    backoff: Backoff,
+    retries: Retries,
     /// The number of requests that have failed with the first item, since this runner began.
     pub(super) failure_count: u32,
     /// Whether the last round has advanced the time by which events count as expired.
@@ -120,11 +113,11 @@ impl SinkRunner<'_> {
     /// Returns whether more items are ready.
     async fn round(&mut self) -> Result<bool> {
         // A runner begins with all that its predecessors have seen.
-        let consistency = match self.target {
-            Some(_) => Consistency::Local,
-            None => Consistency::Linearizable,
+        let snapshot = match self.target {
+            Some(_) => Some(self.job.node.snapshot()).filter(|snapshot| self.job.is_valid_in(snapshot)),
+            None => self.confirmed_state().await?,
         };
-        let Some(snapshot) = self.state(consistency).await? else {
+        let Some(snapshot) = snapshot else {
             return Ok(false);
         };
         // An item that is given up or replaced is read alone.
@@ -183,7 +176,7 @@ impl SinkRunner<'_> {
 
     /// Advances the time of expiry if `batch` is for a table, and has an event that has expired. Returns whether the sink must read again.
     async fn expire_events(&mut self, batch: &Batch) -> Result<bool> {
-        let now_us = self.service.log_time_us();
+        let now_us = self.job.node.log_time_us();
         let mut events = batch
             .items
             .iter()
@@ -221,7 +214,7 @@ impl SinkRunner<'_> {
         let starts_over = has_lost_rows && !has_reset;
         if starts_over {
             tracing::warn!(
-                sink = self.name,
+                sink = self.job.name,
                 "table was emptied or replaced; sink sends all values again"
             );
         }
@@ -244,7 +237,7 @@ impl SinkRunner<'_> {
         let is_halved = self.reporter.with(|report| report.size.fail(attempt, is_refusal));
         if attempt.items > 1 {
             // The waits grow only once the cause is not the size.
-            self.backoff.reset();
+            self.retries.reset();
         }
         match batch.items.as_slice() {
             [item] if is_refusal => self.after_refusal(batch, item, error).await,
@@ -260,7 +253,7 @@ impl SinkRunner<'_> {
     }
 
     fn read(&self, snapshot: &StateSnapshot, items_max: usize) -> Result<Batch> {
-        let (offset, ages) = (self.offset(), self.service.groups().ages());
+        let (offset, ages) = (self.offset(), self.job.node.ages());
         let expiry_time_us = match self.definition.settings.table {
             Some(_) => self.reporter.with(|report| report.expiry_time_us),
             None => ages.now_us,
@@ -268,31 +261,23 @@ impl SinkRunner<'_> {
         let batch = blocking::read(true, || {
             self.reader.read(snapshot, offset, items_max, expiry_time_us, &ages)
         });
-        batch.map_err(|error| TargetError::new(format!("this cluster: {error}")))
+        batch.map_err(|error| TargetError::new(of_cluster(error)))
     }
 
-    /// The state, unless the sink has other settings or another node in it.
-    pub(super) async fn state(&self, consistency: Consistency) -> Result<Option<StateSnapshot>> {
-        let snapshot = match consistency {
-            Consistency::Local => self.service.reader().local(),
-            other => {
-                let read = self.service.reader().read(other).await;
-                read.map_err(|error| TargetError::new(format!("this cluster: {error}")))?
-            }
-        };
-        let assigned = snapshot
-            .sinks()
-            .get(self.name)
-            .map(|sink| (sink.revision, sink.node_id));
-        Ok((assigned == Some((self.revision, self.service.node_id()))).then_some(snapshot))
+    /// The linearizable state, unless the sink has other settings or another node in it.
+    pub(super) async fn confirmed_state(&self) -> Result<Option<StateSnapshot>> {
+        self.job
+            .confirm()
+            .await
+            .map_err(|error| TargetError::new(of_cluster(error)))
     }
 
     /// Creates the target, unless that was done before.
     fn open_target(&mut self, snapshot: &StateSnapshot) -> Result<()> {
         if self.target.is_none() {
-            let secret = blocking::read(true, || snapshot.sink_secret(self.name)).map_err(TargetError::new)?;
+            let secret = blocking::read(true, || snapshot.sink_secret(&self.job.name)).map_err(TargetError::new)?;
             let secrets = Secrets::decode(secret.as_deref(), self.definition);
-            let target = Target::new(self.service, self.permitted, self.name, self.definition, secrets);
+            let target = Target::new(&self.job.node, self.permitted, &self.job.name, self.definition, secrets);
             let target = target.map_err(TargetError::new)?;
             self.target = Some(self.reporter.with(|report| target.after(report)));
         }
@@ -342,7 +327,7 @@ impl SinkRunner<'_> {
 
     /// Counts the messages up to `stored` as delivered, and continues there.
     async fn count_through(&mut self, stored: ItemKey) -> Result<()> {
-        let Some(snapshot) = self.state(Consistency::Linearizable).await? else {
+        let Some(snapshot) = self.confirmed_state().await? else {
             return Ok(());
         };
         loop {
@@ -379,32 +364,28 @@ impl SinkRunner<'_> {
         }
         let sent = sent?;
         if sent == Sent::Confirmed {
-            self.backoff.reset();
+            self.retries.reset();
             self.probe_at = Instant::now() + PROBE_INTERVAL;
         }
         Ok(sent)
     }
 
     async fn wait_after(&mut self, TargetError { text, retry_after, .. }: TargetError) {
-        let wait = self.backoff.next_wait().max(retry_after);
+        let wait = self
+            .reporter
+            .with(|report| self.retries.fail(SinkKind::status(report), &text, retry_after));
+        tracing::warn!(sink = self.job.name, error = text, wait_s = wait.seconds, "sink failed");
         self.probe_at = Instant::now();
-        tracing::warn!(sink = self.name, error = text, wait_s = wait.as_secs(), "sink failed");
-        let next_try_at = self.service.log_time_us() + wait.as_micros() as u64;
-        self.update(|progress| {
-            (progress.state, progress.error, progress.next_try_at) = (JobState::Waiting, Some(text), Some(next_try_at));
-        });
-        sleep(wait).await;
+        sleep_until(wait.until).await;
     }
 
     fn clear_error(&self) {
         let had_error = self.reporter.with(|report| {
-            let progress = &mut report.progress;
-            (progress.state, progress.next_try_at, progress.refused, progress.failing) =
-                (JobState::Running, None, None, None);
-            progress.error.take().is_some()
+            (report.progress.refused, report.progress.failing) = (None, None);
+            SinkKind::status(report).recover()
         });
         if had_error {
-            tracing::info!(sink = self.name, "sink recovered");
+            tracing::info!(sink = self.job.name, "sink recovered");
         }
     }
 
@@ -413,7 +394,7 @@ impl SinkRunner<'_> {
             .reporter
             .with(|report| report.progress.gap.replace(gap.with(report.progress.gap)).is_none())
         {
-            tracing::warn!(sink = self.name, gap.from, gap.through, "sink has a gap");
+            tracing::warn!(sink = self.job.name, gap.from, gap.through, "sink has a gap");
         }
     }
 

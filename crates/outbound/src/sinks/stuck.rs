@@ -180,9 +180,9 @@ impl SinkRunner<'_> {
     ) {
         let Some((item, key)) = only_item(batch) else { return };
         self.failure_count = 0;
-        let owner = LetterOwner::Sink(self.name.to_owned());
+        let owner = LetterOwner::Sink(self.job.name.clone());
         let subtree = owner.subtree(self.definition.settings.dead_letters.as_deref());
-        let has_dead_letters = self.service.levels().current() >= RETRIES_LETTERS;
+        let has_dead_letters = self.job.node.feature_level() >= RETRIES_LETTERS;
         let dead_letter = TopicName::parse(&format!("{subtree}/{}", key.position()))
             .ok()
             .filter(|_| has_dead_letters);
@@ -199,7 +199,7 @@ impl SinkRunner<'_> {
         if let Some(message) = item.message().filter(|_| self.skip_lines.pass().is_some()) {
             let (topic, cursor) = (message.topic().as_str(), key.position().to_string());
             tracing::warn!(
-                sink = self.name,
+                sink = self.job.name,
                 topic,
                 cursor,
                 error = failure.error,

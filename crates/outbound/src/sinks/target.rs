@@ -5,7 +5,7 @@ use std::time::Duration;
 use banyan_api::sink::SinkCredential;
 use banyan_api::url::BrokerUrl;
 use banyan_runtime::net::tls::remotes::Trust;
-use banyan_service::Service;
+use banyan_service::local_node::NodeHandle;
 use banyan_service::sinks::{Content, Item, ItemKey, Secrets, SinkDefinition, SinkReport, TableMark};
 
 use super::Permitted;
@@ -74,7 +74,7 @@ impl Target {
     /// # Errors
     /// A setting is invalid; the text says what to write.
     pub fn new(
-        service: &Service,
+        node: &NodeHandle,
         permitted: &Permitted,
         name: &str,
         definition: &SinkDefinition,
@@ -92,7 +92,7 @@ impl Target {
         let is_broker = BrokerUrl::is_meant(&definition.settings.to);
         let kind = match (PostgresUrl::is_meant(&definition.settings.to), credential) {
             (_, None | Some((SinkCredential::Password, _))) if is_broker => {
-                Kind::Broker(Broker::new(service, permitted, name, definition, secrets.clone())?.into())
+                Kind::Broker(Broker::new(node, permitted, name, definition, secrets.clone())?.into())
             }
             _ if is_broker => return Err("a broker takes a password, not a secret or token".to_owned()),
             _ if definition.settings.mqtt.is_some() => {
@@ -100,10 +100,10 @@ impl Target {
             }
             (true, None | Some((SinkCredential::Password, _))) => {
                 let password = credential.map(|(_, password)| password);
-                Kind::Table(Table::new(service, permitted, name, definition, password)?.into())
+                Kind::Table(Table::new(node, permitted, name, definition, password)?.into())
             }
             (true, _) => return Err("PostgreSQL takes a password, not a secret or token".to_owned()),
-            (false, _) => Kind::Webhook(Webhook::new(service, permitted, name, definition, &secrets)?.into()),
+            (false, _) => Kind::Webhook(Webhook::new(node, permitted, name, definition, &secrets)?.into()),
         };
         Ok(Self { kind, secrets })
     }

@@ -1,6 +1,5 @@
 //! Events of QoS 0 that bypass the log: those of a node without a leader, and all of them below feature level 6. They are sent at most once.
 
-use banyan_service::Consistency;
 use banyan_service::sinks::{BATCH_BYTES_MAX, Content, Item};
 use tokio::time::Instant;
 
@@ -28,7 +27,7 @@ impl SinkRunner<'_> {
         let sending = async {
             let mut parts = Vec::from_iter(Some(items.as_slice()).filter(|items| !items.is_empty()));
             // A successor gets the same events.
-            if !parts.is_empty() && self.state(Consistency::Linearizable).await?.is_none() {
+            if !parts.is_empty() && self.confirmed_state().await?.is_none() {
                 return Ok(());
             }
             while let Some(part) = parts.pop() {

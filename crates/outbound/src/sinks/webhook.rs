@@ -1,5 +1,6 @@
 //! Posts batches as JSON arrays, or single items, with the signature of Standard Webhooks (standardwebhooks.com) or a bearer token.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -9,7 +10,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use banyan_api::messages::MessageItem;
 use banyan_api::sink::{SinkCredential, SinkItem, SinkItemContent};
 use banyan_api::url::RemoteUrl;
-use banyan_service::Service;
+use banyan_service::local_node::NodeHandle;
 use banyan_service::record::{self, Shown};
 use banyan_service::sinks::{Content, Item, Secrets, SinkDefinition};
 use futures_util::StreamExt;
@@ -50,7 +51,7 @@ enum Proof {
 }
 
 pub(super) struct Webhook {
-    service: Service,
+    node: NodeHandle,
     permitted: Permitted,
     url: RemoteUrl,
     sink_name: String,
@@ -67,7 +68,7 @@ pub(super) struct Webhook {
 
 impl Webhook {
     pub(super) fn new(
-        service: &Service,
+        node: &NodeHandle,
         permitted: &Permitted,
         name: &str,
         definition: &SinkDefinition,
@@ -96,7 +97,7 @@ impl Webhook {
             }
         };
         Ok(Self {
-            service: service.clone(),
+            node: Arc::clone(node),
             permitted: permitted.clone(),
             url,
             sink_name: name.to_owned(),
@@ -149,7 +150,7 @@ impl Webhook {
             } else {
                 Blame::Unknown
             },
-            retry_after: retry_after(&head.headers, &self.service),
+            retry_after: retry_after(&head.headers, &self.node),
         })
     }
 
@@ -162,7 +163,7 @@ impl Webhook {
         }
         let new = || {
             Connector::new(
-                &self.service,
+                &self.node,
                 self.url.clone(),
                 self.permitted.authorities(self.ca.as_deref()),
             )
@@ -174,7 +175,7 @@ impl Webhook {
     }
 
     fn request(&self, items: &[Item]) -> Result<Request, TargetError> {
-        let shown = Shown::whole(self.service.control_names());
+        let shown = Shown::whole(self.node.control_names());
         let items = Vec::from_iter(items.iter().map(|item| render(&self.sink_name, item, shown)));
         let body = match (self.is_single, items.as_slice()) {
             (true, []) => serde_json::to_vec(&serde_json::json!({ "kind": "test", "sink": self.sink_name })),
@@ -196,7 +197,7 @@ impl Webhook {
             Proof::Token(token) => (request.header(AUTHORIZATION, format!("Bearer {token}")), None),
             Proof::Signature(key) => (request, Some(&**key)),
         };
-        let request = sign(request, &id, self.service.now_us(), &body, key);
+        let request = sign(request, &id, self.node.now_us(), &body, key);
         let mut request = request.body(Body::from(body)).map_err(TargetError::new)?;
         request.headers_mut().extend(self.headers.clone());
         Ok(request)

@@ -9,7 +9,7 @@ use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::Publish;
-use banyan_service::Service;
+use banyan_service::local_node::NodeHandle;
 use bytes::Bytes;
 
 use crate::connection::excerpt;
@@ -23,19 +23,19 @@ const ANNOTATIONS: [&str; 5] = ["revision", "timestamp", "publisher", "reset", "
 
 /// What becomes of a message.
 pub(super) enum Converted {
-    /// With its position in the log of the other Banyan.
+    /// A write or an event, with its position in the log of the other Banyan.
     Message(Operation, Option<MessagePosition>),
-    /// It came from this cluster.
+    /// The message came from this cluster.
     Echo,
     /// The other Banyan reports that it has dropped messages of the session.
     Gap,
-    /// It cannot be written, for this reason.
+    /// The message cannot be written, for this reason.
     Dropped(String),
 }
 
 /// Converts the messages of one connection.
 pub(super) struct Converter<'a> {
-    pub(super) service: &'a Service,
+    pub(super) node: &'a NodeHandle,
     pub(super) endpoint: &'a Endpoint,
     pub(super) peer: Option<u64>,
     pub(super) publisher: Bytes,
@@ -68,7 +68,7 @@ impl Converter<'_> {
             .filter(|_| publish.retain)
             .and_then(|text| parse_timestamp_us(text).ok()?);
         let marks = Marks::of(metadata, payload, time_us);
-        if marks.contain(self.service.cluster_id()) {
+        if marks.contain(self.node.cluster_id()) {
             return Ok(Converted::Echo);
         }
         let topic = self.topic_of(&publish)?;
@@ -85,17 +85,17 @@ impl Converter<'_> {
                 (written.map_err(|error| error.to_string())?, time_us)
             }
             // Its timestamp counts as that of any client. A condition would name a revision of another system.
-            None => match control::of_write(metadata, self.service.control_names()) {
+            None => match control::of_write(metadata, self.node.control_names()) {
                 Ok(write) if is_value => (write.metadata, write.timestamp_us),
                 _ => (metadata.clone(), None),
             },
         };
-        self.service.control_names().take_write_id(&mut metadata);
+        self.node.control_names().take_write_id(&mut metadata);
         if topic.len() + metadata.as_bytes().len() + payload.len() > self.record_bytes_max {
             return Err("it exceeds the setting packet_bytes_max".to_owned());
         }
         // A wrong clock must not stop the source.
-        let timestamp_us = time_us.filter(|time_us| *time_us < self.service.log_time_us() + TIMESTAMP_AHEAD_MAX_US);
+        let timestamp_us = time_us.filter(|time_us| *time_us < self.node.log_time_us() + TIMESTAMP_AHEAD_MAX_US);
         let (publisher, qos, expiry_s, condition) = (
             self.publisher.clone(),
             publish.qos as u8,
@@ -148,7 +148,7 @@ impl Converter<'_> {
             return Err("it matches no filter of the source".to_owned());
         }
         let topic = self.endpoint.renaming.rename(theirs.as_str());
-        self.service
+        self.node
             .ordinary_roots()
             .check(&topic)
             .map_err(|reserved| reserved.to_string())?;

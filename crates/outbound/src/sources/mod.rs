@@ -15,49 +15,35 @@
 mod convert;
 mod runner;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::link::MqttVersion;
 use banyan_api::url::BrokerUrl;
-use banyan_core::keyspace::job::SourceJob;
 use banyan_mqtt::packet::{RetainHandling, SubAck, Subscribe, SubscribeFilter};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS};
-use banyan_service::Service;
+use banyan_service::local_node::{LocalNode, NodeHandle};
 use banyan_service::sinks::Secrets;
 use banyan_service::sources::SourceDefinition;
 use tokio::time::timeout;
 
+pub(crate) use self::runner::run;
 use crate::connection::Permitted;
 use crate::link::loop_detection::{self, LinkTopics};
 use crate::link::{Endpoint, Incoming, Session, SessionKind, client_id_of, explained};
-use crate::supervisor::supervise;
 
 /// Time for a trial, for which a client waits.
 const TRIAL_TIME: Duration = Duration::from_secs(8);
 
-/// Runs the sources of this node until it is dropped. `record_bytes_max` is the size of the largest message that they write.
-pub async fn run(service: Service, permitted: Permitted, record_bytes_max: usize) {
-    let start = |name: &str, source: &SourceJob| {
-        runner::run(
-            service.clone(),
-            permitted.clone(),
-            record_bytes_max,
-            name.to_owned(),
-            source.clone(),
-        )
-    };
-    supervise(&service, || service.sources().all(), start).await;
-}
-
 /// A client identifier for a new source.
 #[must_use]
-pub fn random_client_id(service: &Service) -> String {
-    client_id_of(&format!("{:016x}", service.random()))
+pub fn random_client_id(node: &dyn LocalNode) -> String {
+    client_id_of(&format!("{:016x}", node.random()))
 }
 
 /// The broker of a source. It connects when it is used.
 pub struct Upstream {
-    service: Service,
+    node: NodeHandle,
     endpoint: Endpoint,
     own: LinkTopics,
     filters: Vec<String>,
@@ -67,7 +53,7 @@ impl Upstream {
     /// # Errors
     /// A setting is invalid; the text says what to write.
     pub fn new(
-        service: &Service,
+        node: &NodeHandle,
         permitted: &Permitted,
         name: &str,
         definition: &SourceDefinition,
@@ -85,7 +71,7 @@ impl Upstream {
         let url = BrokerUrl::parse(&settings.from).map_err(|advice| format!("from: {advice}"))?;
         let link = (&settings.mqtt, settings.ca.as_deref());
         let endpoint = Endpoint::new(
-            service,
+            node,
             permitted,
             url.clone(),
             link,
@@ -93,11 +79,11 @@ impl Upstream {
             secrets,
         )?;
         for filter in endpoint.renaming.filters(&settings.filters)? {
-            let checked = service.ordinary_roots().check(filter.as_str());
+            let checked = node.ordinary_roots().check(filter.as_str());
             checked.map_err(|reserved| format!("`{filter}`: {reserved}; add a prefix"))?;
         }
         let upstream = Self {
-            service: service.clone(),
+            node: Arc::clone(node),
             endpoint,
             own: LinkTopics {
                 name: name.to_owned(),
@@ -111,7 +97,7 @@ impl Upstream {
     }
 
     fn refuse_loops(&self) -> Result<(), String> {
-        loop_detection::publishers(&self.service).try_for_each(|sink| loop_detection::refuse_loops(&sink, &self.own))
+        loop_detection::publishers(&self.node).try_for_each(|sink| loop_detection::refuse_loops(&sink, &self.own))
     }
 
     async fn connect(&mut self) -> Result<Session, String> {

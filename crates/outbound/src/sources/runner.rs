@@ -2,13 +2,12 @@
 //!
 //! After any failure the connection ends, so the broker sends the unacknowledged messages again, in their order.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_api::job::JobState;
 use banyan_api::link::MqttVersion;
 use banyan_api::source::SourceGap;
-use banyan_core::command::{Import, JobChange, Operation};
-use banyan_core::keyspace::job::SourceJob;
+use banyan_core::command::{Import, Operation};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_mqtt::packet::{Ack, Unsubscribe};
@@ -16,15 +15,14 @@ use banyan_mqtt::{Packet, ProtocolVersion, QoS};
 use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
-use banyan_security::Access;
+use banyan_service::jobs::{Assignment, JobKind};
 use banyan_service::sinks::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
-use banyan_service::sources::{PUBLISHER_PREFIX, SourceDefinition, SourceReport, command};
-use banyan_service::{Consistency, Service};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use banyan_service::sources::{PUBLISHER_PREFIX, SourceDefinition, SourceKind, SourceReport};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::Upstream;
 use super::convert::{Converted, Converter, dropped};
-use crate::connection::Permitted;
+use crate::frame::{JobParts, Retries, of_cluster};
 use crate::link::loop_detection::plain_filters;
 use crate::link::{Incoming, Session};
 
@@ -38,51 +36,39 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 type Result<T> = std::result::Result<T, String>;
 
 /// Runs until it is dropped.
-pub(super) async fn run(
-    service: Service,
-    permitted: Permitted,
-    record_bytes_max: usize,
-    name: String,
-    source: SourceJob,
-) {
+pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SourceKind>) {
     // Every node shows the error of unreadable settings.
-    let Ok(definition) = SourceDefinition::of(&source) else {
+    let Ok(definition) = SourceKind::definition(&job.row) else {
         return;
     };
-    tracing::info!(source = name, "source started");
-    let report = SourceReport::of(&source, &definition);
+    tracing::info!(source = job.name, "source started");
+    let report = SourceKind::report(&job.row, &definition);
     let mut runner = SourceRunner {
-        service,
-        permitted,
-        record_bytes_max,
-        name,
-        source,
+        retries: Retries::new(&job.node, BACKOFF),
+        parts,
+        job,
         definition,
         report,
         stored: None,
         is_subscribed: false,
-        backoff: BACKOFF,
         gap_lines: LogLimit::default(),
     };
     loop {
         let Err(error) = runner.serve().await;
-        runner.wait_after(error).await;
+        runner.wait_after(&error).await;
     }
 }
 
 struct SourceRunner {
-    service: Service,
-    permitted: Permitted,
-    record_bytes_max: usize,
-    name: String,
-    source: SourceJob,
+    parts: Arc<JobParts>,
+    job: Assignment<SourceKind>,
     definition: SourceDefinition,
     report: SourceReport,
     /// The report that this runner has stored last, and when.
     stored: Option<(SourceReport, Instant)>,
     /// Whether this runner has seen that the session has its subscriptions. A CONNECT without an answer may have replaced the session.
     is_subscribed: bool,
-    backoff: Backoff,
+    retries: Retries,
     gap_lines: LogLimit,
 }
 
@@ -107,21 +93,17 @@ impl SourceRunner {
 
     /// A node that has lost the source, or its cluster, must not take the session from its successor.
     async fn upstream(&self) -> Result<Upstream> {
-        let state = self
-            .service
-            .reader()
-            .read(Consistency::Linearizable)
-            .await
-            .map_err(of_cluster)?;
-        let current = state.definitions().sources.get(&self.name);
-        if current.map(|source| (source.revision, source.node_id))
-            != Some((self.source.revision, self.service.node_id()))
-        {
-            return Err(of_cluster("another node runs the source"));
-        }
-        let secret = blocking::read(true, || state.source_secret(&self.name)).map_err(of_cluster)?;
+        let confirmed = self.job.confirm().await.map_err(of_cluster)?;
+        let state = confirmed.ok_or_else(|| of_cluster("another node runs the source"))?;
+        let secret = blocking::read(true, || state.source_secret(&self.job.name)).map_err(of_cluster)?;
         let secrets = serde_json::from_slice(&secret.unwrap_or_default()).unwrap_or_default();
-        Upstream::new(&self.service, &self.permitted, &self.name, &self.definition, secrets)
+        Upstream::new(
+            &self.job.node,
+            &self.parts.permitted,
+            &self.job.name,
+            &self.definition,
+            secrets,
+        )
     }
 
     async fn receive(&mut self, upstream: &mut Upstream) -> Result<std::convert::Infallible> {
@@ -129,15 +111,15 @@ impl SourceRunner {
         let mut session = upstream.connect().await?;
         self.is_subscribed = was_subscribed && session.ack.session_present;
         self.begin(upstream, &mut session).await?;
-        let (service, filters) = (self.service.clone(), plain_filters(&self.report.filters));
+        let (node, filters) = (Arc::clone(&self.job.node), plain_filters(&self.report.filters));
         let converter = Converter {
-            service: &service,
+            node: &node,
             endpoint: &upstream.endpoint,
             peer: session.peer,
-            publisher: [PUBLISHER_PREFIX, &self.name].concat().into(),
+            publisher: [PUBLISHER_PREFIX, &self.job.name].concat().into(),
             filters: &filters,
             is_in_order: !self.report.filters.iter().any(|filter| filter.starts_with("$share/")),
-            record_bytes_max: self.record_bytes_max,
+            record_bytes_max: self.parts.record_bytes_max,
         };
         let keep_alive_s = session.ack.server_keep_alive_s.filter(|seconds| *seconds > 0);
         let interval = keep_alive_s.map_or(PING_INTERVAL, |seconds| {
@@ -291,19 +273,13 @@ impl SourceRunner {
     /// Returns the number of the first `messages` that have taken effect.
     async fn import(&self, messages: &[(Operation, Option<MessagePosition>)], peer: Option<u64>) -> Result<usize> {
         let import = Import {
-            name: self.name.clone(),
-            revision: self.source.revision,
-            node_id: self.service.node_id(),
+            name: self.job.name.clone(),
+            revision: self.job.row.revision,
+            node_id: self.job.node.id(),
             peer: peer.unwrap_or(0),
             messages: messages.to_vec(),
         };
-        match self
-            .service
-            .writer()
-            .write(&Access::free(), Operation::from(import))
-            .await
-            .map_err(of_cluster)?
-        {
+        match self.job.node.write(import.into()).await.map_err(of_cluster)? {
             Outcome::Imported { count } => Ok(count),
             Outcome::OverQuota(over) => Err(of_cluster(over)),
             _ => Err(of_cluster("the messages were not committed")),
@@ -311,12 +287,10 @@ impl SourceRunner {
     }
 
     fn set_connected(&mut self, session: &Session) {
-        let progress = &mut self.report.progress;
-        if progress.error.take().is_some() {
-            tracing::info!(source = self.name, "source reconnected");
+        if SourceKind::status(&mut self.report).recover() {
+            tracing::info!(source = self.job.name, "source reconnected");
         }
-        (progress.state, progress.next_try_at) = (JobState::Running, None);
-        progress.connected = Some(match session.version {
+        self.report.progress.connected = Some(match session.version {
             ProtocolVersion::V3 => MqttVersion::V3,
             ProtocolVersion::V5 => MqttVersion::V5,
         });
@@ -324,15 +298,15 @@ impl SourceRunner {
 
     /// A connection alone is no success: its first message may be refused each time.
     const fn note_success(&mut self) {
-        self.backoff.reset();
+        self.retries.reset();
         self.report.progress.failing_since = None;
     }
 
     fn note_gap(&mut self, reason: String) {
         if let Some(suppressed) = self.gap_lines.pass() {
-            tracing::warn!(source = self.name, reason, suppressed, "source has a gap");
+            tracing::warn!(source = self.job.name, reason, suppressed, "source has a gap");
         }
-        let (gap, last_at) = (&mut self.report.progress.gap, self.service.log_time_us());
+        let (gap, last_at) = (&mut self.report.progress.gap, self.job.node.log_time_us());
         let first_at = gap.as_ref().map_or(last_at, |gap| gap.first_at);
         *gap = Some(SourceGap {
             first_at,
@@ -344,18 +318,7 @@ impl SourceRunner {
     /// Stores the report unless it is stored already.
     async fn store(&mut self) -> Result<()> {
         if self.stored.as_ref().is_none_or(|(stored, _)| *stored != self.report) {
-            let text = serde_json::to_vec(&self.report).map_err(of_cluster)?;
-            let change = command(
-                &self.name,
-                &self.source,
-                JobChange::Report(self.service.node_id(), text.into()),
-            );
-            let outcome = self
-                .service
-                .writer()
-                .write(&Access::free(), Operation::from(change))
-                .await;
-            if outcome.map_err(of_cluster)? != Outcome::Synced {
+            if !self.job.store(&self.report).await.map_err(of_cluster)? {
                 return Err(of_cluster("the progress of the source cannot be stored"));
             }
             self.stored = Some((self.report.clone(), Instant::now()));
@@ -363,21 +326,16 @@ impl SourceRunner {
         Ok(())
     }
 
-    async fn wait_after(&mut self, error: String) {
-        let (wait, now_us) = (self.backoff.next_wait(), self.service.log_time_us());
-        tracing::warn!(source = self.name, error, wait_s = wait.as_secs(), "source failed");
+    async fn wait_after(&mut self, error: &str) {
+        let wait = self
+            .retries
+            .fail(SourceKind::status(&mut self.report), error, Duration::ZERO);
+        tracing::warn!(source = self.job.name, error, wait_s = wait.seconds, "source failed");
         let progress = &mut self.report.progress;
-        (progress.state, progress.connected, progress.error) = (JobState::Waiting, None, Some(error));
-        (progress.failing_since, progress.next_try_at) = (
-            progress.failing_since.or(Some(now_us)),
-            Some(now_us + wait.as_micros() as u64),
-        );
+        progress.connected = None;
+        progress.failing_since.get_or_insert(self.job.node.log_time_us());
         // The next attempt stores it too.
         let _ = self.store().await;
-        sleep(wait).await;
+        sleep_until(wait.until).await;
     }
-}
-
-fn of_cluster(error: impl std::fmt::Display) -> String {
-    format!("this cluster: {error}")
 }

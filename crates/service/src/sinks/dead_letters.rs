@@ -9,7 +9,8 @@ use banyan_core::store::{Direction, StoreError};
 use banyan_core::tally::Fate;
 use banyan_core::topic::{TopicFilter, TopicName};
 
-use super::SinkDefinition;
+use super::SinkKind;
+use crate::jobs::JobKind;
 
 /// The most dead letters that one request counts or sends again.
 pub const DEAD_LETTERS_MAX: usize = 10_000;
@@ -24,7 +25,7 @@ const OTHERS_MAX: usize = 10_000;
 #[must_use]
 pub fn subtree_of_sink(snapshot: &StateSnapshot, name: &str) -> String {
     let sink = snapshot.sinks().get(name);
-    let root = sink.and_then(|sink| SinkDefinition::of(sink).ok()?.settings.dead_letters);
+    let root = sink.and_then(|sink| SinkKind::definition(sink).ok()?.settings.dead_letters);
     LetterOwner::Sink(name.to_owned()).subtree(root.as_deref())
 }
 

@@ -1,9 +1,8 @@
-//! What operators see of sinks. Alarms and metrics contain neither topics nor errors, which their readers may have no right to see.
+//! Sinks as the API and the metrics show them. Metrics contain neither topics nor errors, which their readers may have no right to see.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_alarms::AlarmKind;
 use banyan_api::job::JobState;
 use banyan_api::sink::{self as api, GapReason, SinkMode};
 use banyan_core::dead_letter::LetterOwner;
@@ -19,15 +18,14 @@ use super::dead_letters::{self, DEAD_LETTERS_MAX};
 use super::item::ItemKey;
 use super::offset::SinkOffset;
 use super::stored::describe;
-use super::{BATCH_ITEMS_MAX, Batch, Sinks};
-use crate::counts::summary;
+use super::{BATCH_ITEMS_MAX, Batch, ItemReader, SinkKind, Sinks};
 use crate::groups::{Ages, Groups};
+use crate::jobs::JobKind;
 
-const INTERVAL: Duration = Duration::from_secs(1);
-/// The metric of waiting messages is counted after so many of these intervals.
-const COUNT_INTERVALS: u64 = 5;
-/// The wait of an item that raises the alarm, seconds.
-const BEHIND_S: u64 = 300;
+/// Time from the start of a node until it first counts the waiting messages for their metric.
+const FIRST_COUNT_DELAY: Duration = Duration::from_secs(1);
+/// Interval of the further counts.
+const COUNT_INTERVAL: Duration = Duration::from_secs(5);
 /// The wait from which the time that is left can be estimated, seconds.
 const ESTIMATE_S: u64 = 10;
 /// Batches that one request reads to count waiting items.
@@ -44,7 +42,7 @@ const SINK_CAUSES: [DropCause; 5] = [
 ];
 
 /// A sink as the API shows it, also with a gap that its node has not seen.
-fn describe_in(snapshot: &StateSnapshot, name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
+pub(super) fn describe_in(snapshot: &StateSnapshot, name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
     let (mut described, offset) = describe(name, sink);
     let dropped = snapshot.dropped_of(&sink.input).map(|mark| ItemKey::new(0, mark));
     // A sink that runs may have sent them since its report.
@@ -99,16 +97,14 @@ impl Sinks {
         only: Option<&str>,
         ages: &Ages,
     ) -> Result<Vec<api::Sink>, StoreError> {
-        let sinks = Vec::from_iter(
-            snapshot
-                .sinks()
-                .iter()
-                .filter(|(name, _)| only.is_none_or(|only| only == *name)),
-        );
+        let sinks = Vec::from_iter(SinkKind::select(snapshot.definitions(), only));
         let batches = COUNTED_BATCHES.div_ceil(sinks.len().max(1));
         let of_sink = |(name, sink): (&String, &Sink)| {
             let (mut described, mut offset) = describe_in(snapshot, name, sink);
-            let (reader, mut oldest_at) = (self.reader(name, sink, &described.settings), None);
+            let (reader, mut oldest_at) = (
+                ItemReader::new(&self.layers.broker, name, sink, &described.settings),
+                None,
+            );
             for _ in 0..batches {
                 let batch = reader.read(snapshot, offset, BATCH_ITEMS_MAX, ages.now_us, ages)?;
                 described.waiting += match described.settings.mode {
@@ -144,40 +140,18 @@ impl Sinks {
         free_bytes.checked_div(bytes_per_s).unwrap_or(u64::MAX).min(by_age_s)
     }
 
-    /// Never returns. All nodes find the same, so only the leader raises the alarms.
-    pub(crate) async fn keep_watching(self: Arc<Self>, groups: Arc<Groups>) {
+    /// Never returns. Counts the waiting messages for their metric.
+    pub(crate) async fn keep_counting(self: Arc<Self>, groups: Arc<Groups>) {
         let replica = &self.layers.replica;
-        for tick in 0_u64.. {
-            tokio::time::sleep(INTERVAL).await;
-            if tick % COUNT_INTERVALS == 0 && !replica.definitions().sinks.is_empty() {
+        tokio::time::sleep(FIRST_COUNT_DELAY).await;
+        loop {
+            if !replica.definitions().sinks.is_empty() {
                 let (sinks, snapshot, ages) = (Arc::clone(&self), replica.snapshot(), groups.ages());
                 let described = blocking::run(move || sinks.with_waiting(&snapshot, None, &ages)).await;
-                *self.waiting_counts.lock() = described
-                    .into_iter()
-                    .flatten()
-                    .map(|sink| (sink.name, sink.waiting))
-                    .collect();
+                let counts = described.into_iter().flatten().map(|sink| (sink.name, sink.waiting));
+                *self.waiting_counts.lock() = counts.collect();
             }
-            let (mut behind, mut gaps) = (Vec::new(), Vec::new());
-            if replica.is_leader() && !replica.definitions().sinks.is_empty() {
-                let snapshot = replica.snapshot();
-                for (name, sink) in snapshot.sinks() {
-                    let progress = describe_in(&snapshot, name, sink).0.progress;
-                    let oldest_s = progress.oldest_s(replica.log_time_us());
-                    if !sink.is_paused && oldest_s >= BEHIND_S {
-                        behind.push(format!("an item of the sink {name} has waited {} min", oldest_s / 60));
-                    }
-                    gaps.extend(progress.gap.map(|gap| {
-                        format!(
-                            "the sink {name} has a gap in the revisions {} to {}",
-                            gap.from, gap.through
-                        )
-                    }));
-                }
-            }
-            for (kind, details) in [(AlarmKind::SinkBehind, behind), (AlarmKind::SinkGap, gaps)] {
-                self.layers.alarms.set(kind, replica.node_id(), summary(&details));
-            }
+            tokio::time::sleep(COUNT_INTERVAL).await;
         }
     }
 
@@ -185,7 +159,7 @@ impl Sinks {
     #[rustfmt::skip] // one line a row
     pub(crate) fn gather(&self, families: &mut Families) {
         let now_us = self.layers.replica.log_time_us();
-        for (name, sink) in &self.all() {
+        for (name, sink) in &self.layers.replica.definitions().sinks {
             let api::Sink { progress, counts, .. } = describe(name, sink).0;
             let waiting_count = self.waiting_counts.lock().get(name).copied().unwrap_or(0);
             let of_progress = [

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use banyan_api::sink::{SinkGap, SinkMode};
-use banyan_broker::{ChangeWatch, Message};
+use banyan_api::sink::{SinkGap, SinkMode, SinkSettings};
+use banyan_broker::{Broker, ChangeWatch, Message};
 use banyan_core::feature::ADDRESSES_SINKS;
-use banyan_core::keyspace::job::SinkQueue;
+use banyan_core::keyspace::job::{Sink, SinkQueue};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ByTopic, Change, ChangeKind, ChangeScan, StateSnapshot, WaitingRow};
 use banyan_core::store::StoreError;
@@ -54,17 +54,37 @@ type Chunk = (Vec<WaitingRow>, Option<MessagePosition>);
 
 /// Reads the items of one sink.
 pub struct ItemReader {
-    pub(super) name: String,
+    name: String,
     /// The filters of the sink, including the former ones whose messages wait.
-    pub(super) filters: Vec<TopicFilter>,
-    pub(super) mode: SinkMode,
+    filters: Vec<TopicFilter>,
+    mode: SinkMode,
     /// The revision before which all passes are void.
-    pub(super) first_pass: u64,
+    first_pass: u64,
     /// The positions of recent matches, so that a sink that keeps up reads no others.
-    pub(super) watch: ChangeWatch,
+    watch: ChangeWatch,
 }
 
 impl ItemReader {
+    /// Creates a reader of the items of `sink` that are in the log.
+    #[must_use]
+    pub fn new(broker: &Broker, name: &str, sink: &Sink, settings: &SinkSettings) -> Self {
+        // They were checked when they were set.
+        let present = settings.filters.iter().filter_map(|text| TopicFilter::parse(text).ok());
+        let mut filters = Vec::from_iter(present.chain(sink.input.holders().map(|(filter, _)| filter.clone())));
+        filters.sort();
+        filters.dedup();
+        Self {
+            name: name.to_owned(),
+            watch: match settings.mode {
+                SinkMode::Messages => broker.watches().watch_messages(&filters),
+                SinkMode::State => broker.watches().watch(Some(&filters)),
+            },
+            filters,
+            mode: settings.mode,
+            first_pass: sink.pass,
+        }
+    }
+
     /// Completes when there may be an item after `offset`.
     pub async fn wait(&self, offset: &SinkOffset) {
         self.watch.changed_after(offset.read.position()).await;

@@ -3,6 +3,8 @@
 //! Retention may drop a message after the sink has read it, and apply then counts it as lost. So the reporter remembers the messages that
 //! the stored cursor has not passed, and counts those among them that were dropped as *rescued*.
 
+use std::sync::Arc;
+
 use banyan_core::command::{GiveUp, JobChange, Operation};
 use banyan_core::keyspace::job::Sink;
 use banyan_core::position::MessagePosition;
@@ -10,20 +12,18 @@ use banyan_core::state::Outcome;
 use banyan_core::store::StoreError;
 use banyan_core::tally::{DropCause, Fate};
 use banyan_runtime::blocking;
-use banyan_security::Access;
 use parking_lot::Mutex;
 
-use super::{SinkDefinition, SinkReport, command};
-use crate::layers::Layers;
-use crate::writer::Writer;
+use super::{SinkDefinition, SinkKind, SinkReport};
+use crate::jobs::{Assignment, JobKind, encode};
+use crate::local_node::NodeHandle;
 
 /// Attempts to store a report between two steps of retention.
 const CHECKED_ATTEMPTS: usize = 8;
 
 /// The report of one running sink.
 pub struct Reporter {
-    layers: Layers,
-    writer: Writer,
+    node: NodeHandle,
     name: String,
     sink: Sink,
     current: Mutex<Current>,
@@ -47,13 +47,14 @@ struct Stored {
 }
 
 impl Reporter {
-    pub(super) fn new(layers: &Layers, name: &str, sink: &Sink, definition: &SinkDefinition) -> Self {
-        let (report, passed) = (SinkReport::of(sink, definition), Vec::new());
+    /// Continues the stored report of a sink that this node begins to run.
+    #[must_use]
+    pub fn new(job: &Assignment<SinkKind>, definition: &SinkDefinition) -> Self {
+        let (report, passed) = (SinkKind::report(&job.row, definition), Vec::new());
         Self {
-            layers: layers.clone(),
-            writer: Writer::new(layers),
-            name: name.to_owned(),
-            sink: sink.clone(),
+            node: Arc::clone(&job.node),
+            name: job.name.clone(),
+            sink: job.row.clone(),
             current: Mutex::new(Current { report, passed }),
             stored: tokio::sync::Mutex::default(),
         }
@@ -114,19 +115,18 @@ impl Reporter {
         if give_up.is_none() && stored.report.as_ref() == Some(&report) {
             return Some(true);
         }
-        let text = serde_json::to_vec(&report).expect("JSON supports the type");
-        let mut change = command(
+        let mut change = SinkKind::command(
             &self.name,
             &self.sink,
-            JobChange::Report(self.layers.replica.node_id(), text.into()),
+            JobChange::Report(self.node.id(), encode(&report)),
         );
         change.give_up = give_up;
         if !self.sink.input.filters.is_empty() {
-            change.hold.cursor = report.offset.cursor(self.layers.replica.feature_level());
+            change.hold.cursor = report.offset.cursor(self.node.feature_level());
         }
         change.seen_lost = (is_checked && !stored.unreleased.is_empty()).then_some(stored.lost_count);
         let seen_lost = change.seen_lost;
-        let reply = self.writer.write(&Access::free(), Operation::from(change)).await;
+        let reply = self.node.write(Operation::from(change)).await;
         stored.report = matches!(reply, Ok(Outcome::Synced)).then_some(report);
         let is_outdated =
             stored.report.is_none() && seen_lost.is_some_and(|seen| self.lost_count().is_some_and(|now| now != seen));
@@ -134,7 +134,7 @@ impl Reporter {
     }
 
     fn lost_count(&self) -> Option<u64> {
-        let definitions = self.layers.replica.definitions();
+        let definitions = self.node.definitions();
         Some(
             definitions
                 .sinks
@@ -151,7 +151,7 @@ impl Reporter {
         if stored.unreleased.is_empty() {
             return Ok(0);
         }
-        let snapshot = self.layers.replica.snapshot();
+        let snapshot = self.node.snapshot();
         let Some(queue) = snapshot.sinks().get(&self.name).map(|sink| &sink.input) else {
             return Ok(0);
         };

@@ -1,18 +1,17 @@
 //! The two texts in the row of a sink, which apply does not read.
 
 use banyan_api::counts::Counts;
-use banyan_api::job::JobState;
 use banyan_api::sink::{self as api, SinkCredential, SinkGap, SinkProgress, SinkSettings};
 use banyan_core::keyspace::job::Sink;
 use banyan_core::tally::{DropCause, Fate};
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::BATCH_ITEMS_MAX;
 use super::batch_size::BatchSize;
 use super::item::ItemKey;
 use super::offset::SinkOffset;
+use super::{BATCH_ITEMS_MAX, SinkKind};
 use crate::counts::counts;
+use crate::jobs::{JobKind, node_of};
 
 /// [`Sink::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -33,9 +32,9 @@ pub struct SinkDefinition {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SinkReport {
     /// The revision of the sink that the report is about.
-    revision: u64,
+    pub(super) revision: u64,
     /// [`SinkDefinition::runs`] at that revision.
-    runs: u64,
+    pub(super) runs: u64,
     /// The progress that the API shows.
     pub progress: SinkProgress,
     /// Where the sink continues.
@@ -92,13 +91,6 @@ pub struct Passed {
 }
 
 impl SinkDefinition {
-    /// # Errors
-    /// This version cannot read it; the text is for operators. Such a sink must not run.
-    pub fn of(sink: &Sink) -> Result<Self, String> {
-        serde_json::from_slice(&sink.definition)
-            .map_err(|error| format!("the stored settings are unreadable ({error}); upgrade all nodes"))
-    }
-
     /// Whether the sink presents a client certificate to a broker.
     #[must_use]
     pub fn has_certificate(&self) -> bool {
@@ -117,40 +109,9 @@ impl SinkDefinition {
             None => BATCH_ITEMS_MAX,
         }
     }
-
-    /// The stored form.
-    #[must_use]
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("JSON supports the type").into()
-    }
 }
 
 impl SinkReport {
-    /// The last report, without the parts that a later change of the sink has outdated.
-    #[must_use]
-    pub fn of(sink: &Sink, definition: &SinkDefinition) -> Self {
-        let mut report: Self = serde_json::from_slice(&sink.report).unwrap_or_default();
-        let progress = &mut report.progress;
-        if std::mem::replace(&mut report.revision, sink.revision) != sink.revision {
-            progress.state = if sink.is_paused {
-                JobState::Paused
-            } else {
-                JobState::Running
-            };
-            (progress.error, progress.next_try_at, progress.refused) = (None, None, None);
-            progress
-                .failing
-                .take_if(|item| !sink.is_paused || definition.skip.as_ref() == Some(&item.cursor));
-        }
-        if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
-            progress.gap = None;
-        }
-        if !sink.input.filters.is_empty() {
-            report.offset.begin_after(sink.input.cursor);
-        }
-        report
-    }
-
     fn counts(&self, sink: &Sink) -> Counts {
         let (
             mut tally,
@@ -172,18 +133,12 @@ impl SinkReport {
 
 /// A sink as the API shows it, without its waiting items, and its offset.
 pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
-    let definition = SinkDefinition::of(sink);
-    let error = definition.as_ref().err().cloned();
-    let definition = definition.unwrap_or_default();
-    let report = SinkReport::of(sink, &definition);
+    let (definition, report) = SinkKind::shown(sink);
     let (counts, next_batch_items) = (
         report.counts(sink),
         report.size.items(definition.batch_items_max()) as u64,
     );
-    let SinkReport {
-        mut progress, offset, ..
-    } = report;
-    progress.error = error.or(progress.error);
+    let SinkReport { progress, offset, .. } = report;
     let described = api::Sink {
         name: name.to_owned(),
         settings: SinkSettings {
@@ -191,7 +146,7 @@ pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
             ..definition.settings
         },
         credential: definition.credential,
-        node: Some(sink.node_id).filter(|node_id| *node_id != 0 && !sink.is_paused),
+        node: node_of(sink),
         progress,
         counts,
         next_batch_items,
@@ -202,5 +157,5 @@ pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
 
 /// The fates of the messages of `sink`.
 pub(crate) fn counts_of(sink: &Sink) -> Counts {
-    SinkReport::of(sink, &SinkDefinition::of(sink).unwrap_or_default()).counts(sink)
+    SinkKind::shown(sink).1.counts(sink)
 }

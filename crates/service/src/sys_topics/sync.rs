@@ -7,7 +7,8 @@ use banyan_core::state::{Databases, Jobs};
 use banyan_core::topic::TopicName;
 
 use crate::Service;
-use crate::jobs::describe;
+use crate::local_node::LocalNode;
+use crate::sync_jobs::describe;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 
@@ -29,7 +30,7 @@ pub(super) async fn run(service: &Service) {
                 databases.get(name).map(|database| database.conflict_count.to_string()),
             );
         }
-        let former = std::mem::replace(&mut jobs, service.scheduler().jobs());
+        let former = std::mem::replace(&mut jobs, service.definitions().jobs);
         for name in former
             .keys()
             .chain(jobs.keys())

@@ -18,6 +18,7 @@
 //! | `cluster` | the cluster and its nodes |
 //! | `views` | definitions of views, their rows and feeds |
 //! | `couch`, `sync` | databases over the CouchDB protocol; their settings, conflicts and jobs |
+//! | `jobs` | the handlers that sync jobs, sinks and sources share |
 //! | `sinks` | webhooks, tables and brokers that receive messages |
 //! | `sources`, `links` | subscriptions at other brokers; the checks that they share with sinks |
 //! | `dead_letters` | dead letters of sinks and groups |
@@ -41,6 +42,7 @@ mod extract;
 mod fallback;
 mod feeds;
 mod history;
+mod jobs;
 mod layers;
 mod links;
 mod openapi;
@@ -61,7 +63,7 @@ use std::time::Duration;
 use axum::Router;
 use banyan_budget::{Slots, Turns};
 use banyan_core::limits;
-use banyan_outbound::jobs::ServeCouch;
+use banyan_outbound::ServeCouch;
 use banyan_outbound::sinks::Permitted;
 use banyan_runtime::net::network::Network;
 use banyan_security::sign_in::RecentSignIns;

@@ -1,27 +1,29 @@
-//! `/v1/sources`: lists, sets, controls and removes sources.
+//! `/v1/sources`: sets, controls and removes sources.
 
 use std::time::Duration;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
-use banyan_api::source::{self as api, SourceList, SourceSettings};
+use banyan_api::source::{self as api, SourceSettings};
 use banyan_core::command::{ChangeJob, ChangeSource, JobChange, OperationKind};
 use banyan_core::keyspace::job::SourceJob;
 use banyan_core::limits::{SINK_FILTERS_MAX, SOURCES_MAX};
-use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
+use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicFilter;
 use banyan_outbound::sources::{Upstream, random_client_id};
 use banyan_runtime::blocking;
-use banyan_service::Consistency;
+use banyan_service::jobs::{JobKind, encode};
+use banyan_service::local_node::LocalNode;
 use banyan_service::sinks::Secrets;
-use banyan_service::sources::{SourceDefinition, command, describe};
+use banyan_service::sources::{SourceDefinition, SourceKind, describe};
 
 use crate::http::access::Caller;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
-use crate::http::extract::{body, consistency, json};
+use crate::http::extract::{body, json};
+use crate::http::jobs::{self, ServedKind, answer_put, commit, find, latest};
 use crate::http::links::{refuse_key_in, take_key};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::require_level;
@@ -31,24 +33,25 @@ const BODY_BYTES_MAX: usize = 60 * 1024;
 /// A tried source is answered once it has subscribed, so that its caller can publish at once; but after so many of these intervals at most.
 const START_WAIT: (u32, Duration) = (200, Duration::from_millis(25));
 
-pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
-    let snapshot = consistency::snapshot(&http, &target).await?;
-    let items = snapshot
-        .definitions()
-        .sources
-        .iter()
-        .map(|(name, source)| shown(&http, name, source))
-        .collect();
-    let now = http.service.log_time_us();
-    Ok(Json(SourceList { now, items }).into_response())
-}
+impl ServedKind for SourceKind {
+    type Shown = api::Source;
 
-pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
-    show(
-        &http,
-        &consistency::snapshot(&http, &target).await?,
-        &target.name(&JOB_NAME)?,
-    )
+    const NOUN: &str = "source";
+
+    fn not_found(name: &str) -> Failure {
+        let detail = format!("No source has the name {name}. GET /v1/sources lists them.");
+        Failure::new(ProblemKind::SourceNotFound, detail)
+    }
+
+    fn too_many() -> Failure {
+        let detail = format!("A cluster can have {SOURCES_MAX} sources. Remove one, or give one several filters.");
+        Failure::new(ProblemKind::UnsafeChange, detail)
+    }
+
+    async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Source>, Failure> {
+        let sources = Self::select(snapshot.definitions(), only);
+        Ok(sources.map(|(name, source)| shown(http, name, source)).collect())
+    }
 }
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
@@ -62,7 +65,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let former_session = former.as_ref().map(|(definition, _)| session(definition));
     let (definition, secrets) = combine(&http, settings, former)?;
     let upstream = Upstream::new(
-        &http.service,
+        &http.service.handle(),
         &http.settings.sink_targets,
         name,
         &definition,
@@ -82,35 +85,38 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
         Box::pin(upstream.try_once()).await.map_err(failed)?;
     }
     let change = JobChange::Put {
-        definition: definition.encode(),
+        definition: encode(&definition),
         secret: Some(serde_json::to_vec(&secrets).unwrap_or_default().into()),
         is_paused,
         starts_over: former_session != Some(session(&definition)),
     };
     let revision = source.map_or(0, |source| source.revision);
-    commit(
-        &http,
-        ChangeSource(ChangeJob {
-            name: name.clone(),
-            revision,
-            change,
-        }),
-    )
-    .await?;
+    let job = ChangeJob {
+        name: name.clone(),
+        revision,
+        change,
+    };
+    commit::<SourceKind>(&http, ChangeSource(job)).await?;
     if is_tried && !is_paused {
         await_start(&http, name).await;
     }
-    let status = source.map_or(StatusCode::CREATED, |_| StatusCode::OK);
-    Ok((status, show(&http, &http.service.reader().local(), name)?).into_response())
+    answer_put::<SourceKind>(&http, name, revision).await
 }
 
 /// Answers with the source as it was, and with an error if its session is left at the broker.
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
     let (name, snapshot) = (&target.name(&JOB_NAME)?, latest(&http).await?);
-    let source = find(&snapshot, name)?;
-    commit(&http, command(name, source, JobChange::Delete)).await?;
+    let source = find::<SourceKind>(&snapshot, name)?;
+    commit::<SourceKind>(&http, SourceKind::command(name, source, JobChange::Delete)).await?;
     let upstream = stored(&snapshot, name, source).ok().and_then(|(definition, secrets)| {
-        Upstream::new(&http.service, &http.settings.sink_targets, name, &definition, secrets).ok()
+        Upstream::new(
+            &http.service.handle(),
+            &http.settings.sink_targets,
+            name,
+            &definition,
+            secrets,
+        )
+        .ok()
     });
     let mut answer = shown(&http, name, source);
     // Without a node, it has never run in this cluster. After a restore, the session may be that of the original.
@@ -136,18 +142,12 @@ pub(crate) async fn run(http: Caller, target: RequestTarget) -> Answer {
 }
 
 async fn restart(http: &Caller, target: &RequestTarget, is_paused: bool) -> Answer {
-    let (name, snapshot) = (&target.name(&JOB_NAME)?, latest(http).await?);
-    let source = find(&snapshot, name)?;
-    let (mut definition, _) = stored(&snapshot, name, source)?;
-    (definition.settings.paused, definition.runs) = (is_paused, definition.runs + u64::from(!is_paused));
-    let put = JobChange::Put {
-        definition: definition.encode(),
-        secret: None,
-        is_paused,
-        starts_over: false,
-    };
-    commit(http, command(name, source, put)).await?;
-    show(http, &http.service.reader().local(), name)
+    jobs::restart::<SourceKind>(http, target, false, |source| {
+        let mut definition = definition_of(source)?;
+        (definition.settings.paused, definition.runs) = (is_paused, definition.runs + u64::from(!is_paused));
+        Ok((encode(&definition), is_paused))
+    })
+    .await
 }
 
 /// Takes the secrets out of `settings`. Those that it omits, and the client identifier, are those of the `former` source.
@@ -199,8 +199,12 @@ fn combine(
     ))
 }
 
+fn definition_of(source: &SourceJob) -> Result<SourceDefinition, Failure> {
+    SourceKind::definition(source).map_err(|error| Failure::unavailable(&error))
+}
+
 fn stored(snapshot: &StateSnapshot, name: &str, source: &SourceJob) -> Result<(SourceDefinition, Secrets), Failure> {
-    let definition = SourceDefinition::of(source).map_err(|error| Failure::unavailable(&error))?;
+    let definition = definition_of(source)?;
     let secret = blocking::read(true, || snapshot.source_secret(name));
     let secret = secret.map_err(|error| Failure::unavailable(&error.to_string()))?;
     Ok((
@@ -211,48 +215,13 @@ fn stored(snapshot: &StateSnapshot, name: &str, source: &SourceJob) -> Result<(S
 
 async fn await_start(http: &Caller, name: &str) {
     for _ in 0..START_WAIT.0 {
-        let progress = http
-            .service
-            .sources()
-            .all()
-            .get(name)
-            .map(|source| describe(name, source).progress);
+        let sources = http.service.definitions().sources;
+        let progress = sources.get(name).map(|source| describe(name, source).progress);
         if progress.is_none_or(|progress| progress.connected.is_some() || progress.error.is_some()) {
             return;
         }
         tokio::time::sleep(START_WAIT.1).await;
     }
-}
-
-async fn commit(http: &Caller, change: ChangeSource) -> Result<(), Failure> {
-    match http.write(change).await? {
-        Outcome::Synced => Ok(()),
-        Outcome::SyncRefused(SyncRefusal::TooManyJobs) => Err(Failure::new(
-            ProblemKind::UnsafeChange,
-            format!("A cluster can have {SOURCES_MAX} sources. Remove one, or give one several filters."),
-        )),
-        Outcome::SyncRefused(_) => Err(Failure::unavailable(
-            "Another request has changed the source. Try again.",
-        )),
-        other => Err(Failure::of_outcome(&other)),
-    }
-}
-
-async fn latest(http: &Caller) -> Result<StateSnapshot, Failure> {
-    Ok(http.service.reader().read(Consistency::Linearizable).await?)
-}
-
-fn find<'a>(snapshot: &'a StateSnapshot, name: &str) -> Result<&'a SourceJob, Failure> {
-    snapshot.definitions().sources.get(name).ok_or_else(|| {
-        Failure::new(
-            ProblemKind::SourceNotFound,
-            format!("No source has the name {name}. GET /v1/sources lists them."),
-        )
-    })
-}
-
-fn show(http: &Caller, snapshot: &StateSnapshot, name: &str) -> Answer {
-    Ok(Json(shown(http, name, find(snapshot, name)?)).into_response())
 }
 
 /// The reason of a gap may name any topic.

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use banyan_api::record::encode_base64;
 use banyan_core::publisher;
-use banyan_service::Service;
 use banyan_service::feeds::Message;
+use banyan_service::local_node::NodeHandle;
 use banyan_service::record::{Shown, user_properties};
 use banyan_service::sinks::{Content, Item};
 use serde_json::{Map, Value, json};
@@ -28,9 +28,9 @@ pub(super) struct Columns<'a> {
 }
 
 impl<'a> Columns<'a> {
-    pub(super) fn of(items: &'a [Item], service: &Service) -> Self {
-        let (mut columns, now_us) = (Self::default(), service.log_time_us());
-        let shown = Shown::whole(service.control_names());
+    pub(super) fn of(items: &'a [Item], node: &NodeHandle) -> Self {
+        let (mut columns, now_us) = (Self::default(), node.log_time_us());
+        let shown = Shown::whole(node.control_names());
         for item in items {
             let payload = match &item.content {
                 Content::Message(message) if message.retain() && message.payload().is_empty() => None,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use banyan_runtime::net::BoxStream;
 use banyan_runtime::net::tls::remotes::{self, Trust};
-use banyan_service::Service;
+use banyan_service::local_node::NodeHandle;
 use banyan_settings::Remotes;
 use futures_util::future::{BoxFuture, TryFutureExt};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -61,17 +61,17 @@ impl Servers {
 
     pub(super) async fn connect(
         &self,
-        service: &Service,
+        node: &NodeHandle,
         permitted: &Remotes,
         ca: Ca<'_>,
     ) -> Result<Connection, TargetError> {
         let (trust, mut hosts) = (self.trust(ca)?, Vec::from_iter(&self.url.hosts));
         if self.url.is_shuffled {
-            hosts.sort_by_cached_key(|_| service.random());
+            hosts.sort_by_cached_key(|_| node.random());
         }
         let mut attempts = Vec::new();
         for (host, port) in hosts {
-            let connecting = self.connect_to(service, permitted, Tls::new(trust.clone(), host)?, host, *port);
+            let connecting = self.connect_to(node, permitted, Tls::new(trust.clone(), host)?, host, *port);
             attempts.push(async move {
                 let ended = tokio::time::timeout(self.url.connect_timeout.unwrap_or(Duration::MAX), connecting).await;
                 let ended = ended.unwrap_or_else(|_| {
@@ -103,7 +103,7 @@ impl Servers {
 
     async fn connect_to(
         &self,
-        service: &Service,
+        node: &NodeHandle,
         permitted: &Remotes,
         tls: Tls,
         host: &str,
@@ -112,7 +112,7 @@ impl Servers {
         use config::SslMode::{Disable, Prefer, Require};
         let attempt = |mode| {
             let tls = &tls;
-            dial(service, host, port, Some(permitted), move |stream| {
+            dial(node, host, port, Some(permitted), move |stream| {
                 self.log_in(stream, mode, tls.clone())
             })
         };

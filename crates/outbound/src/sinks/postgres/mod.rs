@@ -19,8 +19,10 @@ mod jsonb;
 mod statements;
 mod url;
 
+use std::sync::Arc;
+
 use banyan_api::sink::SinkMode;
-use banyan_service::Service;
+use banyan_service::local_node::NodeHandle;
 use banyan_service::sinks::{Content, Item, ItemKey, SinkDefinition, TableMark};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
@@ -38,7 +40,7 @@ use crate::connection::{ConnectError, excerpt};
 type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
 
 pub(super) struct Table {
-    service: Service,
+    node: NodeHandle,
     permitted: Permitted,
     ca: Option<String>,
     servers: Servers,
@@ -55,7 +57,7 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) fn new(
-        service: &Service,
+        node: &NodeHandle,
         permitted: &Permitted,
         name: &str,
         definition: &SinkDefinition,
@@ -70,7 +72,7 @@ impl Table {
             return Err("headers and single: only a webhook has them; omit them".to_owned());
         }
         Ok(Self {
-            service: service.clone(),
+            node: Arc::clone(node),
             permitted: permitted.clone(),
             ca: settings.ca.clone(),
             servers: Servers::new(url, name, password),
@@ -127,7 +129,7 @@ impl Table {
     async fn write(&mut self, client: &Client, previous: ItemKey, items: &[Item]) -> Result<bool, TargetError> {
         let last = items.last().and_then(|item| item.key).unwrap_or(previous);
         let keys = [previous, last].map(|key| [key.pass, key.revision, key.ordinal.into()].map(u64::cast_signed));
-        let columns = Columns::of(items, &self.service);
+        let columns = Columns::of(items, &self.node);
         let mut parameters = Vec::from(self.identity());
         parameters.extend(
             keys.as_flattened()
@@ -192,7 +194,7 @@ impl Table {
 
     async fn connect(&mut self) -> Result<Connection, TargetError> {
         let ca = self.permitted.authorities(self.ca.as_deref());
-        let connection = self.servers.connect(&self.service, &self.permitted.remotes, ca).await?;
+        let connection = self.servers.connect(&self.node, &self.permitted.remotes, ca).await?;
         // Another sink may create the same tables at the same time. The second attempt finds them.
         if let Err(error) = self.create_missing(&connection.client).await {
             if !matches!(

@@ -3,12 +3,13 @@
 use banyan_api::counts::Retried;
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::sink::{Sink, SinkList, SinkSettings};
+use banyan_service::sinks::SinkKind;
 
 use super::parameters::{CONSISTENCY, LETTERS_SINCE};
 use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};
 use crate::http::openapi::Values::{Flag, Matching, Text};
 use crate::http::openapi::{call, path, query, schema};
-use crate::http::sinks;
+use crate::http::{jobs, sinks};
 
 pub(super) fn routes() -> Vec<Route> {
     const SINK: &str = "/v1/sinks/{name}";
@@ -46,10 +47,11 @@ pub(super) fn routes() -> Vec<Route> {
         .returns::<Retried>()
         .fails(&[UpgradeIncomplete, OutcomeUnknown]);
     vec![
-        route(GET, "/v1/sinks", OPERATE, sinks::list).is(list),
-        route(GET, SINK, OPERATE, sinks::get).is(of_sink("get_sink", "Show a sink").with(CONSISTENCY)),
+        route(GET, "/v1/sinks", OPERATE, jobs::list::<SinkKind>).is(list),
+        route(GET, SINK, OPERATE, jobs::get::<SinkKind>).is(of_sink("get_sink", "Show a sink").with(CONSISTENCY)),
         route(PUT, SINK, ADMIN, sinks::put).is(put),
-        route(DELETE, SINK, ADMIN, sinks::delete).is(change("delete_sink", "Remove a sink with its waiting messages")),
+        route(DELETE, SINK, ADMIN, jobs::delete::<SinkKind>)
+            .is(change("delete_sink", "Remove a sink with its waiting messages")),
         route(POST, "/v1/sinks/{name}/pause", ADMIN, sinks::pause).is(change("pause_sink", "Pause a sink")),
         route(POST, "/v1/sinks/{name}/run", ADMIN, sinks::run).is(run),
         route(POST, "/v1/sinks/{name}/skip", ADMIN, sinks::skip).is(skip),

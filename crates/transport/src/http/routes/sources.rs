@@ -2,12 +2,13 @@
 
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::source::{Source, SourceList, SourceSettings};
+use banyan_service::sources::SourceKind;
 
 use super::parameters::CONSISTENCY;
 use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};
 use crate::http::openapi::Values::{Flag, Matching};
 use crate::http::openapi::{call, path, query, schema};
-use crate::http::sources;
+use crate::http::{jobs, sources};
 
 pub(super) fn routes() -> Vec<Route> {
     const SOURCE: &str = "/v1/sources/{name}";
@@ -36,8 +37,8 @@ pub(super) fn routes() -> Vec<Route> {
         .fails(&[BrokerFailed, UnsafeChange, UpgradeIncomplete]);
     let run = change("run_source", "Continue a source now, and acknowledge its gap");
     vec![
-        route(GET, "/v1/sources", OPERATE, sources::list).is(list),
-        route(GET, SOURCE, OPERATE, sources::get).is(named("get_source", "Show a source").with(CONSISTENCY)),
+        route(GET, "/v1/sources", OPERATE, jobs::list::<SourceKind>).is(list),
+        route(GET, SOURCE, OPERATE, jobs::get::<SourceKind>).is(named("get_source", "Show a source").with(CONSISTENCY)),
         route(PUT, SOURCE, ADMIN, sources::put).is(put),
         route(DELETE, SOURCE, ADMIN, sources::delete)
             .is(change("delete_source", "Remove a source, and end its session")),

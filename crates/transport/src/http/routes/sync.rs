@@ -3,6 +3,7 @@
 use banyan_api::job::{Job, JobList, JobSettings};
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::sync::{ConflictPage, Database, DatabaseList, DatabaseSettings, Resolution, Resolved};
+use banyan_service::sync_jobs::SyncKind;
 
 use super::parameters::CONSISTENCY;
 use super::{ADMIN, DELETE, GET, MONITOR, POST, PUT, Route, Verb, route};
@@ -10,9 +11,10 @@ use crate::http::access::Needs::{ByHandler, Nothing};
 use crate::http::access::Streaming;
 use crate::http::cluster::health;
 use crate::http::couch::{self, session};
+use crate::http::jobs;
 use crate::http::openapi::Values::{Between, Flag, Like, Matching};
 use crate::http::openapi::{Parameter, Values, call, path, query, schema};
-use crate::http::sync::{conflicts, databases, jobs};
+use crate::http::sync::{self, conflicts, databases};
 
 const DATABASE: &str = "/v1/sync/databases/{*name}";
 const SESSION: &str = "/couch/_session";
@@ -110,11 +112,11 @@ fn jobs() -> [Route; 5] {
         .with(&[query("from_start", Flag, "Compare all documents again.")])
         .fails(&[JobPaused]);
     [
-        route(GET, "/v1/sync/jobs", MONITOR, jobs::list).is(list),
-        route(GET, JOB, MONITOR, jobs::get).is(of_job("get_job", "Show a job").with(CONSISTENCY)),
-        route(PUT, JOB, ADMIN, jobs::put).is(put),
-        route(DELETE, JOB, ADMIN, jobs::delete).is(of_job("delete_job", "Remove a job")),
-        route(POST, "/v1/sync/jobs/{name}/run", ADMIN, jobs::run).is(run),
+        route(GET, "/v1/sync/jobs", MONITOR, jobs::list::<SyncKind>).is(list),
+        route(GET, JOB, MONITOR, jobs::get::<SyncKind>).is(of_job("get_job", "Show a job").with(CONSISTENCY)),
+        route(PUT, JOB, ADMIN, sync::jobs::put).is(put),
+        route(DELETE, JOB, ADMIN, jobs::delete::<SyncKind>).is(of_job("delete_job", "Remove a job")),
+        route(POST, "/v1/sync/jobs/{name}/run", ADMIN, sync::jobs::run).is(run),
     ]
 }
 

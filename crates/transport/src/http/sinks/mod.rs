@@ -1,39 +1,48 @@
-//! `/v1/sinks`: lists, sets, controls and removes sinks.
+//! `/v1/sinks`: sets and controls sinks.
 
 mod settings;
 
-use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode};
-use axum::response::IntoResponse;
+use axum::http::HeaderMap;
 use banyan_api::problem::ProblemKind;
-use banyan_api::sink::{self as api, SinkList, SinkMode};
-use banyan_core::command::{ChangeSink, JobChange, OperationKind};
+use banyan_api::sink::{self as api, SinkMode};
+use banyan_core::command::OperationKind;
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::limits::SINKS_MAX;
-use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
+use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::Consistency;
-use banyan_service::sinks::{SinkDefinition, SinkReport, command};
+use banyan_service::jobs::{JobKind, encode};
+use banyan_service::sinks::{SinkDefinition, SinkKind};
 
 use self::settings::Proposal;
 use crate::http::access::Caller;
 use crate::http::dead_letters;
+use crate::http::extract::body;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
-use crate::http::extract::{body, consistency};
+use crate::http::jobs::{self, ServedKind, answer_put, commit, find, latest};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::require_level;
 
-pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
-    let items = describe(&http, &consistency::snapshot(&http, &target).await?, None).await?;
-    let now = http.service.log_time_us();
-    Ok(Json(SinkList { now, items }).into_response())
-}
+impl ServedKind for SinkKind {
+    type Shown = api::Sink;
 
-pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
-    let snapshot = consistency::snapshot(&http, &target).await?;
-    show(&http, &snapshot, &target.name(&JOB_NAME)?).await
+    const NOUN: &str = "sink";
+
+    fn not_found(name: &str) -> Failure {
+        let detail = format!("No sink has the name {name}. GET /v1/sinks lists them.");
+        Failure::new(ProblemKind::SinkNotFound, detail)
+    }
+
+    fn too_many() -> Failure {
+        refused(format!(
+            "A cluster can have {SINKS_MAX} sinks. Remove one, or give one several filters."
+        ))
+    }
+
+    async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Sink>, Failure> {
+        describe(http, snapshot, only.map(str::to_owned)).await
+    }
 }
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
@@ -52,19 +61,9 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
             )
         })?;
     }
-    let status = match proposal.change.job.revision {
-        0 => StatusCode::CREATED,
-        _ => StatusCode::OK,
-    };
-    commit(&http, proposal.change).await?;
-    Ok((status, show(&http, &http.service.reader().local(), name).await?).into_response())
-}
-
-/// Answers with the sink as it was.
-pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
-    let (name, snapshot) = (&target.name(&JOB_NAME)?, latest(&http).await?);
-    commit(&http, command(name, find(&snapshot, name)?, JobChange::Delete)).await?;
-    show(&http, &snapshot, name).await
+    let revision = proposal.change.job.revision;
+    commit::<SinkKind>(&http, proposal.change).await?;
+    answer_put::<SinkKind>(&http, name, revision).await
 }
 
 pub(crate) async fn pause(http: Caller, target: RequestTarget) -> Answer {
@@ -95,7 +94,7 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
         .get("cursor")
         .ok_or_else(|| Failure::parameter("cursor", "write that of the item that the sink shows as failing."))?;
     restart(&http, &target, false, |sink, definition| {
-        let progress = SinkReport::of(sink, definition).progress;
+        let progress = SinkKind::report(sink, definition).progress;
         let item = progress
             .failing
             .or(progress.refused)
@@ -110,7 +109,7 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
 /// Sends the dead letters of a sink again.
 pub(crate) async fn retry(http: Caller, target: RequestTarget) -> Answer {
     let (name, snapshot) = (target.name(&JOB_NAME)?, latest(&http).await?);
-    find(&snapshot, &name)?;
+    find::<SinkKind>(&snapshot, &name)?;
     dead_letters::retry(&http, &target, &snapshot, LetterOwner::Sink(name)).await
 }
 
@@ -121,60 +120,20 @@ async fn restart(
     starts_over: bool,
     change: impl FnOnce(&Sink, &mut SinkDefinition) -> Result<(), Failure>,
 ) -> Answer {
-    let (name, snapshot) = (&target.name(&JOB_NAME)?, latest(http).await?);
-    let sink = find(&snapshot, name)?;
-    let mut definition = SinkDefinition::of(sink).map_err(refused)?;
-    // A restore pauses a sink without changing its definition.
-    definition.settings.paused = sink.is_paused;
-    // Otherwise the sink may have yet to skip its item. It never returns to one that it has passed.
-    definition.skip.take_if(|_| starts_over);
-    change(sink, &mut definition)?;
-    let put = JobChange::Put {
-        definition: definition.encode(),
-        secret: None,
-        is_paused: definition.settings.paused,
-        starts_over,
-    };
-    commit(http, command(name, sink, put)).await?;
-    show(http, &http.service.reader().local(), name).await
-}
-
-async fn commit(http: &Caller, change: ChangeSink) -> Result<(), Failure> {
-    match http.write(change).await? {
-        Outcome::Synced => Ok(()),
-        Outcome::SyncRefused(SyncRefusal::TooManyJobs) => Err(too_many()),
-        Outcome::SyncRefused(_) => Err(Failure::unavailable("Another request has changed the sink. Try again.")),
-        other => Err(Failure::of_outcome(&other)),
-    }
+    jobs::restart::<SinkKind>(http, target, starts_over, |sink| {
+        let mut definition = SinkKind::definition(sink).map_err(refused)?;
+        // A restore pauses a sink without changing its definition.
+        definition.settings.paused = sink.is_paused;
+        // Otherwise the sink may have yet to skip its item. It never returns to one that it has passed.
+        definition.skip.take_if(|_| starts_over);
+        change(sink, &mut definition)?;
+        Ok((encode(&definition), definition.settings.paused))
+    })
+    .await
 }
 
 fn refused(detail: impl Into<String>) -> Failure {
     Failure::new(ProblemKind::SinkRefused, detail)
-}
-
-fn too_many() -> Failure {
-    refused(format!(
-        "A cluster can have {SINKS_MAX} sinks. Remove one, or give one several filters."
-    ))
-}
-
-async fn latest(http: &Caller) -> Result<StateSnapshot, Failure> {
-    Ok(http.service.reader().read(Consistency::Linearizable).await?)
-}
-
-fn find<'a>(snapshot: &'a StateSnapshot, name: &str) -> Result<&'a Sink, Failure> {
-    let sink = snapshot.sinks().get(name);
-    sink.ok_or_else(|| {
-        Failure::new(
-            ProblemKind::SinkNotFound,
-            format!("No sink has the name {name}. GET /v1/sinks lists them."),
-        )
-    })
-}
-
-async fn show(http: &Caller, snapshot: &StateSnapshot, name: &str) -> Answer {
-    find(snapshot, name)?;
-    Ok(Json(describe(http, snapshot, Some(name.to_owned())).await?.pop()).into_response())
 }
 
 /// The sinks, or `only` one, as this caller may see them.

@@ -11,11 +11,13 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_outbound::sinks::{PostgresUrl, Target};
 use banyan_runtime::blocking;
-use banyan_service::sinks::{BATCH_ITEMS_MAX, Secrets, SinkDefinition};
+use banyan_service::jobs::{JobKind, encode};
+use banyan_service::sinks::{BATCH_ITEMS_MAX, Secrets, SinkDefinition, SinkKind};
 
-use super::{refused, too_many};
+use super::refused;
 use crate::http::access::Caller;
 use crate::http::extract::json;
+use crate::http::jobs::ServedKind;
 use crate::http::links::{refuse_key_in, take_key};
 use crate::http::respond::problem::Failure;
 use crate::request::message::refuse_reserved;
@@ -41,8 +43,8 @@ impl Proposal {
         check_options(http, name, &settings)?;
         let (sink, need) = (snapshot.sinks().get(name), need_of(&settings));
         let former = match sink {
-            Some(sink) => SinkDefinition::of(sink).map_err(refused)?,
-            None if snapshot.sinks().len() >= SINKS_MAX => return Err(too_many()),
+            Some(sink) => SinkKind::definition(sink).map_err(refused)?,
+            None if snapshot.sinks().len() >= SINKS_MAX => return Err(SinkKind::too_many()),
             None => SinkDefinition {
                 settings: settings.clone(),
                 id: format!("{:016x}{:016x}", http.service.random(), http.service.random()),
@@ -76,7 +78,7 @@ impl Proposal {
             ..former
         };
         let target = Target::new(
-            &http.service,
+            &http.service.handle(),
             &http.settings.sink_targets,
             name,
             &definition,
@@ -86,7 +88,7 @@ impl Proposal {
             name: name.to_owned(),
             revision: sink.map_or(0, |sink| sink.revision),
             change: JobChange::Put {
-                definition: definition.encode(),
+                definition: encode(&definition),
                 secret: Some(secrets.encode()),
                 is_paused: definition.settings.paused,
                 starts_over,

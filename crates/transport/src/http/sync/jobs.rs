@@ -1,47 +1,46 @@
-//! Lists, sets, starts and removes jobs.
+//! Sets and starts sync jobs.
 
-use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode};
-use axum::response::IntoResponse;
-use banyan_api::job::{JobList, JobSettings};
+use axum::http::HeaderMap;
+use banyan_api::job::{self as api, JobSettings};
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::encode_base64;
 use banyan_api::url::RemoteUrl;
-use banyan_core::command::{ChangeJob, ChangeSync, JobChange, SyncChange};
+use banyan_core::command::{ChangeJob, JobChange};
 use banyan_core::keyspace::job::Job;
-use banyan_core::state::{Jobs, Outcome, SyncRefusal};
+use banyan_core::state::{StateSnapshot, SyncRefusal};
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::Consistency;
-use banyan_service::jobs::{command, describe};
+use banyan_service::jobs::{JobKind, encode};
+use banyan_service::sync_jobs::{SyncKind, describe};
 use bytes::Bytes;
 
 use super::databases;
 use crate::http::access::Caller;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::extract::{body, consistency, json};
+use crate::http::jobs::{ServedKind, answer_put, commit, restart};
 use crate::http::respond::problem::{Answer, Failure};
 
 /// Largest settings of a job, with its secret, bytes.
 const SETTINGS_BYTES_MAX: usize = 16 * 1024;
 
-pub async fn list(http: Caller, target: RequestTarget) -> Answer {
-    let snapshot = consistency::snapshot(&http, &target).await?;
-    let items = snapshot
-        .jobs()
-        .iter()
-        .map(|(name, job)| visible(&http, name, job))
-        .collect();
-    Ok(Json(JobList {
-        now: http.service.log_time_us(),
-        items,
-    })
-    .into_response())
-}
+impl ServedKind for SyncKind {
+    type Shown = api::Job;
 
-pub async fn get(http: Caller, target: RequestTarget) -> Answer {
-    let snapshot = consistency::snapshot(&http, &target).await?;
-    show(&http, snapshot.jobs(), &target.name(&JOB_NAME)?)
+    const NOUN: &str = "job";
+
+    fn not_found(name: &str) -> Failure {
+        Failure::new(ProblemKind::JobNotFound, format!("No job has the name {name}."))
+    }
+
+    fn too_many() -> Failure {
+        Failure::of_outcome(&SyncRefusal::TooManyJobs.into())
+    }
+
+    async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Job>, Failure> {
+        let jobs = Self::select(snapshot.definitions(), only);
+        Ok(jobs.map(|(name, job)| visible(http, name, job)).collect())
+    }
 }
 
 pub async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
@@ -65,54 +64,27 @@ pub async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: 
     }
     let selection = |one: &JobSettings| (one.database.clone(), one.filter.clone(), one.direction);
     let change = JobChange::Put {
-        definition: serde_json::to_vec(&settings)
-            .map_err(|error| Failure::body(error.to_string()))?
-            .into(),
+        definition: encode(&settings),
         secret: secret.or((!has_same_login).then(Bytes::new)),
         is_paused: settings.paused,
         starts_over: !has_same_login || selection(&former) != selection(&settings),
     };
-    let change = SyncChange::Job(ChangeJob {
+    let job = ChangeJob {
         name: name.to_owned(),
         revision,
         change,
-    });
-    commit(&http, ChangeSync { topic, change }).await?;
-    let status = if revision == 0 {
-        StatusCode::CREATED
-    } else {
-        StatusCode::OK
     };
-    Ok((status, show(&http, &http.service.scheduler().jobs(), name)?).into_response())
-}
-
-/// Answers with the job as it was.
-pub async fn delete(http: Caller, target: RequestTarget) -> Answer {
-    let name = &target.name(&JOB_NAME)?;
-    let jobs = consistency::snapshot(&http, &target).await?.jobs().clone();
-    commit(&http, command(name, find(&jobs, name)?, JobChange::Delete)).await?;
-    show(&http, &jobs, name)
+    commit::<SyncKind>(&http, SyncKind::complete(&topic, job)).await?;
+    answer_put::<SyncKind>(&http, name, revision).await
 }
 
 pub async fn run(http: Caller, target: RequestTarget) -> Answer {
     let starts_over = target.query()?.flag("from_start", false)?;
-    let name = &target.name(&JOB_NAME)?;
-    let job = find(
-        http.service.reader().read(Consistency::Linearizable).await?.jobs(),
-        name,
-    )?
-    .clone();
-    if job.is_paused {
-        return Err(Failure::new(ProblemKind::JobPaused, "Resume it first."));
-    }
-    let change = JobChange::Put {
-        definition: job.definition.clone(),
-        secret: None,
-        is_paused: false,
-        starts_over,
-    };
-    commit(&http, command(name, &job, change)).await?;
-    show(&http, &http.service.scheduler().jobs(), name)
+    restart::<SyncKind>(&http, &target, starts_over, |job| match job.is_paused {
+        true => Err(Failure::new(ProblemKind::JobPaused, "Resume it first.")),
+        false => Ok((job.definition.clone(), false)),
+    })
+    .await
 }
 
 /// The settings without their secret, and that as the header `Authorization`.
@@ -141,27 +113,8 @@ fn parse(body: &[u8]) -> Result<(JobSettings, Option<Bytes>), Failure> {
     Ok((settings, secret.map(Bytes::from)))
 }
 
-async fn commit(http: &Caller, change: ChangeSync) -> Result<(), Failure> {
-    match http.change_sync(change).await? {
-        Outcome::Synced => Ok(()),
-        Outcome::SyncRefused(SyncRefusal::Conflict) => {
-            Err(Failure::unavailable("Another request has changed the job. Try again."))
-        }
-        other => Err(Failure::of_outcome(&other)),
-    }
-}
-
-fn find<'a>(jobs: &'a Jobs, name: &str) -> Result<&'a Job, Failure> {
-    jobs.get(name)
-        .ok_or_else(|| Failure::new(ProblemKind::JobNotFound, format!("No job has the name {name}.")))
-}
-
-fn show(http: &Caller, jobs: &Jobs, name: &str) -> Answer {
-    Ok(Json(visible(http, name, find(jobs, name)?)).into_response())
-}
-
 /// The job as this caller may see it.
-fn visible(http: &Caller, name: &str, job: &Job) -> banyan_api::job::Job {
+fn visible(http: &Caller, name: &str, job: &Job) -> api::Job {
     let mut described = describe(name, job);
     let documents = TopicFilter::parse(&format!("{}/#", job.input));
     if !documents.is_ok_and(|documents| http.access.among(&documents).is_none()) {

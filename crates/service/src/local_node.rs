@@ -1,0 +1,143 @@
+//! The part of a node that its outbound connections use. Their tests replace it by a state and a network in memory.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use banyan_broker::Broker;
+use banyan_core::command::Operation;
+use banyan_core::control::ControlNames;
+use banyan_core::feature::FeatureLevel;
+use banyan_core::state::{Definitions, StateSnapshot};
+use banyan_core::topic::OrdinaryRoots;
+use banyan_origin::Reply;
+use banyan_runtime::net::Net;
+use banyan_security::Access;
+use futures_util::future::BoxFuture;
+
+use crate::Service;
+use crate::groups::Ages;
+use crate::reader::{Consistency, ReadError};
+
+/// A shared [`LocalNode`].
+pub type NodeHandle = Arc<dyn LocalNode>;
+
+/// The node on which a job runs.
+pub trait LocalNode: Send + Sync {
+    /// The node's id.
+    fn id(&self) -> u64;
+    /// The cluster's id.
+    fn cluster_id(&self) -> u64;
+    /// Whether the node serves clients. Until then, its state may be outdated.
+    fn is_ready(&self) -> bool;
+    /// See [`Service::log_time_us`].
+    fn log_time_us(&self) -> u64;
+    /// See [`Service::now_us`].
+    fn now_us(&self) -> u64;
+    /// Random bits, not for secrets.
+    fn random(&self) -> u64;
+    /// The network.
+    fn net(&self) -> &dyn Net;
+    /// The user properties that have a meaning.
+    fn control_names(&self) -> ControlNames;
+    /// The roots with `$` that clients may write.
+    fn ordinary_roots(&self) -> &OrdinaryRoots;
+    /// The data directory, and the bytes that must stay free on its disk.
+    fn data_dir_and_floor(&self) -> (&Path, u64);
+    /// The broker, with its watches and taps.
+    fn broker(&self) -> &Broker;
+    /// The ages of messages now.
+    fn ages(&self) -> Ages;
+    /// The feature level that the node has applied.
+    fn feature_level(&self) -> FeatureLevel;
+    /// The definitions that the node has applied.
+    fn definitions(&self) -> Definitions;
+    /// The state that the node has applied.
+    fn snapshot(&self) -> StateSnapshot;
+    /// Reads the state linearizably.
+    fn read(&self) -> BoxFuture<'_, Result<StateSnapshot, ReadError>>;
+    /// Proposes `operation` with all rights, and returns its outcome once the node has applied it.
+    fn write(&self, operation: Operation) -> BoxFuture<'_, Reply>;
+}
+
+impl Service {
+    /// This node, for its outbound connections.
+    #[must_use]
+    pub fn handle(&self) -> NodeHandle {
+        Arc::new(self.clone())
+    }
+}
+
+impl LocalNode for Service {
+    fn id(&self) -> u64 {
+        self.node_id()
+    }
+
+    fn cluster_id(&self) -> u64 {
+        self.cluster_id()
+    }
+
+    fn is_ready(&self) -> bool {
+        self.readiness().check().is_ok()
+    }
+
+    fn log_time_us(&self) -> u64 {
+        self.log_time_us()
+    }
+
+    fn now_us(&self) -> u64 {
+        self.now_us()
+    }
+
+    fn random(&self) -> u64 {
+        self.random()
+    }
+
+    fn net(&self) -> &dyn Net {
+        self.net()
+    }
+
+    fn control_names(&self) -> ControlNames {
+        self.control_names()
+    }
+
+    fn ordinary_roots(&self) -> &OrdinaryRoots {
+        self.ordinary_roots()
+    }
+
+    fn data_dir_and_floor(&self) -> (&Path, u64) {
+        (self.data_dir(), self.disk_floor_bytes())
+    }
+
+    fn broker(&self) -> &Broker {
+        &self.0.layers.broker
+    }
+
+    fn ages(&self) -> Ages {
+        self.groups().ages()
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        self.levels().current()
+    }
+
+    fn definitions(&self) -> Definitions {
+        self.0.layers.replica.definitions()
+    }
+
+    fn snapshot(&self) -> StateSnapshot {
+        self.reader().local()
+    }
+
+    fn read(&self) -> BoxFuture<'_, Result<StateSnapshot, ReadError>> {
+        Box::pin(self.reader().read(Consistency::Linearizable))
+    }
+
+    fn write(&self, operation: Operation) -> BoxFuture<'_, Reply> {
+        Box::pin(async move {
+            match operation {
+                Operation::Sync(change) => self.writer().change_sync(&Access::free(), *change).await,
+                other => self.writer().write(&Access::free(), other).await,
+            }
+        })
+    }
+}

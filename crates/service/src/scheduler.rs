@@ -1,0 +1,128 @@
+//! The duties for the jobs of all kinds: the leader assigns them to nodes and raises their alarms, and each node shows their metrics.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use banyan_alarms::AlarmKind;
+use banyan_core::command::{JobChange, Operation};
+use banyan_core::state::Definitions;
+use banyan_runtime::metrics::Families;
+use futures_util::future::join_all;
+
+use crate::Service;
+use crate::counts::summary;
+use crate::jobs::JobKind;
+use crate::local_node::LocalNode;
+use crate::sinks::SinkKind;
+use crate::sources::SourceKind;
+use crate::sync_jobs::SyncKind;
+
+/// All kinds of jobs.
+const KINDS: [Duties; 3] = [
+    Duties::of::<SyncKind>(),
+    Duties::of::<SinkKind>(),
+    Duties::of::<SourceKind>(),
+];
+
+/// Interval at which the leader checks the nodes of the jobs.
+const SPREAD_INTERVAL: Duration = Duration::from_millis(200);
+/// Interval at which the alarms of jobs are updated.
+const ALARM_INTERVAL: Duration = Duration::from_secs(1);
+/// A node that has not answered for so long loses its jobs. Members request each other's status every second.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// A node that is further behind the leader loses its jobs, or gets none: it runs them only once it has caught up.
+const LAG_MAX: Duration = Duration::from_secs(10);
+
+/// The functions of this module for one kind of job.
+struct Duties {
+    has_jobs: fn(&Definitions) -> bool,
+    assignments: fn(&Definitions, &[u64]) -> Vec<Operation>,
+    update_alarms: fn(&Service),
+    gather: fn(&Service, &mut Families),
+}
+
+impl Duties {
+    const fn of<K: JobKind>() -> Self {
+        Self {
+            has_jobs: |definitions| !K::all(definitions).is_empty(),
+            assignments: assignments::<K>,
+            update_alarms: update_alarms::<K>,
+            gather: K::gather,
+        }
+    }
+}
+
+/// Never returns. While this node leads, spreads the jobs of each kind over the nodes that are ready.
+pub(crate) async fn keep_spreading(service: Service) {
+    let replica = &service.0.layers.replica;
+    // The applied index at each of the last checks.
+    let mut applied = VecDeque::from(vec![0; LAG_MAX.div_duration_f64(SPREAD_INTERVAL) as usize]);
+    loop {
+        tokio::time::sleep(SPREAD_INTERVAL).await;
+        applied.push_back(replica.applied().index);
+        let (index_min, definitions) = (applied.pop_front().unwrap_or(0), replica.definitions());
+        if KINDS.iter().any(|kind| (kind.has_jobs)(&definitions)) && replica.is_leader() {
+            let ready = ready_nodes(&service, index_min);
+            let changes = Vec::from_iter(KINDS.iter().flat_map(|kind| (kind.assignments)(&definitions, &ready)));
+            join_all(changes.into_iter().map(|change| service.write(change))).await;
+        }
+    }
+}
+
+fn ready_nodes(service: &Service, index_min: u64) -> Vec<u64> {
+    let is_ready = |node_id: &u64| match *node_id == service.node_id() {
+        true => !service.drain().is_draining(),
+        false => service.alarms().is_serving(*node_id, SILENCE_MAX, index_min),
+    };
+    let members = service.0.layers.replica.members();
+    members.iter().map(|member| member.node_id).filter(is_ready).collect()
+}
+
+/// Moves the jobs whose node is not `ready`, or has two more than another.
+fn assignments<K: JobKind>(definitions: &Definitions, ready: &[u64]) -> Vec<Operation> {
+    let active = || K::all(definitions).iter().filter(|(_, job)| !job.is_paused);
+    let count_of = |node_id| active().filter(|(_, job)| job.node_id == node_id).count();
+    let mut counts: BTreeMap<_, _> = ready.iter().map(|node_id| (*node_id, count_of(*node_id))).collect();
+    let mut changes = Vec::new();
+    for (name, job) in active() {
+        let Some((&least_busy, &least)) = counts.iter().min_by_key(|(_, count)| **count) else {
+            break;
+        };
+        if counts.get(&job.node_id).is_none_or(|count| *count > least + 1) {
+            counts.entry(job.node_id).and_modify(|count| *count -= 1);
+            counts.insert(least_busy, least + 1);
+            changes.push(K::command(name, job, JobChange::Assign(least_busy)).into());
+        }
+    }
+    changes
+}
+
+/// Never returns. Raises and clears the alarms about jobs.
+pub(crate) async fn keep_watching(service: Service) {
+    loop {
+        tokio::time::sleep(ALARM_INTERVAL).await;
+        KINDS.iter().for_each(|kind| (kind.update_alarms)(&service));
+    }
+}
+
+/// All nodes would find the same, so only the leader raises the alarms.
+fn update_alarms<K: JobKind>(service: &Service) {
+    let (replica, mut details) = (&service.0.layers.replica, BTreeMap::<AlarmKind, Vec<String>>::new());
+    if replica.is_leader() && !K::all(&replica.definitions()).is_empty() {
+        let snapshot = replica.snapshot();
+        for (name, job) in K::all(snapshot.definitions()) {
+            for (alarm, detail) in K::alarms(&snapshot, name, job, replica.log_time_us()) {
+                details.entry(alarm).or_default().push(detail);
+            }
+        }
+    }
+    for alarm in K::ALARMS {
+        let detail = details.get(alarm).and_then(|details| summary(details));
+        service.alarms().set(*alarm, replica.node_id(), detail);
+    }
+}
+
+/// Adds the samples of all kinds of jobs.
+pub(crate) fn gather(service: &Service, families: &mut Families) {
+    KINDS.iter().for_each(|kind| (kind.gather)(service, families));
+}

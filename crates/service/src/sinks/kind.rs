@@ -1,0 +1,93 @@
+//! Sinks as a kind of job.
+
+use banyan_alarms::AlarmKind;
+use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
+use banyan_core::keyspace::job::{Sink, SinkQueue};
+use banyan_core::state::{Definitions, Sinks, StateSnapshot};
+use banyan_runtime::metrics::Families;
+
+use super::observe::describe_in;
+use super::{SinkDefinition, SinkReport};
+use crate::Service;
+use crate::jobs::{JobKind, JobStatus};
+
+/// The wait of an item that raises the alarm, seconds.
+const BEHIND_S: u64 = 300;
+
+/// The jobs that send messages to a webhook, a table or another broker.
+pub struct SinkKind;
+
+impl JobKind for SinkKind {
+    type Input = SinkQueue;
+    type Definition = SinkDefinition;
+    type Report = SinkReport;
+    type Command = ChangeSink;
+
+    const ALARMS: &[AlarmKind] = &[AlarmKind::SinkBehind, AlarmKind::SinkGap];
+
+    fn all(definitions: &Definitions) -> &Sinks {
+        &definitions.sinks
+    }
+
+    fn complete(queue: &SinkQueue, job: ChangeJob) -> ChangeSink {
+        let filters = match job.change {
+            JobChange::Put { .. } => queue.filters.clone(),
+            _ => Vec::new(),
+        };
+        let sends_late = queue.sends_late && !filters.is_empty();
+        let hold = SinkHold {
+            filters,
+            ..SinkHold::default()
+        };
+        ChangeSink {
+            sends_late,
+            ..ChangeSink::new(job, hold)
+        }
+    }
+
+    fn status(SinkReport { revision, progress, .. }: &mut SinkReport) -> JobStatus<'_> {
+        JobStatus {
+            revision,
+            state: &mut progress.state,
+            error: &mut progress.error,
+            next_try_at: &mut progress.next_try_at,
+        }
+    }
+
+    fn refresh(report: &mut SinkReport, sink: &Sink, definition: &SinkDefinition, is_former: bool) {
+        let progress = &mut report.progress;
+        if is_former {
+            progress.refused = None;
+            progress
+                .failing
+                .take_if(|item| !sink.is_paused || definition.skip.as_ref() == Some(&item.cursor));
+        }
+        if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
+            progress.gap = None;
+        }
+        if !sink.input.filters.is_empty() {
+            report.offset.begin_after(sink.input.cursor);
+        }
+    }
+
+    fn alarms(snapshot: &StateSnapshot, name: &str, sink: &Sink, now_us: u64) -> Vec<(AlarmKind, String)> {
+        let progress = describe_in(snapshot, name, sink).0.progress;
+        let oldest_s = progress.oldest_s(now_us);
+        let behind = (!sink.is_paused && oldest_s >= BEHIND_S).then(|| {
+            let detail = format!("an item of the sink {name} has waited {} min", oldest_s / 60);
+            (AlarmKind::SinkBehind, detail)
+        });
+        let gap = progress.gap.map(|gap| {
+            let detail = format!(
+                "the sink {name} has a gap in the revisions {} to {}",
+                gap.from, gap.through
+            );
+            (AlarmKind::SinkGap, detail)
+        });
+        behind.into_iter().chain(gap).collect()
+    }
+
+    fn gather(service: &Service, families: &mut Families) {
+        service.sinks().gather(families);
+    }
+}

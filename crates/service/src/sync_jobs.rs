@@ -1,0 +1,129 @@
+//! The sync jobs of the cluster as every node sees them. `banyan_outbound` runs them.
+
+use banyan_alarms::AlarmKind;
+use banyan_api::job::{self as api, JobProgress, JobSettings, JobState};
+use banyan_core::command::{ChangeJob, ChangeSync, SyncChange};
+use banyan_core::keyspace::job::Job;
+use banyan_core::state::{Definitions, Jobs, StateSnapshot};
+use banyan_core::topic::TopicName;
+use banyan_runtime::metrics::Families;
+use banyan_runtime::metrics::sample::{counter, gauge};
+use serde::{Deserialize, Serialize};
+
+use crate::Service;
+use crate::jobs::{JobKind, JobStatus, node_of};
+use crate::local_node::LocalNode;
+
+/// [`Job::report`] of a sync job.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct SyncReport {
+    /// The revision of the job that the report is about.
+    revision: u64,
+    /// The progress that the API shows.
+    pub progress: JobProgress,
+}
+
+/// A sync job as the API shows it.
+#[must_use]
+pub fn describe(name: &str, job: &Job) -> api::Job {
+    let (settings, SyncReport { progress, .. }) = SyncKind::shown(job);
+    api::Job {
+        name: name.to_owned(),
+        settings: JobSettings {
+            database: job.input.to_string(),
+            paused: job.is_paused,
+            ..settings
+        },
+        node: node_of(job).filter(|_| progress.state != JobState::Done),
+        progress,
+    }
+}
+
+/// The jobs that link a database with another server.
+pub struct SyncKind;
+
+impl JobKind for SyncKind {
+    type Input = TopicName;
+    type Definition = JobSettings;
+    type Report = SyncReport;
+    type Command = ChangeSync;
+
+    const ALARMS: &[AlarmKind] = &[];
+    const UNREADABLE_REMEDY: &str = "upgrade all nodes, or set the job again";
+
+    fn all(definitions: &Definitions) -> &Jobs {
+        &definitions.jobs
+    }
+
+    fn complete(database: &TopicName, change: ChangeJob) -> ChangeSync {
+        ChangeSync {
+            topic: database.clone(),
+            change: SyncChange::Job(change),
+        }
+    }
+
+    fn status(SyncReport { revision, progress }: &mut SyncReport) -> JobStatus<'_> {
+        JobStatus {
+            revision,
+            state: &mut progress.state,
+            error: &mut progress.error,
+            next_try_at: &mut progress.next_try_at,
+        }
+    }
+
+    fn refresh(SyncReport { progress, .. }: &mut SyncReport, _: &Job, _: &JobSettings, is_former: bool) {
+        if is_former {
+            (progress.in_sync, progress.push.pending, progress.pull.pending) = (None, None, None);
+        }
+    }
+
+    fn alarms(_: &StateSnapshot, _: &str, _: &Job, _: u64) -> Vec<(AlarmKind, String)> {
+        Vec::new()
+    }
+
+    #[rustfmt::skip] // one line a row
+    fn gather(service: &Service, families: &mut Families) {
+        let definitions = service.definitions();
+        families.add(definitions.databases.iter().map(|database| {
+            gauge("banyan_sync_conflicts", database.conflict_count, "Documents in conflict.").label("database", database.name.as_str())
+        }));
+        for (name, job) in definitions.jobs.iter().filter(|(_, job)| !job.is_paused) {
+            let progress = describe(name, job).progress;
+            let lag_s = progress.lag_s(service.log_time_us());
+            // Prometheus itself uses the label `job`.
+            families.add([
+                gauge("banyan_sync_waiting", progress.state == JobState::Waiting, "1 while a job waits after an error."),
+                gauge("banyan_sync_lag", lag_s, "Time since a job last had all changes.").seconds(),
+                gauge("banyan_sync_equal", progress.in_sync, "1 if both sides of a job have one digest."),
+            ].map(|sample| sample.label("link", name.as_str())));
+            for (direction, flow) in [("push", &progress.push), ("pull", &progress.pull)] {
+                families.add([
+                    gauge("banyan_sync_pending", flow.pending, "Changed documents that wait."),
+                    gauge("banyan_sync_refused", flow.refused.len(), "Documents that were refused."),
+                    counter("banyan_sync_revisions", flow.revisions, "Revisions that were copied."),
+                ].map(|sample| sample.label("link", name.as_str()).label("direction", direction)));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn job_with_unreadable_settings_shows_an_error() {
+        let job = Job {
+            input: TopicName::parse("shop").unwrap(),
+            revision: 1,
+            pass: 1,
+            node_id: 1,
+            is_paused: false,
+            definition: r#"{"of_a_later_version":1}"#.into(),
+            report: "".into(),
+        };
+        let shown = describe("link", &job);
+        assert_eq!(shown.settings.database, "shop");
+        assert!(shown.progress.error.unwrap().contains("set the job again"));
+    }
+}
