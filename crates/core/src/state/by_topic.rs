@@ -1,7 +1,7 @@
 //! Reads the messages of a few filters by topic, at a cost that does not depend on the traffic of other topics.
 //!
 //! The latest change of each topic is its record or tombstone, and all other messages of a filter are in its
-//! [backlog](super::backlog). Filters with many topics are left to the [read by position](super::waiting).
+//! [backlog](super::consumers::retention::backlog). Filters with many topics are left to the [read by position](super::waiting).
 //! A [`ChangeScan`](super::ChangeScan) chooses between the two.
 
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::backlog::entries_of;
+use super::consumers::entries_of;
 use super::waiting::damaged;
 use super::{ChangeRow, MatchingChanges, StateSnapshot, Waiting, WaitingRow};
 use crate::feature::COUNTS_MESSAGES;

@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::group::Groups;
-use super::interest::Interest;
+use super::consumers::GroupMarks;
+use super::consumers::Groups;
+use super::consumers::Interest;
+use super::consumers::Sessions;
 use super::recent::{RecentPositions, StalePositions};
 use super::scratch::EntryScratch;
-use super::session::Sessions;
-use super::shared::GroupMarks;
 use super::{AppliedId, Definitions, State, TombstoneBounds};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, StatePosition};
@@ -154,7 +154,7 @@ impl State {
             groups: Groups::default(),
             group_marks: GroupMarks::default(),
             interest: Interest::default(),
-            appended: super::appended::Appended::default(),
+            appended: super::consumers::Appended::default(),
             fronts: super::expire::Fronts::default(),
             trim_was_full: false,
             tombstone_bounds,

@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
+use super::consumers::read_presence;
 use super::defaults::DefaultsByTopic;
 use super::{Databases, Histories, Jobs, Keeps, Members, OpenError, Quotas, Sinks, Sources, State, StateSnapshot};
-use super::{catalog, defaults, keeps, quotas, security, session, sync};
+use super::{catalog, defaults, keeps, quotas, security, sync};
 use crate::command::Presence;
 use crate::keyspace::catalog::Catalog;
 use crate::keyspace::presence::PresenceRow;
@@ -61,7 +62,7 @@ impl Definitions {
             sinks: sync::read_jobs(rows, Table::Sink)?,
             sources: sync::read_jobs(rows, Table::Source)?,
             histories: Histories::read(rows)?,
-            presence: Arc::new(session::read_presence(rows)?),
+            presence: Arc::new(read_presence(rows)?),
         })
     }
 }

@@ -108,63 +108,41 @@
 //!     with its cause.
 
 mod alter;
-mod appended;
 mod apply;
-mod backlog;
 mod by_topic;
 mod catalog;
 mod change_scan;
 mod checkpoint;
-mod dead_letters;
+mod consumers;
 mod defaults;
 mod definitions;
 mod delete_filter;
 mod digest;
 mod expire;
-mod fates;
 mod founding;
-mod group;
-mod group_order;
-mod group_policy;
-mod group_rows;
 mod history;
-mod idle_groups;
 mod image;
-mod interest;
 mod interruptions;
 mod invariants;
 mod keeps;
 mod large_values;
-mod letter_format;
-mod letter_readers;
 mod lookups;
-mod losses;
 mod matches;
 mod members;
-mod messages;
 mod names;
 mod origin;
 mod outcome;
-mod policies;
-mod positions;
 mod quotas;
 mod receipt;
-mod receiver;
 mod recent;
-mod retries;
 mod rows;
 mod scratch;
 mod security;
-mod session;
-mod shared;
-mod shares;
-mod shedding;
 mod snapshot;
 mod sync;
 mod time_reset;
 mod topic_cache;
 mod transaction;
-mod trim;
 mod waiting;
 mod winner;
 mod work;
@@ -178,10 +156,6 @@ mod image_test;
 mod model_test;
 #[cfg(test)]
 mod partition_test;
-#[cfg(test)]
-mod session_model_test;
-#[cfg(test)]
-mod shared_test;
 #[cfg(test)]
 mod state_test;
 #[cfg(test)]
@@ -200,18 +174,22 @@ pub use self::alter::{Alter, alter_entries, altered};
 pub use self::apply::{Applied, ApplyError};
 pub use self::change_scan::{ByTopic, ChangeScan, Upcoming};
 pub use self::checkpoint::{FrozenState, OpenError};
+pub use self::consumers::BacklogSize;
+pub use self::consumers::Group;
+pub use self::consumers::Holding;
+pub use self::consumers::Receiver;
+pub use self::consumers::Retention;
+pub use self::consumers::Unacknowledged;
+pub use self::consumers::{Displaced, Dropped, Fates};
 pub use self::defaults::DefaultsByTopic;
 pub use self::definitions::Definitions;
 pub use self::digest::Digest;
 pub use self::expire::TombstoneBounds;
-pub use self::fates::{Displaced, Dropped, Fates};
 pub use self::founding::{founding_id, founding_position};
-pub use self::group::Group;
 pub use self::history::{
     Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, Reverted, force_partitions,
 };
 pub use self::image::{ImageError, ImageSum, push_indexed};
-pub use self::interest::BacklogSize;
 pub use self::interruptions::{force_interruptions, is_interruption_forced};
 pub use self::keeps::Keeps;
 pub use self::large_values::LargeValues;
@@ -223,15 +201,11 @@ pub use self::outcome::{
     OriginOpened, Outcome, OverQuota,
 };
 pub use self::quotas::Quotas;
-pub use self::receiver::Receiver;
-pub use self::retries::Unacknowledged;
 pub use self::security::SecurityRefusal;
-pub use self::shedding::Holding;
 pub use self::snapshot::{ChangeRow, StateSnapshot};
 pub use self::sync::{Databases, Jobs, Sinks, Sources, SyncRefusal};
 pub use self::topic_cache::CacheLoad;
 pub use self::transaction::{PatchError, StepResult, Transacted};
-pub use self::trim::Retention;
 pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
 use crate::feature::FeatureLevel;
 pub use crate::keyspace::meta::AppliedId;
@@ -272,15 +246,15 @@ pub struct State {
     /// The first key whose name may be missing from the index of names. Its row is written with each change.
     unindexed: Option<Bytes>,
     /// The sessions, with their connections and deadlines.
-    sessions: session::Sessions,
+    sessions: consumers::Sessions,
     /// The groups of shared subscriptions, by the text of the subscription.
-    groups: group::Groups,
+    groups: consumers::Groups,
     /// The groups that have waiting messages, pauses or unwritten rows.
-    group_marks: shared::GroupMarks,
+    group_marks: consumers::GroupMarks,
     /// The filters and cursors that wait for messages. Derived from the rows of sessions, groups, sinks and backlogs.
-    interest: interest::Interest,
+    interest: consumers::Interest,
     /// New entries of backlogs that are not in the layer yet.
-    appended: appended::Appended,
+    appended: consumers::Appended,
     /// The lowest keys that the indexes by expiry, by age and by due time may have.
     fronts: expire::Fronts,
     /// Whether the last `Trim` has ended at its limit.

@@ -7,7 +7,7 @@
 //! - its position is in the index of changes, and that of its tombstone in the index by age (see [`super::recent`]);
 //! - its name is in the index of names (see [`super::names`]);
 //! - a record that expires has one row in the index of expiry;
-//! - a superseded record is stored as a message if a session waits for it (see [`super::messages`]);
+//! - a superseded record is stored as a message if a session waits for it (see [`super::consumers::retention::messages`]);
 //! - a write enters the history of its topic, as a deletion does in [`State::bury`] (see [`super::history`]);
 //! - a record counts in the quotas above it (see [`super::quotas`]);
 //! - what was read ahead of a topic is forgotten when the topic changes (see [`super::lookups`]), and so is its cached record (see

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::OrdMap;
 
+use super::consumers::BacklogIndex;
+use super::consumers::Groups;
+use super::consumers::Kept;
 use super::digest::RowSum;
-use super::group::Groups;
-use super::interest::BacklogIndex;
 use super::recent::RecentRows;
-use super::session::Kept;
 use super::waiting::damaged;
 use super::{Definitions, Digest, Session, State};
 use crate::keyspace::meta::StatePosition;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::interest::Wants;
+use super::consumers::Wants;
 use super::testing::*;
 use super::*;
 use crate::command::{Delete, Event, Item, Operation, Put};

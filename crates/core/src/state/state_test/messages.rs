@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::command::Event;
-use crate::state::interest::Wants;
+use crate::state::consumers::Wants;
 
 const FOREVER: Retention = Retention {
     keep_bytes: u64::MAX,

@@ -46,7 +46,7 @@ impl State {
 
     /// Returns the job `old` after a change, and stores its secret. A `Put` gives it `input`. Fields are copied, so that they do not
     /// keep the log entry in memory.
-    pub(super) fn changed_job<S>(
+    pub(in crate::state) fn changed_job<S>(
         &mut self,
         old: Option<Job<S>>,
         ChangeJob { revision, change, .. }: ChangeJob,

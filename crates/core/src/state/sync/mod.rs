@@ -21,7 +21,6 @@ mod jobs;
 mod locals;
 mod queries;
 mod revise;
-mod sinks;
 mod sources;
 mod tend;
 mod write;
@@ -31,9 +30,9 @@ use bytes::Bytes;
 pub use self::databases::Databases;
 pub use self::jobs::Jobs;
 pub(super) use self::jobs::read_jobs;
-pub use self::sinks::Sinks;
-pub(super) use self::sinks::has_entry_for;
 pub use self::sources::Sources;
+pub use super::consumers::Sinks;
+pub(super) use super::consumers::has_entry_for;
 use super::{Applied, ApplyError, Outcome, State};
 use crate::command::{ChangeSync, SyncChange};
 use crate::keyspace::sync::Row;
@@ -123,7 +122,7 @@ impl State {
     }
 
     /// Replaces the row with `key`, which is `old`.
-    fn replace<T: Row + PartialEq>(&mut self, key: Bytes, old: Option<&T>, new: Option<&T>) {
+    pub(super) fn replace<T: Row + PartialEq>(&mut self, key: Bytes, old: Option<&T>, new: Option<&T>) {
         if old != new {
             self.replace_row(key, old.map(T::to_row), new.map(T::to_row));
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::interest::Wants;
+use super::consumers::Wants;
 use super::{
     Applied, AppliedId, BatchOutcome, Disposition, ImageSum, Outcome, Session, State, StateSnapshot, TombstoneBounds,
     founding_id, founding_position, push_indexed,

@@ -1,0 +1,261 @@
+//! A group or a sink gives up a message by writing it as a [dead letter](crate::dead_letter), in the same step. A retry takes the
+//! letter back, and stores its message at a new position for that consumer alone.
+
+mod format;
+mod readers;
+
+use bytes::Bytes;
+
+use self::format::{Draft, Opened};
+use crate::command::{Condition, Delete, GiveUp, Put, RetryLetters};
+use crate::dead_letter::{Failure, LetterCause, LetterOwner};
+use crate::feature::{HAS_GROUP_POLICIES, RETRIES_LETTERS};
+use crate::keyspace::message::message_key;
+use crate::keyspace::{Audience, Message, TopicRecord};
+use crate::metadata::Metadata;
+use crate::position::MessagePosition;
+use crate::state::history::Author;
+use crate::state::rows::TopicKey;
+use crate::state::work::ROW_WORK;
+use crate::state::{Applied, ApplyError, Change, CloseReason, Group, Outcome, State};
+use crate::tally::{DropCause, Fate};
+use crate::topic::TopicName;
+
+impl Group {
+    /// Whether `change` writes a dead letter of a group with this name.
+    #[must_use]
+    pub fn has_given_up(&self, change: &Change) -> bool {
+        change.is_letter_of_group(self.filter.group())
+    }
+}
+
+impl State {
+    /// Whether `group` must not receive `change`, although its filter may match.
+    pub(super) fn is_withheld(&self, group: &Group, change: &Change) -> bool {
+        self.position.feature_level >= HAS_GROUP_POLICIES && group.has_given_up(change)
+    }
+
+    /// Makes a dead letter of a message at an operator's request. The connection of a member that has the message ends: its client may
+    /// still be working on it.
+    pub(super) fn skip(
+        &mut self,
+        text: &Bytes,
+        position: MessagePosition,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        let Some(group) = self.groups.get(text) else {
+            return Ok(Outcome::NotFound);
+        };
+        let holder = (group.holders().chain(self.groups.leavers_of(text)))
+            .filter_map(|client_id| self.sessions.get(client_id))
+            .find(|session| session.positions_of(text).any(|held| held == position));
+        let is_held = group.holds(position);
+        let deliveries = group
+            .retry_of(position)
+            .deliveries
+            .saturating_add(holder.is_some().into());
+        if !is_held && holder.is_none() {
+            return Ok(Outcome::NotFound);
+        }
+        let failure = Failure {
+            cause: LetterCause::Skipped,
+            error: String::new(),
+            deliveries,
+        };
+        let Some(outcome) = self.give_up_for_group(text, position, &failure, applied)? else {
+            return Ok(Outcome::NotFound);
+        };
+        if is_held {
+            self.drop_held(text, position)?;
+        }
+        if let Some(holder) = holder {
+            let is_taken = |at, group: Option<&Bytes>| at == position && group == Some(text);
+            self.take_from_session(&holder.client_id, is_taken, CloseReason::Skipped, applied)?;
+        }
+        Ok(outcome)
+    }
+
+    /// Writes the dead letter of a message; the caller then takes the message from the group. Returns the outcome of the write, or `None`
+    /// if the message is not stored any more, or the group's name leaves no room for the topic.
+    pub(super) fn give_up_for_group(
+        &mut self,
+        text: &Bytes,
+        position: MessagePosition,
+        failure: &Failure,
+        applied: &mut Applied,
+    ) -> Result<Option<Outcome>, ApplyError> {
+        let change = self.read_positions(|reader| reader.message_at(position))?;
+        let Some((group, change)) = self.groups.get(text).zip(change) else {
+            return Ok(None);
+        };
+        let shared = group.filter.clone();
+        let (name, filter) = (shared.group(), shared.filter().as_str());
+        let subtree = self.letter_subtree(text, &change);
+        let has_details = self.position.feature_level >= RETRIES_LETTERS;
+        let mut topic = TopicName::parse(&format!("{subtree}/{position}")).ok();
+        // Groups of one name may have overlapping filters, and each has a letter of its own.
+        for number in (2..).take_while(|_| has_details) {
+            let Some(taken) = topic.as_ref().map(|topic| self.letter_at(topic)).transpose()?.flatten() else {
+                break;
+            };
+            if !format::is_of_other_filter(&taken, filter) {
+                break;
+            }
+            topic = TopicName::parse(&format!("{subtree}/{position}-{number}")).ok();
+        }
+        let owner = &LetterOwner::Group(name.to_owned());
+        let draft = Draft {
+            owner,
+            change: &change,
+            failure,
+            filter: Some(filter),
+            is_late: false,
+            has_details,
+        };
+        let Some(put) = topic.and_then(|topic| draft.put(topic)) else {
+            return Ok(None);
+        };
+        self.count_for_group(text, Fate::DeadLetter, 1);
+        self.write_letter(put, applied).map(Some)
+    }
+
+    /// Writes the dead letter of a message that the sink `name` passes over. `cursor` is that of the sink before this command.
+    pub(super) fn give_up_for_sink(
+        &mut self,
+        name: &str,
+        GiveUp {
+            position,
+            topic,
+            failure,
+        }: GiveUp,
+        cursor: MessagePosition,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let change = self.read_positions(|reader| reader.message_at(position))?;
+        let keeps_latest = self
+            .definitions
+            .sinks
+            .get(name)
+            .is_some_and(|sink| sink.input.filters.is_empty());
+        // An earlier copy of this command has counted it.
+        if !keeps_latest && position <= cursor {
+            return Ok(());
+        }
+        let Some(change) = change else {
+            // Retention has dropped it meanwhile, and the report has taken it out of that count.
+            self.count_for_sink(name, Fate::Dropped(DropCause::Refused), (!keeps_latest).into());
+            return Ok(());
+        };
+        let row = self.layer.get(&message_key(position))?;
+        let audience = row
+            .as_ref()
+            .map(Message::parse)
+            .transpose()?
+            .and_then(|message| message.audience);
+        let draft = Draft {
+            owner: &LetterOwner::Sink(name.to_owned()),
+            change: &change,
+            failure: &failure,
+            filter: None,
+            is_late: audience.is_some_and(|audience| audience.is_late),
+            has_details: true,
+        };
+        // Two sinks that refuse each other's letters would write letters without end.
+        match draft.put(topic).filter(|_| !change.is_letter()) {
+            None => self.count_for_sink(name, Fate::Dropped(DropCause::Refused), 1),
+            Some(put) => {
+                if let Outcome::Applied { created: true, .. } = self.write_letter(put, applied)? {
+                    self.count_for_sink(name, Fate::DeadLetter, 1);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn write_letter(&mut self, put: Put, applied: &mut Applied) -> Result<Outcome, ApplyError> {
+        self.scratch.work.add(ROW_WORK + put.payload.len());
+        applied.dead_letters.push(put.topic.clone());
+        self.by_author(Author::User(None), |state| state.write(put.into(), applied))
+    }
+
+    fn letter_at(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
+        let key = TopicKey::of(topic);
+        let revision = self.current(&key)?.value_revision();
+        revision.map(|_| self.record(&key)).transpose()
+    }
+
+    /// Sends dead letters again, as far as the entry has room. A sink of the latest values begins a new pass instead.
+    pub(in crate::state) fn retry_letters(
+        &mut self,
+        retry: &RetryLetters,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        let sink = match &retry.owner {
+            LetterOwner::Group(_) => None,
+            LetterOwner::Sink(name) => match self.definitions.sinks.get(name) {
+                Some(sink) => Some((name, sink.input.filters.is_empty())),
+                None => return Ok(Outcome::NotFound),
+            },
+        };
+        let (mut done_count, mut sent_count) = (0, 0);
+        for topic in &retry.topics {
+            if done_count > 0 && self.is_item_full() {
+                break;
+            }
+            done_count += 1;
+            self.scratch.work.add(ROW_WORK);
+            let position = MessagePosition::first_of(self.position.revision + 1);
+            let letter = self.letter_at(topic)?.filter(|letter| retry.owner.has_written(letter));
+            let Some(opened) = letter.and_then(|letter| format::open(&letter, position)) else {
+                continue;
+            };
+            match sink {
+                Some((_, true)) => {}
+                Some((name, false)) => {
+                    let audience = Audience {
+                        sinks: vec![name.clone()],
+                        is_late: opened.is_late,
+                    };
+                    self.next_revision();
+                    self.store_unannounced(position, opened.message, audience);
+                }
+                None => {
+                    let Some(text) = self.group_for(&retry.owner, &opened) else {
+                        continue;
+                    };
+                    self.next_revision();
+                    self.hold(position);
+                    self.store_unannounced(position, opened.message, Audience::default());
+                    self.put_returned(&text, position);
+                }
+            }
+            sent_count += 1;
+            let delete = Delete {
+                topic: topic.clone(),
+                publisher: retry.owner.publisher(),
+                timestamp_us: None,
+                condition: Condition::None,
+                metadata: Metadata::empty(),
+                qos: 1,
+                is_publish: false,
+            };
+            self.by_author(Author::User(None), |state| state.write(delete.into(), applied))?;
+        }
+        if let (Some((name, true)), 1..) = (sink, sent_count) {
+            self.start_sink_over(name);
+        }
+        Ok(Outcome::Retried { done_count, sent_count })
+    }
+
+    /// The text of the group that gets the message of a letter: the one that has given it up, or else the first of that name whose
+    /// filter matches.
+    fn group_for(&mut self, owner: &LetterOwner, opened: &Opened) -> Option<Bytes> {
+        let LetterOwner::Group(name) = owner else { return None };
+        let texts = self.groups.matching(&opened.message.topic);
+        self.scratch.work.add(texts.len() * ROW_WORK);
+        let groups = texts.iter().filter_map(|text| self.groups.get(text));
+        let named = groups.filter(|group| group.filter.group() == name && group.is_patient());
+        let best = named.min_by_key(|group| Some(group.filter.filter().as_str()) != opened.filter.as_deref());
+        best.map(|group| group.filter.as_bytes().clone())
+    }
+}

@@ -1,0 +1,133 @@
+//! Counts the [fates](crate::tally) of messages: in the row of their consumer, and in the results of the entry.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::feature::COUNTS_MESSAGES;
+use crate::security::Credential;
+use crate::state::{Session, State};
+use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
+use crate::tenant::Qualified;
+use crate::topic::SHARED_PREFIX;
+
+/// The most drops of one entry that name their consumer.
+const NAMED_DROPS_MAX: usize = 64;
+
+/// The fates that one entry has decided.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Fates {
+    /// By [`ConsumerKind`].
+    pub tallies: [Tally; ConsumerKind::ALL.len()],
+    /// The first consumers that have lost messages.
+    pub drops: Vec<Dropped>,
+    /// The first sessions that another user has ended.
+    pub displaced: Vec<Displaced>,
+}
+
+impl Fates {
+    /// Whether the entry has decided none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.tallies.iter().all(Tally::is_empty) && self.displaced.is_empty()
+    }
+}
+
+/// A session that has ended because another user has connected with its client identifier.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Displaced {
+    /// The qualified client identifier.
+    pub client_id: Bytes,
+    /// The user of that session.
+    pub owner: Option<Arc<str>>,
+    /// The user that has connected.
+    pub user: Option<Arc<str>>,
+}
+
+/// Messages that one consumer has lost for one cause.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Dropped {
+    /// The kind of the consumer.
+    pub kind: ConsumerKind,
+    /// The name of a sink, the text `$share/GROUP/FILTER`, or a client identifier. For sessions that wait, their filter.
+    pub name: Bytes,
+    /// The cause.
+    pub cause: DropCause,
+    /// The number of messages.
+    pub count: u64,
+}
+
+impl Dropped {
+    /// The name of the consumer, and its tenant. That of a group lacks `$share/`.
+    #[must_use]
+    pub fn consumer(&self) -> Qualified<'_> {
+        let of_group = self.name.strip_prefix(SHARED_PREFIX.as_bytes());
+        Qualified::of_bytes(
+            of_group
+                .filter(|_| self.kind == ConsumerKind::Group)
+                .unwrap_or(&self.name),
+        )
+    }
+}
+
+impl State {
+    /// Whether fates are counted at this feature level.
+    pub(in crate::state) fn counts(&self) -> bool {
+        self.position.feature_level >= COUNTS_MESSAGES
+    }
+
+    /// Adds messages to the results of the entry. The caller adds them to the row of their consumer.
+    pub(super) fn report_fate(&mut self, kind: ConsumerKind, name: &[u8], fate: Fate, count: u64) {
+        let Fates { tallies, drops, .. } = &mut self.scratch.fates;
+        tallies[kind as usize].add(fate, count);
+        let (Fate::Dropped(cause), 1..) = (fate, count) else {
+            return;
+        };
+        let is_same = |other: &&mut Dropped| (other.kind, other.cause, &other.name[..]) == (kind, cause, name);
+        if let Some(same) = drops.iter_mut().find(is_same) {
+            same.count += count;
+        } else if drops.len() < NAMED_DROPS_MAX {
+            let name = Bytes::copy_from_slice(name);
+            drops.push(Dropped {
+                kind,
+                name,
+                cause,
+                count,
+            });
+        }
+    }
+
+    /// Adds to the results of the entry that the client with `credential` ends the `session` of another user.
+    pub(super) fn report_displaced(&mut self, session: &Session, credential: Option<&Credential>) {
+        let [owner, user] = [session.credential.as_ref(), credential].map(|one| one.map(|one| Arc::clone(&one.user)));
+        let displaced = &mut self.scratch.fates.displaced;
+        if displaced.len() < NAMED_DROPS_MAX {
+            displaced.push(Displaced {
+                client_id: session.client_id.clone(),
+                owner,
+                user,
+            });
+        }
+    }
+
+    /// Counts messages of the group with `text`, which may have ended.
+    pub(super) fn count_for_group(&mut self, text: &Bytes, fate: Fate, count: u64) {
+        if count == 0 || !self.counts() {
+            return;
+        }
+        self.report_fate(ConsumerKind::Group, text, fate, count);
+        if let Some(group) = self.groups.get_mut(text) {
+            group.book.tally.add(fate, count);
+            self.group_marks.changed.insert(text.clone());
+        }
+    }
+
+    /// Adds the messages in `tally` to the results of the entry, as those of the session of `client_id`.
+    pub(super) fn report_for_session(&mut self, client_id: &[u8], tally: &Tally) {
+        let kind = ConsumerKind::Session;
+        self.report_fate(kind, client_id, Fate::Delivered, tally.of(Fate::Delivered));
+        for (cause, count) in tally.dropped() {
+            self.report_fate(kind, client_id, Fate::Dropped(cause), count);
+        }
+    }
+}

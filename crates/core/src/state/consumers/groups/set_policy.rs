@@ -1,0 +1,104 @@
+//! Sets, opens and reads the [policies](super::policies) of groups.
+
+use std::sync::Arc;
+
+use crate::command::{ChangeGroup, GroupPolicy, PolicyScope};
+use crate::keyspace::backlog::BACKLOG_PREFIX;
+use crate::keyspace::group::{POLICY_PREFIX, encode_policy, parse_policy, policy_key};
+use crate::limits::GROUP_POLICIES_MAX;
+use crate::state::work::ROW_WORK;
+use crate::state::{Applied, ApplyError, OpenError, Outcome, State, StateSnapshot};
+use crate::store::{Direction, StoreSnapshot};
+use crate::topic::SharedFilter;
+
+impl State {
+    pub(in crate::state) fn change_group(
+        &mut self,
+        change: ChangeGroup,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        match change {
+            ChangeGroup::SetPolicy { scope, policy } => Ok(self.set_policy(&scope, policy.map(Arc::new).as_ref())),
+            ChangeGroup::Skip { filter, position } => self.skip(filter.as_bytes(), position, applied),
+        }
+    }
+
+    fn set_policy(&mut self, scope: &str, policy: Option<&Arc<GroupPolicy>>) -> Outcome {
+        let policies = &mut self.groups.policies.0;
+        let former = match (policy, policies.contains_key(scope)) {
+            (None, false) => return Outcome::NotFound,
+            (None, true) => policies.remove(scope),
+            (Some(_), false) if policies.len() >= GROUP_POLICIES_MAX => return Outcome::TooManyPolicies,
+            (Some(policy), _) => policies.insert(scope.to_owned(), Arc::clone(policy)),
+        };
+        let [old, new] = [former.as_ref(), policy].map(|policy| policy.map(|policy| encode_policy(policy)));
+        self.replace_row(policy_key(scope), old, new);
+        let name = PolicyScope::of(scope).name;
+        let scope_count = self.groups.policies.named(name).count();
+        for filter in Vec::from_iter(self.groups.named(name).map(|group| group.filter.clone())) {
+            let text = filter.as_bytes().clone();
+            let policy = self
+                .groups
+                .policies
+                .of_group(&filter)
+                .map(|(_, policy)| Arc::clone(policy));
+            let Some(group) = self.groups.get_mut(&text) else {
+                continue;
+            };
+            let former_levels = group.key_levels();
+            group.policy = policy;
+            if group.key_levels() != former_levels {
+                (group.is_handing_over, group.awaited) = (group.key_levels().is_some(), None);
+            }
+            self.scratch.work.add(ROW_WORK * scope_count.max(1));
+            self.cut_exhausted_pauses(&text);
+            self.touch_group(&text);
+        }
+        let revision = self.next_revision();
+        match policy {
+            Some(_) => Outcome::Applied {
+                revision,
+                created: former.is_none(),
+            },
+            None => Outcome::Deleted { revision },
+        }
+    }
+
+    /// Reads the policies of a state that is being opened.
+    pub(in crate::state) fn open_policies(&mut self, rows: &dyn StoreSnapshot) -> Result<(), OpenError> {
+        for row in rows.range(&POLICY_PREFIX, Some(&BACKLOG_PREFIX), Direction::Ascending) {
+            let (key, value) = row?;
+            let (scope, policy) = parse_policy(&key, &value)?;
+            self.groups.policies.0.insert(scope, Arc::new(policy));
+        }
+        Ok(())
+    }
+}
+
+impl StateSnapshot {
+    /// The policy that applies to the group `filter`, which need not exist.
+    #[must_use]
+    pub fn policy_of_group(&self, filter: &SharedFilter) -> Option<(PolicyScope<'_>, &GroupPolicy)> {
+        self.groups
+            .policies
+            .of_group(filter)
+            .map(|(scope, policy)| (scope, &**policy))
+    }
+
+    /// The policies for groups called `name`; the one without a filter first.
+    pub fn policies_named<'a>(
+        &'a self,
+        name: &str,
+    ) -> impl Iterator<Item = (PolicyScope<'a>, &'a GroupPolicy)> + use<'a> {
+        self.groups
+            .policies
+            .named(name)
+            .map(|(scope, policy)| (scope, &**policy))
+    }
+
+    /// All policies, in the order of their scopes.
+    pub fn group_policies(&self) -> impl Iterator<Item = (PolicyScope<'_>, &GroupPolicy)> {
+        let policies = self.groups.policies.0.iter();
+        policies.map(|(scope, policy)| (PolicyScope::of(scope), &**policy))
+    }
+}

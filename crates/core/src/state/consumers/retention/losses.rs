@@ -1,0 +1,273 @@
+//! Finds the consumers that lose a message, because retention drops it or because it is late.
+//!
+//! Sinks and groups are found by topic, and count at once. Sessions are not: 100,000 of them may wait for one filter. So the filter gets
+//! a row with the [`Loss`] of all sessions that are before some position, and a session counts that loss when it passes the position.
+//! Two rows are merged unless a session lies between them, so there are about as many rows as distinct cursors, at most.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included};
+
+use bytes::Bytes;
+
+use super::interest::BacklogIndex;
+use crate::gap::Gap;
+use crate::keyspace::backlog::BacklogName;
+use crate::keyspace::group::POLICY_PREFIX;
+use crate::keyspace::job::own_backlog;
+use crate::keyspace::loss::{LOSS_PREFIX, Loss, loss_key};
+use crate::keyspace::{Audience, Message, MessageContent};
+use crate::position::MessagePosition;
+use crate::state::sync::has_entry_for;
+use crate::state::waiting::change_of;
+use crate::state::work::ROW_WORK;
+use crate::state::{ApplyError, ChangeKind, OpenError, State};
+use crate::store::{Direction, StoreSnapshot};
+use crate::tally::{ConsumerKind, DropCause, Fate};
+use crate::topic::{TopicFilter, TopicName};
+
+/// The losses by the messages that leave one backlog, collected in the order of their positions.
+#[derive(Default)]
+pub(super) struct Losses {
+    /// By filter: runs of messages without a session between them, each with its last position.
+    sessions: BTreeMap<TopicFilter, Vec<(MessagePosition, Loss)>>,
+    /// By the text of a group: the last message, and their number.
+    groups: BTreeMap<Bytes, (MessagePosition, u64)>,
+    /// The same by the name of a sink.
+    sinks: BTreeMap<String, (MessagePosition, u64)>,
+}
+
+impl BacklogIndex {
+    /// The losses of the sessions of `filter` whose positions are after `after`, up to `through`.
+    pub(in crate::state::consumers) fn losses_between(
+        &self,
+        filter: &TopicFilter,
+        after: MessagePosition,
+        through: MessagePosition,
+    ) -> impl DoubleEndedIterator<Item = (MessagePosition, Loss)> + use<'_> {
+        let bounds = (Excluded((filter.clone(), after)), Included((filter.clone(), through)));
+        let rows = (after < through).then(|| self.losses.range(bounds));
+        rows.into_iter()
+            .flatten()
+            .map(|((_, position), loss)| (*position, *loss))
+    }
+}
+
+impl State {
+    /// Adds the consumers that lose the message in `row`, whose entry retention has removed from the backlog `name`. Returns the number
+    /// of filters, groups and sinks that it has examined.
+    pub(super) fn note_loss(
+        &self,
+        losses: &mut Losses,
+        name: &BacklogName,
+        position: MessagePosition,
+        row: &Bytes,
+    ) -> Result<usize, ApplyError> {
+        let (change, audience) = change_of(position, Message::parse(row)?);
+        let is_of = |filter: &TopicFilter| name.as_ref().is_none_or(|name| name == filter);
+        let add = |(last, count): &mut (MessagePosition, u64)| (*last, *count) = (position, *count + 1);
+        for (sink_name, sink) in self
+            .definitions
+            .sinks
+            .iter()
+            .filter(|(_, sink)| sink.input.cursor < position)
+        {
+            let queue = &sink.input;
+            let has_waited = match &audience {
+                Some(audience) => {
+                    audience.sinks.contains(sink_name) && own_backlog(sink_name).is_some_and(|own| is_of(&own))
+                }
+                None => queue
+                    .filters_at(position)
+                    .iter()
+                    .any(|filter| is_of(filter) && filter.matches(&change.topic)),
+            };
+            if has_waited
+                && !change.is_letter_of_sink(sink_name)
+                && !has_entry_for(sink_name, queue, position, |key| self.layer.get(key))?
+            {
+                add(losses.sinks.entry(sink_name.clone()).or_default());
+            }
+        }
+        if audience.is_some() {
+            return Ok(0);
+        }
+        let texts = self.groups.matching(&change.topic);
+        for (text, group) in texts.iter().filter_map(|text| Some((text, self.groups.get(text)?))) {
+            if is_of(group.filter.filter())
+                && group.cursor.is_some_and(|cursor| cursor < position)
+                && !self.is_withheld(group, &change)
+            {
+                add(losses.groups.entry(text.clone()).or_default());
+            }
+        }
+        let is_superseded = matches!(change.kind, ChangeKind::Put { .. });
+        let (filters, filter_count) = match name {
+            Some(filter) => (vec![filter.clone()], 0),
+            None => self.interest.session_filters(&change.topic, position, is_superseded),
+        };
+        let loss = Loss {
+            events: (!is_superseded).into(),
+            superseded: is_superseded.into(),
+            late: 0,
+        };
+        for filter in filters {
+            let backlog = self.interest.backlog_of(&filter);
+            let Some(backlog) = backlog.filter(|backlog| backlog.has_session_for(position, is_superseded)) else {
+                continue;
+            };
+            let runs = losses.sessions.entry(filter).or_default();
+            match runs
+                .last_mut()
+                .filter(|(last, _)| !backlog.has_session_between(*last, position))
+            {
+                Some((last, sum)) => {
+                    *last = position;
+                    sum.add(loss);
+                }
+                None => runs.push((position, loss)),
+            }
+        }
+        Ok(texts.len() + filter_count)
+    }
+
+    /// Counts `losses`, and gives exactly their consumers a gap.
+    pub(super) fn record_losses(
+        &mut self,
+        Losses {
+            sessions,
+            groups,
+            sinks,
+        }: Losses,
+    ) {
+        let fate = Fate::Dropped(DropCause::Retention);
+        for (name, (last, count)) in sinks {
+            self.count_for_sink(&name, fate, count);
+            self.annotate_sink(&name, |queue| queue.lost_through = queue.lost_through.max(last));
+        }
+        for (text, (last, count)) in groups {
+            self.count_read(&text, count);
+            self.count_for_group(&text, fate, count);
+            let Some(group) = self.groups.get(&text).cloned() else {
+                continue;
+            };
+            self.raise_mark(group.filter.filter(), last);
+            let gap = Gap {
+                from: group.cursor.unwrap_or(last).revision,
+                through: last.revision,
+            };
+            group.client_ids().for_each(|member| self.session_missed(member, gap));
+        }
+        for (filter, runs) in sessions {
+            for (position, loss) in runs {
+                self.report_fate(
+                    ConsumerKind::Session,
+                    filter.as_bytes(),
+                    fate,
+                    loss.events + loss.superseded,
+                );
+                self.raise_mark(&filter, position);
+                self.add_loss(&filter, position, loss);
+            }
+        }
+    }
+
+    /// Counts a write of `topic` that has lost by its timestamp, or stores it for the sinks that send such writes. It then takes
+    /// `revision`, which it has for itself: the steps of a transaction have no timestamps.
+    pub(in crate::state) fn count_late(
+        &mut self,
+        topic: &TopicName,
+        qos: u8,
+        revision: u64,
+        content: impl FnOnce(MessagePosition) -> MessageContent,
+    ) {
+        if !self.counts() {
+            return;
+        }
+        let (position, fate) = (MessagePosition::first_of(revision), Fate::Dropped(DropCause::Late));
+        for text in self.groups.matching(topic) {
+            self.scratch.work.add(ROW_WORK);
+            self.count_for_group(&text, fate, 1);
+        }
+        if qos > 0 {
+            for filter in self.interest.session_filters(topic, position, true).0 {
+                self.report_fate(ConsumerKind::Session, filter.as_bytes(), fate, 1);
+                self.add_loss(
+                    &filter,
+                    position,
+                    Loss {
+                        late: 1,
+                        ..Loss::default()
+                    },
+                );
+            }
+        }
+        let (sinks, others): (Vec<_>, _) = (self.sinks_of(topic, position).into_iter())
+            .partition(|name| self.definitions.sinks[name].input.sends_late);
+        others.iter().for_each(|name| self.count_for_sink(name, fate, 1));
+        if !sinks.is_empty() {
+            self.position.revision = revision;
+            let message = self.message_of(topic, content(position));
+            self.store_unannounced(position, message, Audience { sinks, is_late: true });
+        }
+    }
+
+    /// Adds `loss` for the sessions of `filter` that are before `position`.
+    fn add_loss(&mut self, filter: &TopicFilter, position: MessagePosition, mut loss: Loss) {
+        let Some(backlog) = self.interest.backlog_of(filter) else {
+            return;
+        };
+        let rows = &self.interest.index.losses;
+        let key = (filter.clone(), position);
+        let earlier = rows
+            .range(..=key.clone())
+            .rev()
+            .take_while(|((other, at), _)| other == filter && !backlog.has_session_between(*at, position));
+        let later = rows.range(key..).next().filter(|((other, at), _)| {
+            other == filter && *at > position && !backlog.has_session_between(position, *at)
+        });
+        let mut last = position;
+        for (at, merged) in Vec::from_iter(earlier.chain(later).map(|((_, at), loss)| (*at, *loss))) {
+            loss.add(merged);
+            last = last.max(at);
+            self.set_loss(filter, at, None);
+        }
+        self.set_loss(filter, last, Some(loss));
+    }
+
+    /// Removes the losses of `filter` that all of its sessions have counted.
+    pub(in crate::state::consumers) fn remove_counted_losses(&mut self, filter: &TopicFilter) {
+        let backlog = self.interest.backlog_of(filter);
+        let all = self
+            .interest
+            .index
+            .losses_between(filter, MessagePosition::default(), MessagePosition::END);
+        let counted =
+            all.take_while(|(position, _)| !backlog.is_some_and(|backlog| backlog.has_session_for(*position, false)));
+        for (position, _) in Vec::from_iter(counted) {
+            self.set_loss(filter, position, None);
+        }
+    }
+
+    fn set_loss(&mut self, filter: &TopicFilter, position: MessagePosition, loss: Option<Loss>) {
+        let (rows, key) = (&mut self.interest.index.losses, (filter.detach(), position));
+        let former = match loss {
+            Some(loss) => rows.insert(key, loss),
+            None => rows.remove(&key),
+        };
+        self.scratch.work.add(ROW_WORK + filter.as_bytes().len());
+        self.replace_row(
+            loss_key(filter, position),
+            former.map(Loss::encode),
+            loss.map(Loss::encode),
+        );
+    }
+
+    /// Reads the losses of a state that is being opened.
+    pub(super) fn open_losses(&mut self, rows: &dyn StoreSnapshot) -> Result<(), OpenError> {
+        for row in rows.range(&LOSS_PREFIX, Some(&POLICY_PREFIX), Direction::Ascending) {
+            let (key, value) = row?;
+            self.interest.index.losses.extend([Loss::parse(&key, &value)?]);
+        }
+        Ok(())
+    }
+}

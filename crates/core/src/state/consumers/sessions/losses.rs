@@ -1,0 +1,196 @@
+//! Counts the messages that a session loses: those that its filters have [lost](crate::state::consumers::retention::losses), and those that wait when it
+//! unsubscribes or ends. A message counts once for each subscription that it matches.
+
+use bytes::Bytes;
+
+use super::holders::{hold_cursor, holder, waits_for};
+use super::replace::for_each_difference;
+use crate::command::{Progress, Undelivered};
+use crate::keyspace::message::message_key;
+use crate::keyspace::{Session, SubscriptionRow};
+use crate::position::MessagePosition;
+use crate::state::consumers::retention::has_entry;
+use crate::state::consumers::retention::{BacklogIndex, Wants};
+use crate::state::work::SMALL_WORK;
+use crate::state::{ApplyError, ChangeKind, State, StateSnapshot};
+use crate::tally::{DropCause, Fate, Tally};
+use crate::topic::TopicFilter;
+
+/// The most entries of backlogs that one `Progress` reads to find its rescued messages.
+const RESCUE_READS_MAX: usize = 32_768;
+
+impl BacklogIndex {
+    /// Adds the losses of the subscription `row` after `cursor`, up to `through`, to `tally`. Returns whether there are any.
+    fn add_losses(
+        &self,
+        tally: &mut Tally,
+        row: &SubscriptionRow,
+        cursor: MessagePosition,
+        through: MessagePosition,
+    ) -> bool {
+        let Some((filter, wants, position)) = holder(row, cursor) else {
+            return false;
+        };
+        let mut has_losses = false;
+        for (_, loss) in self.losses_between(filter, position, through) {
+            has_losses = true;
+            tally.add(Fate::Dropped(DropCause::Retention), loss.events);
+            if wants == Wants::Every {
+                tally.add(Fate::Dropped(DropCause::Retention), loss.superseded);
+                tally.add(Fate::Dropped(DropCause::Late), loss.late);
+            }
+        }
+        has_losses
+    }
+}
+
+impl State {
+    /// Counts the messages that a session loses by changing from `old` to `new`. Returns the filters whose losses it has passed.
+    pub(super) fn count_losses(
+        &mut self,
+        old: &Session,
+        new: Option<&mut Session>,
+    ) -> Result<Vec<TopicFilter>, ApplyError> {
+        if new.is_none() {
+            self.count_in_flight(old);
+        }
+        if !old.waits {
+            return Ok(Vec::new());
+        }
+        let (cursor, mut passed, mut tally, mut ended) = (hold_cursor(old), Vec::new(), Tally::default(), Vec::new());
+        let index = &self.interest.index;
+        let mut pass = |row: &SubscriptionRow, through| {
+            if index.add_losses(&mut tally, row, cursor, through) {
+                passed.extend(waits_for(row).map(|(filter, _)| filter.clone()));
+            }
+        };
+        for_each_difference(Some(old), new.as_deref(), |_, old_row, new_row| {
+            if let Some(row) = old_row.filter(|_| new_row.and_then(waits_for).is_none()) {
+                pass(row, MessagePosition::END);
+                ended.extend(holder(row, old.cursor).map(|(filter, _, position)| (filter.clone(), position)));
+            }
+        });
+        if let Some(new) = new
+            .as_deref()
+            .filter(|new| !index.losses.is_empty() && hold_cursor(new) > cursor)
+        {
+            self.scratch.work.add(new.subscriptions.len() * SMALL_WORK);
+            let stays = |row: &&SubscriptionRow| new.subscriptions.get(row.text()).and_then(waits_for).is_some();
+            old.subscriptions
+                .values()
+                .filter(stays)
+                .for_each(|row| pass(row, hold_cursor(new)));
+        }
+        let cause = if new.is_some() {
+            DropCause::Unsubscribed
+        } else {
+            self.end_cause()
+        };
+        let mut left = Tally::default();
+        left.add(Fate::Dropped(cause), self.count_stored(&ended)?);
+        self.report_for_session(&old.client_id, &left);
+        if let Some(new) = new {
+            new.tally.add_all(&tally);
+            new.tally.add_all(&left);
+        }
+        Ok(passed)
+    }
+
+    /// The number of messages that `progress` begins to send or passes, although retention has counted them as lost for this session.
+    pub(super) fn count_rescued(&mut self, client_id: &Bytes, progress: &Progress) -> Result<u64, ApplyError> {
+        if self.interest.index.losses.is_empty() {
+            return Ok(0);
+        }
+        self.write_appended();
+        let index = &self.interest.index;
+        let Some(session) = self.sessions.get(client_id) else {
+            return Ok(0);
+        };
+        let holders = Vec::from_iter(
+            session
+                .subscriptions
+                .values()
+                .filter_map(|row| holder(row, session.cursor)),
+        );
+        // The positions at which a filter has losses that the session has not passed.
+        let ranges = Vec::from_iter(holders.iter().filter_map(|(filter, _, after)| {
+            Some((
+                *after,
+                index
+                    .losses_between(filter, *after, MessagePosition::END)
+                    .next_back()?
+                    .0,
+            ))
+        }));
+        let sent = progress
+            .sent
+            .iter()
+            .filter(|sent| !sent.shared)
+            .map(|sent| sent.position);
+        let passed = progress.undelivered.iter().filter_map(|undelivered| match undelivered {
+            Undelivered::Passed(position, _) => Some(*position),
+            Undelivered::InFlight(..) | Undelivered::Assigned(..) => None,
+        });
+        let (mut count, mut read_count) = (0, 0);
+        for position in sent.chain(passed).take_while(|_| !ranges.is_empty()) {
+            read_count += ranges.len();
+            if read_count > RESCUE_READS_MAX {
+                break;
+            }
+            if !ranges
+                .iter()
+                .any(|(after, last)| *after < position && position <= *last)
+            {
+                continue;
+            }
+            read_count += holders.len();
+            let names = holders.iter().map(|(filter, ..)| Some((*filter).clone())).chain([None]);
+            // A record has no entry until it is superseded.
+            let waits = has_entry(names, position, |key| self.layer.get(key))?
+                || self.layer.get(&message_key(position))?.is_none()
+                    && self
+                        .read_positions(|reader| reader.message_at(position))?
+                        .is_some_and(|change| matches!(change.kind, ChangeKind::Put { .. }));
+            count += u64::from(!waits);
+        }
+        self.scratch.work.add((holders.len() + read_count) * SMALL_WORK);
+        Ok(count)
+    }
+
+    const fn end_cause(&self) -> DropCause {
+        match self.scratch.is_displacing {
+            true => DropCause::Displaced,
+            false => DropCause::Ended,
+        }
+    }
+
+    /// Counts the messages in flight of a session that ends. Those of groups with QoS 1 go to other members.
+    fn count_in_flight(&mut self, session: &Session) {
+        let mut own = Tally::default();
+        let fate = Fate::Dropped(self.end_cause());
+        for message in session.in_flight.iter().filter(|message| !message.received) {
+            match &message.shared {
+                Some(text) if message.qos == 2 => self.count_for_group(text, fate, 1),
+                Some(_) => {}
+                None => own.add(fate, 1),
+            }
+        }
+        self.report_for_session(&session.client_id, &own);
+    }
+}
+
+impl StateSnapshot {
+    /// The fates of the messages of `session`, including the losses that it has not passed yet.
+    #[must_use]
+    pub fn tally_of(&self, session: &Session) -> Tally {
+        let (mut tally, cursor) = (session.tally, hold_cursor(session));
+        for row in session
+            .subscriptions
+            .values()
+            .filter(|_| !self.backlogs.losses.is_empty())
+        {
+            self.backlogs.add_losses(&mut tally, row, cursor, MessagePosition::END);
+        }
+        tally.corrected()
+    }
+}

@@ -1,0 +1,206 @@
+//! Stores sinks. Each is a [holder](super::retention::interest) of its filters, so its messages wait like those of a session.
+
+use bytes::Bytes;
+
+use super::retention::has_entry;
+use super::retention::{Interest, Wants};
+use crate::command::{ChangeSink, JobChange, SinkHold};
+use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES};
+use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
+use crate::keyspace::message::message_key;
+use crate::keyspace::sync::{Row, Table};
+use crate::limits::{SINK_FORMER_FILTERS_MAX, SINKS_MAX};
+use crate::position::MessagePosition;
+use crate::state::sync::Jobs;
+use crate::state::work::ROW_WORK;
+use crate::state::{Applied, ApplyError, Change, ChangeKind, Outcome, State, StateSnapshot, SyncRefusal};
+use crate::store::{StoreError, StoreSnapshot};
+use crate::tally::{ConsumerKind, DropCause, Fate};
+use crate::topic::{TopicFilter, TopicName};
+
+/// All sinks, by name. Cheap to clone.
+pub type Sinks = Jobs<SinkQueue>;
+
+impl State {
+    pub(in crate::state) fn change_sink(
+        &mut self,
+        change: ChangeSink,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        let (name, end) = (change.job.name.clone(), MessagePosition::end_of(self.position.revision));
+        let old = self.definitions.sinks.get(&name).cloned();
+        let former_cursor = old.as_ref().map(|old| old.input.cursor);
+        let mut queue = old.as_ref().map_or_else(
+            || SinkQueue {
+                cursor: end,
+                ..SinkQueue::default()
+            },
+            |old| old.input.clone(),
+        );
+        match change.job.change {
+            JobChange::Put { .. } => {
+                let filters = Vec::from_iter(change.hold.filters.iter().map(TopicFilter::detach));
+                let former = std::mem::replace(&mut queue.filters, filters);
+                if former != queue.filters && queue.cursor < end && self.position.feature_level >= ADDRESSES_SINKS {
+                    queue.former.push(SinkHold {
+                        filters: former,
+                        cursor: end,
+                    });
+                }
+                queue.sends_late = change.sends_late;
+            }
+            JobChange::Report(..) => {
+                let lost_count = queue.tally.of(Fate::Dropped(DropCause::Retention));
+                if change.seen_lost.is_some_and(|seen| seen != lost_count) {
+                    return Ok(SyncRefusal::Conflict.into());
+                }
+                queue.cursor = queue.cursor.max(change.hold.cursor.min(end));
+                queue.former.retain(|former| former.cursor > queue.cursor);
+            }
+            JobChange::Delete | JobChange::Assign(_) => {}
+        }
+        if queue.former.len() > SINK_FORMER_FILTERS_MAX {
+            return Ok(SyncRefusal::Conflict.into());
+        }
+        let has_room = self.definitions.sinks.len() < SINKS_MAX;
+        match self.changed_job(old, change.job, has_room, &sink_secret_key(&name), SinkQueue::default()) {
+            Ok(new) => {
+                self.store_sink(name.clone(), new.map(|new| Sink { input: queue, ..new }));
+                if let Some((give_up, cursor)) = change.give_up.zip(former_cursor) {
+                    self.give_up_for_sink(&name, give_up, cursor, applied)?;
+                }
+                Ok(Outcome::Synced)
+            }
+            Err(refusal) => Ok(refusal.into()),
+        }
+    }
+
+    /// Lets a sink of the latest values begin a new pass.
+    pub(in crate::state) fn start_sink_over(&mut self, name: &str) {
+        if let Some(sink) = self.definitions.sinks.get(name).cloned() {
+            let revision = self.next_revision();
+            self.store_sink(
+                name.to_owned(),
+                Some(Sink {
+                    revision,
+                    pass: revision,
+                    report: Bytes::new(),
+                    ..sink
+                }),
+            );
+        }
+    }
+
+    /// The names of the sinks that have yet to send the message of `topic` at `position`, by their filters.
+    pub(in crate::state) fn sinks_of(&self, topic: &TopicName, position: MessagePosition) -> Vec<String> {
+        let sinks = self.definitions.sinks.iter();
+        let waiting = sinks.filter(|(_, sink)| sink.input.cursor < position && sink.input.matches(topic, position));
+        waiting.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Counts messages that the sink `name` will not send.
+    pub(in crate::state) fn count_for_sink(&mut self, name: &str, fate: Fate, count: u64) {
+        self.report_fate(ConsumerKind::Sink, name.as_bytes(), fate, count);
+        self.annotate_sink(name, |queue| queue.tally.add(fate, count));
+    }
+
+    /// Changes the queue of the sink `name`, apart from its filters and its cursor.
+    pub(in crate::state) fn annotate_sink(&mut self, name: &str, change: impl FnOnce(&mut SinkQueue)) {
+        let Some(sink) = self.definitions.sinks.get_mut(name) else {
+            return;
+        };
+        let old = sink.to_row();
+        change(&mut sink.input);
+        let new = sink.to_row();
+        self.scratch.work.add(ROW_WORK + new.len());
+        self.replace_row(Table::Sink.key(&[name.as_bytes()]), Some(old), Some(new));
+    }
+
+    /// Gives each sink the gap that the marks of its filters stand for. From now on, those marks are not set for sinks.
+    pub(in crate::state) fn begin_counting(&mut self) {
+        for (name, sink) in self.definitions.sinks.clone() {
+            if let Some(mark) = self
+                .interest
+                .index
+                .mark_after(&sink.input, self.position.dropped_through)
+            {
+                self.annotate_sink(&name, |queue| queue.lost_through = mark);
+            }
+        }
+    }
+
+    pub(in crate::state) fn store_sink(&mut self, name: String, new: Option<Sink>) {
+        let old = self.definitions.sinks.remove(&name);
+        self.replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
+        self.interest.replace_sink(&name, old.as_ref(), new.as_ref());
+        self.definitions.sinks.extend(new.map(|sink| (name, sink)));
+    }
+
+    /// Adds the holders of a state that is being opened.
+    pub(in crate::state) fn open_sinks(&mut self) {
+        for (name, sink) in &self.definitions.sinks {
+            self.interest.replace_sink(name, None, Some(sink));
+        }
+    }
+}
+
+impl Interest {
+    fn replace_sink(&mut self, name: &str, old: Option<&Sink>, new: Option<&Sink>) {
+        let [old, new] = [old, new].map(|sink| sink.map(|sink| &sink.input).filter(|queue| !queue.filters.is_empty()));
+        let own = own_backlog(name);
+        // Added first, so that a filter stays in its tree.
+        for (queue, change) in [
+            (new, Self::subscribe as fn(&mut Self, &TopicFilter, _, _, _)),
+            (old, Self::unsubscribe),
+        ] {
+            let Some(queue) = queue else { continue };
+            for (filter, position) in queue.holders().chain(own.iter().map(|own| (own, queue.cursor))) {
+                change(self, filter, Wants::Queued, position, None);
+            }
+        }
+        self.replace_cursor(old.map(|queue| queue.cursor), new.map(|queue| queue.cursor));
+    }
+}
+
+impl StateSnapshot {
+    /// The secret of the sink `name`.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn sink_secret(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
+        self.store.get(&sink_secret_key(name))
+    }
+
+    /// The last message after the cursor of `queue` that retention may have dropped.
+    #[must_use]
+    pub fn dropped_of(&self, queue: &SinkQueue) -> Option<MessagePosition> {
+        match self.feature_level >= COUNTS_MESSAGES {
+            true => Some(queue.lost_through).filter(|lost| *lost > queue.cursor),
+            false => self.backlogs.mark_after(queue, self.position.dropped_through),
+        }
+    }
+
+    /// Whether the message at `position` still waits for the sink `name`, so that retention has not counted it as dropped.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn waits_for_sink(&self, name: &str, queue: &SinkQueue, position: MessagePosition) -> Result<bool, StoreError> {
+        if has_entry_for(name, queue, position, |key| self.store.get(key))? {
+            return Ok(true);
+        }
+        // A record has no entry until it is superseded.
+        let is_record = |change: Change| matches!(change.kind, ChangeKind::Put { .. });
+        Ok(self.store.get(&message_key(position))?.is_none() && self.message_at(position)?.is_some_and(is_record))
+    }
+}
+
+/// Whether a backlog of the sink `name` has an entry for the message at `position`. `get` reads a row.
+pub(in crate::state) fn has_entry_for(
+    name: &str,
+    queue: &SinkQueue,
+    position: MessagePosition,
+    get: impl Fn(&[u8]) -> Result<Option<Bytes>, StoreError>,
+) -> Result<bool, StoreError> {
+    let filters = queue.filters_at(position).iter().cloned().chain(own_backlog(name));
+    has_entry(filters.map(Some).chain([None]), position, get)
+}
