@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::history::Author;
-use super::interruptions::is_interruption_forced;
-use super::work::ROW_WORK;
+use super::rows::ROW_WORK;
+use super::rows::is_interruption_forced;
 use super::write::MissingExpiry;
 use super::{
     AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, Fates, OriginOpened, Outcome, Retention, State,

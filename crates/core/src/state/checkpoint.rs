@@ -11,7 +11,7 @@ use super::consumers::GroupMarks;
 use super::consumers::Groups;
 use super::consumers::Interest;
 use super::consumers::Sessions;
-use super::recent::{RecentPositions, StalePositions};
+use super::rows::{RecentPositions, StalePositions};
 use super::scratch::EntryScratch;
 use super::{AppliedId, Definitions, State, TombstoneBounds};
 use crate::feature::{FeatureLevel, UnknownLevel};
@@ -135,7 +135,7 @@ impl State {
         let definitions = Definitions::read(&*snapshot)?;
         let mut state = Self {
             layer: Layered::new(base),
-            cached_records: super::topic_cache::record_cache(0),
+            cached_records: super::topics::record_cache(0),
             large_values: super::LargeValues::default(),
             read_ahead: BTreeMap::new(),
             recent: RecentPositions::new(position.revision),
@@ -150,12 +150,12 @@ impl State {
             changed: Changed::default(),
             sessions: Sessions::default(),
             scratch: EntryScratch::default(),
-            unindexed: super::names::read_unindexed(&*snapshot)?,
+            unindexed: super::topics::read_unindexed(&*snapshot)?,
             groups: Groups::default(),
             group_marks: GroupMarks::default(),
             interest: Interest::default(),
             appended: super::consumers::Appended::default(),
-            fronts: super::expire::Fronts::default(),
+            fronts: super::topics::Fronts::default(),
             trim_was_full: false,
             tombstone_bounds,
         };

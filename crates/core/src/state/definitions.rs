@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use super::consumers::read_presence;
-use super::defaults::DefaultsByTopic;
+use super::subtrees::DefaultsByTopic;
+use super::subtrees::{defaults, keeps, quotas};
 use super::{Databases, Histories, Jobs, Keeps, Members, OpenError, Quotas, Sinks, Sources, State, StateSnapshot};
-use super::{catalog, defaults, keeps, quotas, security, sync};
+use super::{catalog, security, sync};
 use crate::command::Presence;
 use crate::keyspace::catalog::Catalog;
 use crate::keyspace::presence::PresenceRow;

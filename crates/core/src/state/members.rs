@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::digest::RowSum;
+use super::rows::RowSum;
 use super::{Applied, ApplyError, OpenError, State};
 use crate::command::{MemberChange, MemberGoal, TokenHash};
 use crate::keyspace::KeyKind;

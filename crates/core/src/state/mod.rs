@@ -114,46 +114,30 @@ mod catalog;
 mod change_scan;
 mod checkpoint;
 mod consumers;
-mod defaults;
 mod definitions;
-mod delete_filter;
-mod digest;
-mod expire;
 mod founding;
 mod history;
 mod image;
-mod interruptions;
 mod invariants;
-mod keeps;
-mod large_values;
-mod lookups;
-mod matches;
 mod members;
-mod names;
 mod origin;
 mod outcome;
-mod quotas;
 mod receipt;
-mod recent;
 mod rows;
 mod scratch;
 mod security;
 mod snapshot;
+mod subtrees;
 mod sync;
 mod time_reset;
-mod topic_cache;
-mod transaction;
+mod topics;
 mod waiting;
-mod winner;
-mod work;
 mod write;
 
 #[cfg(test)]
 mod history_test;
 #[cfg(test)]
 mod image_test;
-#[cfg(test)]
-mod model_test;
 #[cfg(test)]
 mod partition_test;
 #[cfg(test)]
@@ -181,32 +165,32 @@ pub use self::consumers::Receiver;
 pub use self::consumers::Retention;
 pub use self::consumers::Unacknowledged;
 pub use self::consumers::{Displaced, Dropped, Fates};
-pub use self::defaults::DefaultsByTopic;
 pub use self::definitions::Definitions;
-pub use self::digest::Digest;
-pub use self::expire::TombstoneBounds;
 pub use self::founding::{founding_id, founding_position};
 pub use self::history::{
     Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, Reverted, force_partitions,
 };
 pub use self::image::{ImageError, ImageSum, push_indexed};
-pub use self::interruptions::{force_interruptions, is_interruption_forced};
-pub use self::keeps::Keeps;
-pub use self::large_values::LargeValues;
-pub use self::lookups::Lookups;
-pub use self::matches::Search;
 pub use self::members::{Admission, EnterRefusal, Members};
 pub use self::outcome::{
     Assigned, Assignment, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition,
     OriginOpened, Outcome, OverQuota,
 };
-pub use self::quotas::Quotas;
+pub use self::rows::Digest;
+pub use self::rows::{force_interruptions, is_interruption_forced};
 pub use self::security::SecurityRefusal;
 pub use self::snapshot::{ChangeRow, StateSnapshot};
+pub use self::subtrees::DefaultsByTopic;
+pub use self::subtrees::Keeps;
+pub use self::subtrees::Quotas;
 pub use self::sync::{Databases, Jobs, Sinks, Sources, SyncRefusal};
-pub use self::topic_cache::CacheLoad;
-pub use self::transaction::{PatchError, StepResult, Transacted};
+pub use self::topics::CacheLoad;
+pub use self::topics::LargeValues;
+pub use self::topics::Lookups;
+pub use self::topics::Search;
+pub use self::topics::TombstoneBounds;
 pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
+pub use self::write::{PatchError, StepResult, Transacted};
 use crate::feature::FeatureLevel;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::StatePosition;
@@ -220,15 +204,15 @@ use crate::store::{Layered, Notes};
 /// One thread applies entries; any number of threads read [snapshots](State::snapshot).
 pub struct State {
     /// The rows: the changes since the last checkpoint, above the store.
-    layer: Layered<rows::StoredRecord>,
+    layer: Layered<topics::StoredRecord>,
     /// The records of topics that have a history, as far as they fit.
     cached_records: Notes<TopicRecord>,
     /// A hint for the order of commands, and no part of the state.
     large_values: LargeValues,
     /// The topics that were read for the next entry, by their stored form.
-    read_ahead: BTreeMap<Bytes, rows::Current>,
+    read_ahead: BTreeMap<Bytes, topics::Current>,
     /// The rows of the indexes by position that are not in the store yet.
-    recent: recent::RecentPositions,
+    recent: rows::RecentPositions,
     /// The last applied entry, with the counts and digests after it. Only [`State::freeze`] writes its row.
     position: StatePosition,
     /// The incarnation and sequence of each origin, by node id. Only [`State::freeze`] writes their rows.
@@ -256,7 +240,7 @@ pub struct State {
     /// New entries of backlogs that are not in the layer yet.
     appended: consumers::Appended,
     /// The lowest keys that the indexes by expiry, by age and by due time may have.
-    fronts: expire::Fronts,
+    fronts: topics::Fronts,
     /// Whether the last `Trim` has ended at its limit.
     trim_was_full: bool,
     /// The counts and unwritten rows of the current entry.
@@ -266,7 +250,7 @@ pub struct State {
     /// The last log entry of the most recently started checkpoint.
     freezing: Option<AppliedId>,
     /// The retention of tombstones. It must be the same on every node.
-    tombstone_bounds: expire::TombstoneBounds,
+    tombstone_bounds: TombstoneBounds,
 }
 
 impl State {

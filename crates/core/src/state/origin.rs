@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::digest::RowSum;
+use super::rows::RowSum;
 use super::{Disposition, OriginOpened, State};
 use crate::command::BatchId;
 use crate::keyspace::OriginRow;

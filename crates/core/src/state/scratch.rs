@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::Fates;
 use super::history::Author;
-use super::work::Work;
+use super::rows::Work;
 use crate::keyspace::history::JournalChange;
 
 /// The counts and unwritten rows of the current entry. Each entry begins with the default.

@@ -9,7 +9,7 @@
 //! | pace of a document | starts again |
 
 use super::State;
-use super::rows::Current;
+use super::topics::Current;
 use crate::feature::RESETS_TIME;
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 

@@ -12,7 +12,7 @@
 
 use bytes::Bytes;
 
-use super::recent::RecentRows;
+use super::rows::RecentRows;
 use super::{Change, ChangeKind, ChangeRow, DeleteCause, Deletion, StateSnapshot};
 use crate::command::Event;
 use crate::keyspace::change::{change_key, change_of_key, position_bytes};

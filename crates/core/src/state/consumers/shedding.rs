@@ -10,7 +10,7 @@ use crate::keyspace::Message;
 use crate::keyspace::message::message_key;
 use crate::position::MessagePosition;
 use crate::security::Credential;
-use crate::state::work::ROW_WORK;
+use crate::state::rows::ROW_WORK;
 use crate::state::{Applied, ApplyError, CloseReason, Group, Outcome, Session, State, StateSnapshot};
 use crate::store::{StoreError, StoreSnapshot};
 use crate::tally::{DropCause, Fate, Tally};

@@ -22,22 +22,20 @@
 //! | `as_of`, `gap_memo` | the topics at an earlier revision |
 
 mod as_of;
-mod author;
 mod gap_memo;
 mod partition;
 mod past;
 mod record;
-mod revert;
 mod trim;
 mod versions;
 
 use std::sync::Arc;
 
-pub(super) use self::author::{Author, deleted_by};
 pub use self::partition::force_partitions;
 pub use self::past::{HistoryError, Horizon, JournalEntry, Past};
-pub use self::revert::Reverted;
-use super::digest::RowSum;
+use super::rows::RowSum;
+pub use super::write::Reverted;
+pub(super) use super::write::{Author, deleted_by};
 use super::{ApplyError, OpenError, Outcome, State, StateSnapshot};
 use crate::command::{ChangeHistory, HistoryDefinition};
 use crate::keyspace::group::RevisionGap;

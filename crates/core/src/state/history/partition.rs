@@ -10,7 +10,7 @@ use super::versions::Versions;
 use crate::feature::PARTITIONS_HISTORIES;
 use crate::keyspace::history::{History, JournalChange, Partition, PartitionCopy, partition_key, topic_key_of_past};
 use crate::keyspace::scan;
-use crate::state::digest::{RowSum, row_hash};
+use crate::state::rows::{RowSum, row_hash};
 use crate::state::{ApplyError, State};
 use crate::store::{Direction, PartitionId, RowState};
 

@@ -3,8 +3,8 @@
 use super::versions::Versions;
 use crate::keyspace::history::{JournalChange, Stamp, Version, VersionContent, encode_page, past_key};
 use crate::position::MessagePosition;
-use crate::state::digest::{RowSum, row_hash};
-use crate::state::rows::{Current, TopicKey};
+use crate::state::rows::{RowSum, row_hash};
+use crate::state::topics::{Current, TopicKey};
 use crate::state::{ApplyError, Outcome, State};
 use crate::store::{Direction, RowState};
 use crate::topic::TopicName;

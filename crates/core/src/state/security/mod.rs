@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::work::ROW_WORK;
+use super::rows::ROW_WORK;
 use super::{OpenError, Outcome, State, StateSnapshot};
 use crate::command::{ChangeSecurity, SecurityChange};
 use crate::keyspace::KeyKind;

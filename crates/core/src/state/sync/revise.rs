@@ -5,7 +5,7 @@ use crate::command::IncomingRev;
 use crate::keyspace::TopicRecord;
 use crate::keyspace::sync::{Subtree, Table};
 use crate::keyspace::topic::topic_of_stored;
-use crate::state::rows::{Current, TopicKey};
+use crate::state::topics::{Current, TopicKey};
 use crate::state::{ApplyError, Outcome, State};
 use crate::sync::Content;
 use crate::topic::TopicName;

@@ -8,7 +8,7 @@ use crate::keyspace::job::{SourceJob, SourceOffset, source_secret_key};
 use crate::keyspace::sync::Table;
 use crate::limits::SOURCES_MAX;
 use crate::state::history::Author;
-use crate::state::rows::TopicKey;
+use crate::state::topics::TopicKey;
 use crate::state::{Applied, ApplyError, Outcome, State, StateSnapshot};
 use crate::store::{StoreError, StoreSnapshot};
 

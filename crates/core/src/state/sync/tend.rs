@@ -11,8 +11,8 @@ use crate::keyspace::sync::{Database, Document, Phase, Table, due_key, key_of_du
 use crate::keyspace::{topic_key, topic_of_key};
 use crate::limits::{DELETE_FILTER_TOPICS_MAX, LOST_EDIT_AGE_US};
 use crate::metadata::Metadata;
-use crate::state::matches::Search;
-use crate::state::work::ROW_WORK;
+use crate::state::rows::ROW_WORK;
+use crate::state::topics::Search;
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::store::StoreError;
 use crate::topic::{TopicFilter, TopicName};

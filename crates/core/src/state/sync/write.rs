@@ -11,8 +11,8 @@ use crate::limits::{HISTORY_REVS, REV_COST_BYTES};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::quotas::Planned;
-use crate::state::rows::{Current, TopicKey};
+use crate::state::subtrees::Planned;
+use crate::state::topics::{Current, TopicKey};
 use crate::state::{Applied, ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::sync::{Content, Rev, RevTree};
 

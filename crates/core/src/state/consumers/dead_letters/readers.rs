@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::dead_letter::LetterOwner;
 use crate::feature::SCOPES_POLICIES;
 use crate::security::{Action, Credential, Mode};
-use crate::state::work::ROW_WORK;
+use crate::state::rows::ROW_WORK;
 use crate::state::{Change, Group, State};
 use crate::tenant::Qualified;
 use crate::topic::TopicName;

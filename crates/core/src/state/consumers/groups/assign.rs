@@ -36,8 +36,8 @@ use crate::limits::{
 use crate::position::MessagePosition;
 use crate::security::Credential;
 use crate::state::consumers::retention::Wants;
+use crate::state::rows::{ROW_WORK, SMALL_WORK};
 use crate::state::waiting::{PositionReader, Waiting};
-use crate::state::work::{ROW_WORK, SMALL_WORK};
 use crate::state::{ApplyError, Assigned, Change, ChangeKind, Session, State};
 use crate::store::StoreError;
 use crate::tally::{DropCause, Fate};

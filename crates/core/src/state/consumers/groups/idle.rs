@@ -6,7 +6,7 @@ use crate::command::GroupPolicy;
 use crate::feature::HAS_IDLE_GROUPS;
 use crate::limits::IDLE_GROUPS_MAX;
 use crate::share::has_room;
-use crate::state::work::SMALL_WORK;
+use crate::state::rows::SMALL_WORK;
 use crate::state::{ApplyError, Group, State};
 
 impl Group {

@@ -18,7 +18,7 @@ use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::group::{Retry, retry_key};
 use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_SUSPECT_DELIVERIES};
 use crate::position::MessagePosition;
-use crate::state::work::ROW_WORK;
+use crate::state::rows::ROW_WORK;
 use crate::state::{Applied, ApplyError, Assignment, Group, Session, State, StateSnapshot};
 
 /// The evidence that a message has caused a failed delivery.

@@ -7,7 +7,7 @@ use crate::keyspace::loss::LOSS_PREFIX;
 use crate::keyspace::{FormatError, KeyKind};
 use crate::position::MessagePosition;
 use crate::state::consumers::sessions::Kept;
-use crate::state::digest::RowSum;
+use crate::state::rows::RowSum;
 use crate::state::{ApplyError, OpenError, Session, State};
 use crate::store::Direction;
 use crate::topic::SubscriptionFilter;

@@ -6,7 +6,7 @@ use crate::command::{ChangeGroup, GroupPolicy, PolicyScope};
 use crate::keyspace::backlog::BACKLOG_PREFIX;
 use crate::keyspace::group::{POLICY_PREFIX, encode_policy, parse_policy, policy_key};
 use crate::limits::GROUP_POLICIES_MAX;
-use crate::state::work::ROW_WORK;
+use crate::state::rows::ROW_WORK;
 use crate::state::{Applied, ApplyError, OpenError, Outcome, State, StateSnapshot};
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::SharedFilter;

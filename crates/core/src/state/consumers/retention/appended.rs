@@ -9,7 +9,7 @@
 use crate::keyspace::backlog::{BacklogEntry, BacklogName, BacklogRow, VALUE_BYTES};
 use crate::position::MessagePosition;
 use crate::state::State;
-use crate::state::digest::RowSum;
+use crate::state::rows::RowSum;
 use crate::store::Strip;
 
 /// Size of the collected rows at which they are written: a few thousand, which take a millisecond or two.

@@ -26,7 +26,7 @@ use crate::keyspace::{Audience, Message, MessageContent, RecordHead};
 use crate::limits::MESSAGE_BACKLOGS_MAX;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::rows::TopicKey;
+use crate::state::topics::TopicKey;
 use crate::state::{ApplyError, Change, ChangeKind, State};
 use crate::topic::TopicName;
 

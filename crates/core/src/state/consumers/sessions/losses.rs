@@ -11,7 +11,7 @@ use crate::keyspace::{Session, SubscriptionRow};
 use crate::position::MessagePosition;
 use crate::state::consumers::retention::has_entry;
 use crate::state::consumers::retention::{BacklogIndex, Wants};
-use crate::state::work::SMALL_WORK;
+use crate::state::rows::SMALL_WORK;
 use crate::state::{ApplyError, ChangeKind, State, StateSnapshot};
 use crate::tally::{DropCause, Fate, Tally};
 use crate::topic::TopicFilter;

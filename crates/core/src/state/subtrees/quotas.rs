@@ -9,15 +9,15 @@ use bytes::Bytes;
 use imbl::OrdMap;
 
 use super::defaults::roots_of;
-use super::rows::{Current, TopicKey};
-use super::work::SMALL_WORK;
-use super::{Applied, ApplyError, OpenError, Outcome, OverQuota, State};
 use crate::command::{Condition, Operation, SetQuota};
 use crate::keyspace::quota::{QuotaRow, quota_key};
 use crate::keyspace::topic::subtree_range;
 use crate::keyspace::{KeyKind, RecordHead, TopicRecord};
 use crate::limits::QUOTAS_MAX;
 use crate::metadata::Metadata;
+use crate::state::rows::SMALL_WORK;
+use crate::state::topics::{Current, TopicKey};
+use crate::state::{Applied, ApplyError, OpenError, Outcome, OverQuota, State};
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::TopicName;
 
@@ -25,7 +25,7 @@ use crate::topic::TopicName;
 pub type Quotas = OrdMap<String, QuotaRow>;
 
 /// What a command may do to a topic.
-pub(super) struct Planned<'a> {
+pub(in crate::state) struct Planned<'a> {
     topic: &'a TopicName,
     /// The size of the metadata and the payload; `None` for a deletion.
     content_bytes: Option<u64>,
@@ -35,7 +35,7 @@ pub(super) struct Planned<'a> {
 
 impl<'a> Planned<'a> {
     /// A write that may have no effect.
-    pub(super) fn value(topic: &'a TopicName, metadata: &Metadata, payload: &[u8]) -> Self {
+    pub(in crate::state) fn value(topic: &'a TopicName, metadata: &Metadata, payload: &[u8]) -> Self {
         Self {
             topic,
             content_bytes: Some((metadata.as_bytes().len() + payload.len()) as u64),
@@ -44,7 +44,7 @@ impl<'a> Planned<'a> {
     }
 
     /// The changes of `operation`, unless it is a transaction or a delete by filter.
-    pub(super) fn of(operation: &'a Operation) -> Vec<Self> {
+    pub(in crate::state) fn of(operation: &'a Operation) -> Vec<Self> {
         match operation {
             Operation::Put(put) => vec![Self {
                 is_certain: put.condition == Condition::None && put.timestamp_us.is_none(),
@@ -72,7 +72,7 @@ impl<'a> Planned<'a> {
 }
 
 /// Reads the rows when a state is opened.
-pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Quotas, OpenError> {
+pub(in crate::state) fn read(snapshot: &dyn StoreSnapshot) -> Result<Quotas, OpenError> {
     let (lower, upper) = KeyKind::Quota.range();
     let rows = snapshot.range(&lower, Some(&upper), Direction::Ascending);
     rows.map(|row| {
@@ -102,7 +102,7 @@ impl Current {
 }
 
 impl State {
-    pub(super) fn set_quota(&mut self, SetQuota { topic, quota }: SetQuota) -> Result<Outcome, ApplyError> {
+    pub(in crate::state) fn set_quota(&mut self, SetQuota { topic, quota }: SetQuota) -> Result<Outcome, ApplyError> {
         let (root, quotas) = (topic.as_str(), &mut self.definitions.quotas);
         let created = !quotas.contains_key(root);
         match (quota, created) {
@@ -142,7 +142,7 @@ impl State {
     }
 
     /// Counts the next values that are older than their quota.
-    pub(super) fn count_quotas(&mut self) -> Result<(), ApplyError> {
+    pub(in crate::state) fn count_quotas(&mut self) -> Result<(), ApplyError> {
         for root in Vec::from_iter(self.uncounted_quotas()) {
             if !self.is_item_full() {
                 self.count_for_quota(&root)?;
@@ -176,7 +176,7 @@ impl State {
     }
 
     /// Records that the value with `head`, or a deletion, replaces the `current` state of `topic`.
-    pub(super) fn use_quotas(
+    pub(in crate::state) fn use_quotas(
         &mut self,
         topic: &TopicName,
         key: &TopicKey,
@@ -212,7 +212,7 @@ impl State {
     }
 
     /// The outcome of a command with the `planned` changes, if they may exceed a quota.
-    pub(super) fn quota_refusal<'a>(
+    pub(in crate::state) fn quota_refusal<'a>(
         &mut self,
         planned: impl FnOnce() -> Vec<Planned<'a>>,
     ) -> Result<Option<Outcome>, ApplyError> {
@@ -276,7 +276,7 @@ impl State {
     }
 
     /// Writes the rows of the quotas that this entry has changed.
-    pub(super) fn settle_quotas(&mut self) -> Result<(), ApplyError> {
+    pub(in crate::state) fn settle_quotas(&mut self) -> Result<(), ApplyError> {
         while let Some(root) = self.scratch.touched_quotas.pop_first() {
             let key = quota_key(&TopicName::parse(&root).expect("a root is a topic"));
             let (old, new) = (

@@ -2,9 +2,9 @@
 
 use imbl::OrdMap;
 
-use super::State;
-use super::rows::Current;
+use super::records::Current;
 use crate::keyspace::RecordHead;
+use crate::state::State;
 use crate::topic::TopicName;
 
 /// A value is large from this size on, bytes.

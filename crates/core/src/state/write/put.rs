@@ -4,24 +4,24 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use super::history::deleted_by;
-use super::rows::{Current, TopicKey};
-use super::winner::{condition_failed, not_newer};
-use super::work::ROW_WORK;
-use super::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::command::{Delete, Event, Put};
 use crate::feature::MARKS_EXPIRIES;
 use crate::keyspace::history::{Version, VersionContent};
 use crate::keyspace::{MessageContent, RecordFields, Tombstone, TopicRecord};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
+use crate::state::history::deleted_by;
+use crate::state::rows::ROW_WORK;
+use crate::state::topics::{Current, TopicKey};
+use crate::state::topics::{condition_failed, not_newer};
+use crate::state::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::topic::TopicName;
 
 const MICROSECONDS_PER_SECOND: u64 = 1_000_000;
 
 /// The expiry of a value whose put has none.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum MissingExpiry {
+pub(in crate::state) enum MissingExpiry {
     /// The default of its subtree, if there is one.
     Default,
     /// That of the value that it replaces.
@@ -31,7 +31,7 @@ pub(super) enum MissingExpiry {
 }
 
 impl State {
-    pub(super) fn put(
+    pub(in crate::state) fn put(
         &mut self,
         put: Put,
         expiry: MissingExpiry,
@@ -157,7 +157,7 @@ fn event_of(delete: Delete) -> Event {
 }
 
 impl State {
-    pub(super) fn delete(
+    pub(in crate::state) fn delete(
         &mut self,
         delete: Delete,
         revision: u64,
@@ -219,7 +219,7 @@ impl State {
     }
 
     /// Replaces the value or tombstone of `topic` by a new tombstone.
-    pub(super) fn bury(
+    pub(in crate::state) fn bury(
         &mut self,
         topic: TopicName,
         key: &TopicKey,
@@ -268,7 +268,13 @@ impl State {
 
 impl State {
     /// `retain` is that of the PUBLISH.
-    pub(super) fn event(&mut self, event: Event, retain: bool, revision: u64, changes: &mut Vec<Change>) -> Outcome {
+    pub(in crate::state) fn event(
+        &mut self,
+        event: Event,
+        retain: bool,
+        revision: u64,
+        changes: &mut Vec<Change>,
+    ) -> Outcome {
         let ordinal = self.take_ordinal(revision, changes);
         let topic = event.topic.clone();
         let kind = ChangeKind::Event {

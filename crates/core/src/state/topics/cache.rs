@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::rows::{StoredRecord, TopicKey};
-use super::{ApplyError, State};
+use super::records::{StoredRecord, TopicKey};
 use crate::keyspace::topic::topic_of_key;
 use crate::keyspace::{KeyKind, TopicRecord};
+use crate::state::{ApplyError, State};
 use crate::store::{Direction, Notes, StoreSnapshot};
 
 /// Limits the time for which a chunk occupies the state.
@@ -28,7 +28,7 @@ const RECORDS_SHARE: usize = 4;
 const RECORD_OVERHEAD_BYTES: usize = 64;
 
 /// An empty cache of records, as part of a topic cache of `bytes_max`.
-pub(super) fn record_cache(bytes_max: usize) -> Notes<TopicRecord> {
+pub(in crate::state) fn record_cache(bytes_max: usize) -> Notes<TopicRecord> {
     Notes::weighing(bytes_max / RECORDS_SHARE, |record| {
         record.as_bytes().len() + RECORD_OVERHEAD_BYTES
     })
@@ -93,7 +93,7 @@ impl State {
     }
 
     /// Frees the cached records.
-    pub(super) fn forget_records(&mut self) {
+    pub(in crate::state) fn forget_records(&mut self) {
         self.cached_records = record_cache(self.topic_cache_bytes());
     }
 

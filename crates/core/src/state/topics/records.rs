@@ -4,37 +4,37 @@
 //! which maintain these invariants:
 //!
 //! - a topic has a record, or a tombstone, or neither;
-//! - its position is in the index of changes, and that of its tombstone in the index by age (see [`super::recent`]);
+//! - its position is in the index of changes, and that of its tombstone in the index by age (see [`crate::state::rows::recent`]);
 //! - its name is in the index of names (see [`super::names`]);
 //! - a record that expires has one row in the index of expiry;
-//! - a superseded record is stored as a message if a session waits for it (see [`super::consumers::retention::messages`]);
-//! - a write enters the history of its topic, as a deletion does in [`State::bury`] (see [`super::history`]);
-//! - a record counts in the quotas above it (see [`super::quotas`]);
+//! - a superseded record is stored as a message if a session waits for it (see [`crate::state::consumers::retention::messages`]);
+//! - a write enters the history of its topic, as a deletion does in [`State::bury`] (see [`crate::state::history`]);
+//! - a record counts in the quotas above it (see [`crate::state::subtrees::quotas`]);
 //! - what was read ahead of a topic is forgotten when the topic changes (see [`super::lookups`]), and so is its cached record (see
-//!   [`super::topic_cache`]).
+//!   [`super::cache`]).
 
 use bytes::Bytes;
 
-use super::digest::{RowSum, row_hash};
-use super::{ApplyError, State};
 use crate::command::Batch;
 use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::history::Version;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::put_topic_key;
 use crate::keyspace::{FormatError, KeyKind, RecordHead, Tombstone, TopicRecord, topic_key};
+use crate::state::rows::{RowSum, row_hash};
+use crate::state::{ApplyError, State};
 use crate::store::{StoreError, hash_of_key};
 use crate::topic::TopicName;
 
 /// Key of a topic's row, hashed once for all lookups.
 #[derive(Debug)]
-pub(super) struct TopicKey {
-    pub(super) bytes: Bytes,
+pub(in crate::state) struct TopicKey {
+    pub(in crate::state) bytes: Bytes,
     pub(super) hash: u64,
 }
 
 impl TopicKey {
-    pub(super) fn of(topic: &TopicName) -> Self {
+    pub(in crate::state) fn of(topic: &TopicName) -> Self {
         Self::new(topic_key(topic))
     }
 
@@ -62,14 +62,14 @@ pub(super) fn for_each_key(batch: &Batch, mut visit: impl FnMut(&[u8], u64)) {
 
 /// Fields of a stored record that are kept beside its row, so that a write need not load the record it replaces.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct StoredRecord {
-    pub(super) head: RecordHead,
+pub(in crate::state) struct StoredRecord {
+    pub(in crate::state) head: RecordHead,
     /// Its share of the digest, in two halves: a u128 would be aligned with padding.
     row_hash: [u64; 2],
 }
 
 impl StoredRecord {
-    pub(super) fn of(key: &TopicKey, record: &TopicRecord) -> Self {
+    pub(in crate::state) fn of(key: &TopicKey, record: &TopicRecord) -> Self {
         Self {
             head: record.head(),
             row_hash: split(row_hash(&key.bytes, record.as_bytes())),
@@ -87,7 +87,7 @@ const fn split(hash: u128) -> [u64; 2] {
 
 /// The current state of a topic.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Current {
+pub(in crate::state) enum Current {
     /// Neither value nor tombstone.
     Missing,
     /// It was deleted.
@@ -126,7 +126,7 @@ impl PossibleRows {
 
 impl Current {
     /// Revision of the value.
-    pub(super) fn value_revision(&self) -> Option<u64> {
+    pub(in crate::state) fn value_revision(&self) -> Option<u64> {
         match self {
             Self::Record(record) => Some(record.head.revision),
             Self::Missing | Self::Tombstone(_) => None,
@@ -134,7 +134,7 @@ impl Current {
     }
 
     /// Revision of the latest write or delete; 0 if none is known.
-    pub(super) fn revision(&self) -> u64 {
+    pub(in crate::state) fn revision(&self) -> u64 {
         match self {
             Self::Missing => 0,
             Self::Tombstone(tombstone) => tombstone.revision,
@@ -143,7 +143,7 @@ impl Current {
     }
 
     /// Timestamp of the latest write or delete, which is the greatest of the topic.
-    pub(super) fn timestamp_us(&self) -> Option<u64> {
+    pub(in crate::state) fn timestamp_us(&self) -> Option<u64> {
         match self {
             Self::Missing => None,
             Self::Tombstone(tombstone) => Some(tombstone.timestamp_us),
@@ -154,7 +154,7 @@ impl Current {
 
 impl State {
     /// The current state of the topic with `key`. Reads nothing if its note is cached, or it was read ahead.
-    pub(super) fn current(&self, key: &TopicKey) -> Result<Current, ApplyError> {
+    pub(in crate::state) fn current(&self, key: &TopicKey) -> Result<Current, ApplyError> {
         if let Some(record) = self.layer.note(&key.bytes, key.hash) {
             return Ok(Current::Record(*record));
         }
@@ -173,7 +173,7 @@ impl State {
     }
 
     /// Prepares the writes of `batch`, so that they do not wait for memory one after another. Changes nothing.
-    pub(super) fn preload(&self, batch: &Batch) {
+    pub(in crate::state) fn preload(&self, batch: &Batch) {
         if batch.count() == 1 {
             return;
         }
@@ -186,7 +186,7 @@ impl State {
     }
 
     /// The record of the topic with `key`, which has one. Counts as work.
-    pub(super) fn record(&mut self, key: &TopicKey) -> Result<TopicRecord, ApplyError> {
+    pub(in crate::state) fn record(&mut self, key: &TopicKey) -> Result<TopicRecord, ApplyError> {
         let record = match self.cached_records.get(&key.bytes, key.hash) {
             Some(record) => record.clone(),
             None => {
@@ -199,7 +199,7 @@ impl State {
     }
 
     /// Makes `record` the value of `topic`, whose state is `current`.
-    pub(super) fn store_record(
+    pub(in crate::state) fn store_record(
         &mut self,
         topic: &TopicName,
         key: TopicKey,
@@ -247,7 +247,7 @@ impl State {
     }
 
     /// Replaces `current`, the state of `topic`, by `tombstone`.
-    pub(super) fn store_tombstone(
+    pub(in crate::state) fn store_tombstone(
         &mut self,
         topic: &TopicName,
         key: &TopicKey,

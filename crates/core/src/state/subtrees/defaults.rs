@@ -4,11 +4,11 @@ use std::num::NonZeroU32;
 
 use imbl::OrdMap;
 
-use super::{OpenError, Outcome, State, StateSnapshot};
 use crate::command::{Defaults, SetDefaults};
 use crate::keyspace::KeyKind;
 use crate::keyspace::defaults::{defaults_key, encode_defaults, parse_defaults};
 use crate::limits::DEFAULTS_MAX;
+use crate::state::{OpenError, Outcome, State, StateSnapshot};
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::TopicName;
 
@@ -16,7 +16,7 @@ use crate::topic::TopicName;
 pub type DefaultsByTopic = OrdMap<String, Defaults>;
 
 /// Reads the rows when a state is opened.
-pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<DefaultsByTopic, OpenError> {
+pub(in crate::state) fn read(snapshot: &dyn StoreSnapshot) -> Result<DefaultsByTopic, OpenError> {
     let (lower, upper) = KeyKind::Defaults.range();
     let rows = snapshot.range(&lower, Some(&upper), Direction::Ascending);
     rows.map(|row| {
@@ -41,7 +41,7 @@ fn expiry_s(defaults: &DefaultsByTopic, topic: &TopicName) -> Option<u32> {
 }
 
 impl State {
-    pub(super) fn set_defaults(&mut self, SetDefaults { topic, defaults }: SetDefaults) -> Outcome {
+    pub(in crate::state) fn set_defaults(&mut self, SetDefaults { topic, defaults }: SetDefaults) -> Outcome {
         let old = self.definitions.defaults.get(topic.as_str()).copied();
         match (old, defaults) {
             (None, None) => return Outcome::NotFound,
@@ -60,7 +60,7 @@ impl State {
     }
 
     /// The expiry of a value of `topic` that is written without one, seconds.
-    pub(super) fn default_expiry_s(&self, topic: &TopicName) -> Option<u32> {
+    pub(in crate::state) fn default_expiry_s(&self, topic: &TopicName) -> Option<u32> {
         expiry_s(&self.definitions.defaults, topic)
     }
 }

@@ -13,7 +13,7 @@ use crate::keyspace::meta::StatePosition;
 pub struct Digest(u128);
 
 impl Digest {
-    pub(super) const fn new(sum: u128) -> Self {
+    pub(in crate::state) const fn new(sum: u128) -> Self {
         Self(sum)
     }
 
@@ -40,12 +40,12 @@ impl StatePosition {
 }
 
 /// The share of a row in the sum.
-pub(super) fn row_hash(key: &[u8], value: &[u8]) -> u128 {
+pub(in crate::state) fn row_hash(key: &[u8], value: &[u8]) -> u128 {
     xxh3_128_with_seed(value, xxh3_64(key))
 }
 
 /// A sum to which rows are added and from which they are removed.
-pub(super) trait RowSum {
+pub(in crate::state) trait RowSum {
     /// Replaces a row of `key`; `None` means no row.
     fn replace_row(&mut self, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>);
 

@@ -3,15 +3,15 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::rows::TopicKey;
-use super::waiting::PositionReader;
-use super::{State, StateSnapshot};
+use super::records::TopicKey;
 use crate::command::{Found, ListStep};
 use crate::keyspace::plan::FilterPlan;
 use crate::keyspace::remaining::Remaining;
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{Scan, Selection, TopicRecord, topic_key};
 use crate::position::MessagePosition;
+use crate::state::waiting::PositionReader;
+use crate::state::{State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 
@@ -88,7 +88,7 @@ impl Search {
 pub(super) type Match = (TopicName, Option<TopicRecord>);
 
 /// The matches of a [`Search`], in its order.
-pub(super) struct Matches {
+pub(in crate::state) struct Matches {
     ready: VecDeque<Match>,
     /// The search for those that follow; `None` if there are none.
     rest: Option<Search>,
@@ -97,7 +97,7 @@ pub(super) struct Matches {
 
 impl Matches {
     /// `found` is the result of `search` in the state of `reader`, or in an earlier one.
-    pub(super) fn new(
+    pub(in crate::state) fn new(
         mut search: Search,
         found: Option<&Found>,
         reader: &PositionReader<'_>,
@@ -118,7 +118,7 @@ impl Matches {
     }
 
     /// The next one, of about `wanted`. `open` is called once, if a scan is needed.
-    pub(super) fn next(
+    pub(in crate::state) fn next(
         &mut self,
         wanted: usize,
         mut open: impl FnMut(&Search) -> Scan,
@@ -166,12 +166,16 @@ fn update(search: &Search, found: &Found, reader: &PositionReader<'_>) -> Result
 
 impl State {
     /// The matches of `search` in the current state.
-    pub(super) fn matches(&self, search: Search, found: Option<&Found>) -> Result<Matches, StoreError> {
+    pub(in crate::state) fn matches(&self, search: Search, found: Option<&Found>) -> Result<Matches, StoreError> {
         self.read_positions(|reader| Matches::new(search, found, reader))
     }
 
     /// The next of `matches`. Only topics that it has returned may have changed meanwhile.
-    pub(super) fn next_match(&mut self, matches: &mut Matches, wanted: usize) -> Result<Option<Match>, StoreError> {
+    pub(in crate::state) fn next_match(
+        &mut self,
+        matches: &mut Matches,
+        wanted: usize,
+    ) -> Result<Option<Match>, StoreError> {
         if matches.ready.len().is_multiple_of(PRELOADED_TOPICS) {
             let next = matches.ready.iter().take(PRELOADED_TOPICS);
             self.layer

@@ -1,10 +1,10 @@
 //! Writes the earlier values that a node has read from a history. These are ordinary writes.
 
+use super::put::MissingExpiry;
 use crate::command::{Condition, Delete, Put, Revert};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
-use crate::state::rows::TopicKey;
-use crate::state::write::MissingExpiry;
+use crate::state::topics::TopicKey;
 use crate::state::{ApplyError, Change, Outcome, State};
 
 /// The numbers of topics of a revert.

@@ -5,13 +5,13 @@
 
 use std::cmp::Ordering;
 
-use super::rows::{Current, TopicKey};
-use super::{ApplyError, Outcome, State};
+use super::records::{Current, TopicKey};
 use crate::command::{Condition, Put};
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
+use crate::state::{ApplyError, Outcome, State};
 
 /// The answer to a write or delete whose condition is met but whose timestamp is not the latest.
-pub(super) fn not_newer(order: Ordering, condition: Condition, current: &Current) -> Outcome {
+pub(in crate::state) fn not_newer(order: Ordering, condition: Condition, current: &Current) -> Outcome {
     match (order, condition) {
         (Ordering::Less, Condition::None) => Outcome::Superseded {
             winner: current.revision(),
@@ -24,7 +24,7 @@ pub(super) fn not_newer(order: Ordering, condition: Condition, current: &Current
 }
 
 /// The answer to a write or delete whose condition is not met.
-pub(super) fn condition_failed(current: &Current) -> Outcome {
+pub(in crate::state) fn condition_failed(current: &Current) -> Outcome {
     Outcome::ConditionFailed {
         current: current.value_revision().unwrap_or(0),
     }
@@ -32,7 +32,7 @@ pub(super) fn condition_failed(current: &Current) -> Outcome {
 
 impl State {
     /// Compares a delete with `timestamp_us` to the topic's current state. `Equal`: it is the same delete.
-    pub(super) fn compare_delete(&self, timestamp_us: u64, current: &Current) -> Ordering {
+    pub(in crate::state) fn compare_delete(&self, timestamp_us: u64, current: &Current) -> Ordering {
         let by_time = Some(timestamp_us).cmp(&self.plausible_timestamp_us(current));
         match current {
             Current::Missing | Current::Tombstone(_) => by_time,
@@ -42,7 +42,7 @@ impl State {
 
     /// Compares `put` with `timestamp_us` to `current`, the state of the topic with `key`. `Equal`: it is the same
     /// write.
-    pub(super) fn compare_put(
+    pub(in crate::state) fn compare_put(
         &mut self,
         put: &Put,
         timestamp_us: u64,
@@ -59,7 +59,7 @@ impl State {
     }
 
     /// The refusal of a client's timestamp that is too far ahead of log time.
-    pub(super) const fn timestamp_ahead(&self, timestamp_us: u64) -> Option<Outcome> {
+    pub(in crate::state) const fn timestamp_ahead(&self, timestamp_us: u64) -> Option<Outcome> {
         let ahead_us = timestamp_us.saturating_sub(self.position.log_time_us);
         if ahead_us > TIMESTAMP_AHEAD_MAX_US {
             Some(Outcome::TimestampAhead { ahead_us })
@@ -69,7 +69,7 @@ impl State {
     }
 
     /// The timestamp for a write or delete without one: greater than every earlier one of the topic.
-    pub(super) fn stamp(&self, current: &Current) -> u64 {
+    pub(in crate::state) fn stamp(&self, current: &Current) -> u64 {
         let after_latest = self
             .plausible_timestamp_us(current)
             .map_or(0, |latest| latest.saturating_add(1));

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::matches::{Matches, Search};
-use super::names::name_work;
-use super::rows::{Current, StoredRecord, TopicKey};
-use super::work::ROW_WORK;
-use super::{ApplyError, Change, DeleteCause, Deletion, Outcome, State, StateSnapshot};
 use crate::command::{DeleteFilter, Found};
 use crate::keyspace::TopicRecord;
 use crate::limits::{DELETE_FILTER_TOPICS_MAX, DELETE_WORK_MAX};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
+use crate::state::rows::ROW_WORK;
+use crate::state::topics::name_work;
+use crate::state::topics::{Current, StoredRecord, TopicKey};
+use crate::state::topics::{Matches, Search};
+use crate::state::{ApplyError, Change, DeleteCause, Deletion, Outcome, State, StateSnapshot};
 use crate::store::StoreError;
 use crate::topic::TopicName;
 
@@ -64,7 +64,7 @@ impl State {
         Ok(true)
     }
 
-    pub(super) fn delete_filter(
+    pub(in crate::state) fn delete_filter(
         &mut self,
         delete: &DeleteFilter,
         revision: u64,

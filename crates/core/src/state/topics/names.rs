@@ -7,18 +7,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::work::{ROW_WORK, SMALL_WORK};
-use super::{ApplyError, State, StateSnapshot};
 use crate::feature::HAS_NAMES;
 use crate::keyspace::KeyKind;
 use crate::keyspace::meta::NAMES_KEY;
 use crate::keyspace::name::NameList;
 use crate::keyspace::name_search::NameIndex;
 use crate::keyspace::topic::STORED_SEPARATOR;
+use crate::state::rows::{ROW_WORK, SMALL_WORK};
+use crate::state::{ApplyError, State, StateSnapshot};
 use crate::store::{Direction, LayeredSnapshot, RowState, StoreError, StoreSnapshot};
 
 /// The first key whose name may be missing from the index; `None` if the index is complete.
-pub(super) fn read_unindexed(snapshot: &dyn StoreSnapshot) -> Result<Option<Bytes>, StoreError> {
+pub(in crate::state) fn read_unindexed(snapshot: &dyn StoreSnapshot) -> Result<Option<Bytes>, StoreError> {
     let next = snapshot
         .get(&NAMES_KEY)?
         .unwrap_or(Bytes::from_static(&[KeyKind::Topic as u8]));
@@ -26,7 +26,7 @@ pub(super) fn read_unindexed(snapshot: &dyn StoreSnapshot) -> Result<Option<Byte
 }
 
 /// The work of adding or removing a record or tombstone, without its value.
-pub(super) fn name_work(topic_bytes: usize, level_count: usize) -> usize {
+pub(in crate::state) fn name_work(topic_bytes: usize, level_count: usize) -> usize {
     ROW_WORK + (NameList::count_of(topic_bytes, level_count) + 2) * (topic_bytes + SMALL_WORK)
 }
 
@@ -51,14 +51,14 @@ impl State {
     }
 
     /// Completes the index at once if the level permits and there is nothing to add.
-    pub(super) fn begin_names(&mut self) {
+    pub(in crate::state) fn begin_names(&mut self) {
         if self.names_due() && self.position.topic_count + self.position.tombstone_count == 0 {
             self.set_unindexed(None);
         }
     }
 
     /// Adds the next records and tombstones.
-    pub(super) fn index_names(&mut self) -> Result<(), ApplyError> {
+    pub(in crate::state) fn index_names(&mut self) -> Result<(), ApplyError> {
         let Some(lower) = self.unindexed.clone().filter(|_| self.names_due()) else {
             return Ok(());
         };
@@ -98,7 +98,7 @@ impl StateSnapshot {
         self.has_names
     }
 
-    pub(super) fn names(&self, with_deleted: bool) -> Option<NameIndex> {
+    pub(in crate::state) fn names(&self, with_deleted: bool) -> Option<NameIndex> {
         self.has_names.then(|| NameIndex {
             rows: Arc::new(self.store.clone()),
             with_deleted,

@@ -6,55 +6,55 @@
 //!
 //! The count decides outcomes. It must not depend on caches or checkpoints, and changing it needs a feature level.
 
-use super::State;
 use crate::command::Operation;
 use crate::feature::BOUNDS_WORK;
 use crate::limits::{BATCH_WORK_MIN, DELETE_WORK_MAX, ENTRY_WORK_MAX};
+use crate::state::State;
 
 /// The work of changing a row, in addition to its bytes.
-pub(super) const ROW_WORK: usize = 256;
+pub(in crate::state) const ROW_WORK: usize = 256;
 /// The work of a row in the index of names, in addition to its topic; also that of visiting an item of a list in memory.
-pub(super) const SMALL_WORK: usize = 32;
+pub(in crate::state) const SMALL_WORK: usize = 32;
 
 /// The work of the current entry.
 #[derive(Debug, Default)]
-pub(super) struct Work {
+pub(in crate::state) struct Work {
     done: usize,
     /// `done` when the current item began.
     before_item: usize,
     /// `done` when the current command began, or the item if that has no commands.
     before_command: usize,
     /// Whether the deletes of the current command were weighed before it began, and so run to their limits.
-    pub(super) is_weighed: bool,
+    pub(in crate::state) is_weighed: bool,
 }
 
 impl Work {
-    pub(super) const fn add(&mut self, bytes: usize) {
+    pub(in crate::state) const fn add(&mut self, bytes: usize) {
         self.done += bytes;
     }
 
-    pub(super) const fn begin_item(&mut self) {
+    pub(in crate::state) const fn begin_item(&mut self) {
         (self.before_item, self.before_command) = (self.done, self.done);
     }
 
-    pub(super) const fn begin_command(&mut self) {
+    pub(in crate::state) const fn begin_command(&mut self) {
         self.before_command = self.done;
     }
 }
 
 impl State {
     /// Whether the current item must leave further work to a later entry.
-    pub(super) fn is_item_full(&self) -> bool {
+    pub(in crate::state) fn is_item_full(&self) -> bool {
         self.has_worked(self.scratch.work.before_item, ENTRY_WORK_MAX)
     }
 
     /// Whether the current command must delete no further topic by filter.
-    pub(super) fn is_delete_full(&self) -> bool {
+    pub(in crate::state) fn is_delete_full(&self) -> bool {
         !self.scratch.work.is_weighed && self.has_worked(self.scratch.work.before_command, DELETE_WORK_MAX)
     }
 
     /// Whether the current batch must be interrupted before `next`.
-    pub(super) fn is_batch_full(&self, next: &Operation) -> bool {
+    pub(in crate::state) fn is_batch_full(&self, next: &Operation) -> bool {
         self.has_worked(0, ENTRY_WORK_MAX)
             && (changes_many(next) || self.has_worked(self.scratch.work.before_item, BATCH_WORK_MIN))
     }

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::rows::{Current, PossibleRows, TopicKey, for_each_key};
-use super::{AppliedId, ApplyError, State};
+use super::records::{Current, PossibleRows, TopicKey, for_each_key};
 use crate::command::{Batch, Entry, Item};
+use crate::state::{AppliedId, ApplyError, State};
 use crate::store::{LayeredSnapshot, StoreSnapshot};
 
 /// Topics to be read for the next entry. Keeps no values, so its memory does not depend on their size.

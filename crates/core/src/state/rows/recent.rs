@@ -16,18 +16,18 @@
 use bytes::Bytes;
 use imbl::Vector;
 
-use super::waiting::damaged;
 use crate::keyspace::change::position_bytes;
 use crate::keyspace::{KeyKind, RecordHead, Tombstone, TopicRecord};
 use crate::position::MessagePosition;
+use crate::state::waiting::damaged;
 use crate::store::{FrozenLayer, StoreError, TakeRow, preloaded};
 
 /// The position of a topic's change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct PositionRow {
-    pub(super) position: MessagePosition,
+pub(in crate::state) struct PositionRow {
+    pub(in crate::state) position: MessagePosition,
     /// The topic in stored form.
-    pub(super) stored: Bytes,
+    pub(in crate::state) stored: Bytes,
 }
 
 /// Memory per row, bytes: the row itself, and its share of the vector's tree.
@@ -66,7 +66,7 @@ impl Index {
 
 /// Both indexes, without the part in the store.
 #[derive(Debug, Default)]
-pub(super) struct RecentPositions {
+pub(in crate::state) struct RecentPositions {
     changes: Index,
     tombstones: Index,
     /// Every position up to this revision is in the store, or in the checkpoint that is being written.
@@ -75,7 +75,7 @@ pub(super) struct RecentPositions {
 
 /// The indexes' part of a checkpoint.
 #[derive(Debug, Clone)]
-pub(super) struct StalePositions {
+pub(in crate::state) struct StalePositions {
     changes: Vec<MessagePosition>,
     tombstones: Vec<MessagePosition>,
     /// Kept so that they are freed with the checkpoint, on its thread, and not by [`RecentPositions::thaw`].
@@ -84,7 +84,7 @@ pub(super) struct StalePositions {
 
 impl RecentPositions {
     /// Creates empty indexes for a store with a checkpoint at `revision`.
-    pub(super) fn new(revision: u64) -> Self {
+    pub(in crate::state) fn new(revision: u64) -> Self {
         Self {
             frozen_revision: revision,
             ..Self::default()
@@ -92,7 +92,7 @@ impl RecentPositions {
     }
 
     /// Adds a written topic at a position greater than all previous ones.
-    pub(super) fn push_record(&mut self, record: &RecordHead, stored: Bytes) {
+    pub(in crate::state) fn push_record(&mut self, record: &RecordHead, stored: Bytes) {
         self.changes.active.push_back(PositionRow {
             position: record.position(),
             stored,
@@ -100,7 +100,7 @@ impl RecentPositions {
     }
 
     /// Adds a deleted topic at a position greater than all previous ones.
-    pub(super) fn push_tombstone(&mut self, tombstone: &Tombstone, stored: Bytes) {
+    pub(in crate::state) fn push_tombstone(&mut self, tombstone: &Tombstone, stored: Bytes) {
         let row = PositionRow {
             position: tombstone.position(),
             stored,
@@ -110,14 +110,14 @@ impl RecentPositions {
     }
 
     /// Marks the position of a replaced record as stale.
-    pub(super) fn retire_record(&mut self, record: &RecordHead) {
+    pub(in crate::state) fn retire_record(&mut self, record: &RecordHead) {
         if record.revision <= self.frozen_revision {
             self.changes.stale.push(record.position());
         }
     }
 
     /// Marks the position of a replaced tombstone as stale.
-    pub(super) fn retire_tombstone(&mut self, tombstone: &Tombstone) {
+    pub(in crate::state) fn retire_tombstone(&mut self, tombstone: &Tombstone) {
         if tombstone.revision <= self.frozen_revision {
             let position = tombstone.position();
             self.changes.stale.push(position);
@@ -126,22 +126,22 @@ impl RecentPositions {
     }
 
     /// Changes that are not in the store, including stale ones.
-    pub(super) fn changes(&self) -> RecentRows {
+    pub(in crate::state) fn changes(&self) -> RecentRows {
         self.changes.rows()
     }
 
     /// Tombstones that are not in the store, including stale ones.
-    pub(super) fn tombstones(&self) -> RecentRows {
+    pub(in crate::state) fn tombstones(&self) -> RecentRows {
         self.tombstones.rows()
     }
 
     /// Approximate memory used since the last freeze, bytes.
-    pub(super) fn bytes(&self) -> usize {
+    pub(in crate::state) fn bytes(&self) -> usize {
         self.changes.bytes() + self.tombstones.bytes()
     }
 
     /// Begins a checkpoint at `revision`.
-    pub(super) fn freeze(&mut self, revision: u64) -> StalePositions {
+    pub(in crate::state) fn freeze(&mut self, revision: u64) -> StalePositions {
         self.frozen_revision = revision;
         StalePositions {
             changes: self.changes.freeze(),
@@ -151,7 +151,7 @@ impl RecentPositions {
     }
 
     /// Ends the checkpoint.
-    pub(super) fn thaw(&mut self) {
+    pub(in crate::state) fn thaw(&mut self) {
         self.changes.frozen = Rows::new();
         self.tombstones.frozen = Rows::new();
     }
@@ -159,14 +159,14 @@ impl RecentPositions {
 
 /// Rows that are not in the store, ordered by position, all greater than those of the store. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(super) struct RecentRows {
+pub(in crate::state) struct RecentRows {
     frozen: Rows,
     active: Rows,
 }
 
 impl RecentRows {
     /// The rows from `position` on.
-    pub(super) fn starting_at(&self, position: MessagePosition) -> impl Iterator<Item = &PositionRow> {
+    pub(in crate::state) fn starting_at(&self, position: MessagePosition) -> impl Iterator<Item = &PositionRow> {
         [&self.frozen, &self.active].into_iter().flat_map(move |rows| {
             let (Ok(first) | Err(first)) = rows.binary_search_by_key(&position, |row| row.position);
             // By index: skipping in an iterator visits every earlier row.
@@ -175,13 +175,13 @@ impl RecentRows {
     }
 
     /// Whether it has a row at or before `position`. Then the store has none after that.
-    pub(super) fn begins_by(&self, position: MessagePosition) -> bool {
+    pub(in crate::state) fn begins_by(&self, position: MessagePosition) -> bool {
         let first = self.frozen.front().or(self.active.front());
         first.is_some_and(|row| row.position <= position)
     }
 
     /// The stored topic of the row at `position`.
-    pub(super) fn at(&self, position: MessagePosition) -> Option<Bytes> {
+    pub(in crate::state) fn at(&self, position: MessagePosition) -> Option<Bytes> {
         let row = self.starting_at(position).next()?;
         (row.position == position).then(|| row.stored.clone())
     }
@@ -192,7 +192,11 @@ impl StalePositions {
     ///
     /// # Errors
     /// That of `take`, or the layer contains a malformed record or tombstone.
-    pub(super) fn for_each_with(&self, layer: &FrozenLayer, take: &mut TakeRow<'_>) -> Result<(), StoreError> {
+    pub(in crate::state) fn for_each_with(
+        &self,
+        layer: &FrozenLayer,
+        take: &mut TakeRow<'_>,
+    ) -> Result<(), StoreError> {
         let removals = |stale: &[MessagePosition]| stale.iter().map(|position| (*position, None)).collect::<Vec<_>>();
         let (mut changes, mut tombstones) = (removals(&self.changes), removals(&self.tombstones));
         let mut rows = layer.changes().peekable();

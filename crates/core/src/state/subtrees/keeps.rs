@@ -9,9 +9,6 @@ use bytes::Bytes;
 use imbl::OrdMap;
 
 use super::quotas::Planned;
-use super::rows::{Current, TopicKey};
-use super::work::ROW_WORK;
-use super::{Applied, ApplyError, OpenError, Outcome, State};
 use crate::command::{Condition, Event, Operation, Put, SetKeep};
 use crate::json::Json;
 use crate::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept};
@@ -19,6 +16,9 @@ use crate::keyspace::KeyKind;
 use crate::keyspace::keep::{KeepRow, encode_keep, keep_key};
 use crate::limits::{KEEPS_MAX, MERGED_BYTES_MAX};
 use crate::security::Subject;
+use crate::state::rows::ROW_WORK;
+use crate::state::topics::{Current, TopicKey};
+use crate::state::{Applied, ApplyError, OpenError, Outcome, State};
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::TopicName;
 
@@ -35,7 +35,7 @@ pub struct Keeps {
 type Kept<T = ()> = Result<T, Unkept>;
 
 /// Reads the rows when a state is opened.
-pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Keeps, OpenError> {
+pub(in crate::state) fn read(snapshot: &dyn StoreSnapshot) -> Result<Keeps, OpenError> {
     let ((lower, upper), mut keeps) = (KeyKind::Keep.range(), Keeps::default());
     for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row?;
@@ -67,7 +67,7 @@ fn kept_form(rule: &KeepRule, mut message: Event, timestamp_us: Option<u64>) -> 
 }
 
 impl State {
-    pub(super) fn set_keep(&mut self, SetKeep { name, rule }: SetKeep) -> Outcome {
+    pub(in crate::state) fn set_keep(&mut self, SetKeep { name, rule }: SetKeep) -> Outcome {
         let Keeps { rules, counts } = &mut self.definitions.keeps;
         let created = !rules.0.contains_key(&name);
         match rule {
@@ -89,7 +89,7 @@ impl State {
     }
 
     /// Applies the write or event of a client, with the keep rules and within the quotas.
-    pub(super) fn publish_message(
+    pub(in crate::state) fn publish_message(
         &mut self,
         operation: Operation,
         applied: &mut Applied,
@@ -252,7 +252,7 @@ impl State {
     }
 
     /// Writes the rows of the rules that this entry has changed or counted for.
-    pub(super) fn settle_keeps(&mut self) -> Result<(), ApplyError> {
+    pub(in crate::state) fn settle_keeps(&mut self) -> Result<(), ApplyError> {
         while let Some(name) = self.scratch.touched_keeps.pop_first() {
             let (key, Keeps { rules, counts }) = (keep_key(&name), &self.definitions.keeps);
             let new = rules

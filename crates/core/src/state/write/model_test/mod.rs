@@ -7,13 +7,13 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use self::model::Model;
-use super::digest::RowSum;
-use super::testing::*;
-use super::{TombstoneBounds, *};
 use crate::command::{BatchId, Condition, Delete, DeleteFilter, Entry, Item, Operation, Put};
 use crate::keyspace::{RecordFields, Tombstone};
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 use crate::metadata::{Metadata, MetadataBuilder};
+use crate::state::rows::RowSum;
+use crate::state::testing::*;
+use crate::state::{TombstoneBounds, *};
 use crate::store::{MemoryStore, Store};
 use crate::topic::{TopicFilter, TopicName};
 

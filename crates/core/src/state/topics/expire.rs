@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 
-use super::rows::{Current, TopicKey};
-use super::{ApplyError, Change, DeleteCause, Deletion, State};
+use super::records::{Current, TopicKey};
 use crate::feature::MARKS_EXPIRIES;
 use crate::keyspace::expiry::{expiry_key, expiry_of_key};
 use crate::keyspace::record::FormatError;
@@ -16,18 +15,19 @@ use crate::limits::{
 };
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
+use crate::state::{ApplyError, Change, DeleteCause, Deletion, State};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 
 /// Where the indexes by expiry, by age and by due time begin. They lose rows at their front, and the store passes over each deleted row until
 /// its own compaction. So a search from the start of an index would take longer with every chunk.
 #[derive(Debug)]
-pub(super) struct Fronts {
+pub(in crate::state) struct Fronts {
     /// No key of the index by expiry is lower.
     expiry: Bytes,
     /// No tombstone has an earlier position.
     tombstones: MessagePosition,
     /// No key of the due work of databases is lower.
-    pub(super) due: Bytes,
+    pub(in crate::state) due: Bytes,
     /// See [`State::compaction_was_full`].
     compaction_was_full: bool,
 }
@@ -57,7 +57,7 @@ impl State {
     ///
     /// The tombstone has the record's own timestamp: no client has written a later one, so a write newer than the
     /// record must win.
-    pub(super) fn expire(&mut self, limit: u32, changes: &mut Vec<Change>) -> Result<(), ApplyError> {
+    pub(in crate::state) fn expire(&mut self, limit: u32, changes: &mut Vec<Change>) -> Result<(), ApplyError> {
         let due = self.due_records(self.position.log_time_us, limit.min(EXPIRY_CHUNK_TOPICS_MAX))?;
         if due.is_empty() {
             return Ok(());
@@ -157,7 +157,7 @@ impl State {
     /// Drops up to `limit` tombstones that have passed both bounds, oldest first. This takes no revision and changes no
     /// topic. Afterwards, subscribers cannot resume from before these tombstones, and an older write that arrives late
     /// creates the topic again.
-    pub(super) fn compact(&mut self, limit: u32) -> Result<(), ApplyError> {
+    pub(in crate::state) fn compact(&mut self, limit: u32) -> Result<(), ApplyError> {
         let due = self.due_tombstones(limit.min(COMPACTION_CHUNK_TOMBSTONES_MAX))?;
         self.fronts.compaction_was_full = due.len() == limit as usize;
         for (stored, tombstone) in due {
@@ -201,7 +201,7 @@ impl State {
     }
 
     /// Tombstones that have passed both bounds, with their stored topics, oldest first, at most `limit`.
-    pub(super) fn due_tombstones(&mut self, limit: u32) -> Result<Vec<(Bytes, Tombstone)>, ApplyError> {
+    pub(in crate::state) fn due_tombstones(&mut self, limit: u32) -> Result<Vec<(Bytes, Tombstone)>, ApplyError> {
         let mut due = Vec::new();
         if self.position.tombstone_count == 0 {
             return Ok(due);

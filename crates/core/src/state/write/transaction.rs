@@ -2,11 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::matches::Search;
-use super::quotas::Planned;
-use super::rows::{Current, TopicKey};
-use super::write::MissingExpiry;
-use super::{Applied, ApplyError, Outcome, State};
+use super::put::MissingExpiry;
 use crate::authorize::Sight;
 use crate::command::{Condition, Delete, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
 use crate::feature::{BOUNDS_WORK, DELETES_WHOLE};
@@ -17,6 +13,10 @@ use crate::limits::{
     TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX, TRANSACTION_SCAN_BYTES,
 };
 use crate::metadata::Metadata;
+use crate::state::subtrees::Planned;
+use crate::state::topics::Search;
+use crate::state::topics::{Current, TopicKey};
+use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::topic::TopicName;
 
 /// The outcome of a transaction that has run one of its branches.
@@ -124,7 +124,7 @@ fn row_bytes((topic, record): &(TopicName, TopicRecord)) -> usize {
 }
 
 impl State {
-    pub(super) fn transact(
+    pub(in crate::state) fn transact(
         &mut self,
         transaction: Transaction,
         sight: Sight,
@@ -279,7 +279,7 @@ impl State {
     }
 
     /// The value of `topic`, counted towards the limit of the entry.
-    pub(super) fn read(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
+    pub(in crate::state) fn read(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
         let row = self.layer.get(&topic_key(topic))?;
         self.scratch.read_bytes += row.as_ref().map_or(0, bytes::Bytes::len);
         Ok(row.map(TopicRecord::parse).transpose()?)
