@@ -2,10 +2,8 @@
 
 use bytes::Bytes;
 
-use super::history::Author;
-use super::rows::ROW_WORK;
-use super::rows::is_interruption_forced;
-use super::write::MissingExpiry;
+use super::rows::{ROW_WORK, is_interruption_forced};
+use super::write::{Author, MissingExpiry};
 use super::{
     AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, Fates, OriginOpened, Outcome, Retention, State,
     invariants,

@@ -7,10 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::consumers::GroupMarks;
-use super::consumers::Groups;
-use super::consumers::Interest;
-use super::consumers::Sessions;
+use super::consumers::{GroupMarks, Groups, Interest, Sessions};
 use super::rows::{RecentPositions, StalePositions};
 use super::scratch::EntryScratch;
 use super::{AppliedId, Definitions, State, TombstoneBounds};

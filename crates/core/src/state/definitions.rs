@@ -6,10 +6,11 @@
 use std::sync::Arc;
 
 use super::consumers::read_presence;
-use super::subtrees::DefaultsByTopic;
-use super::subtrees::{defaults, keeps, quotas};
-use super::{Databases, Histories, Jobs, Keeps, Members, OpenError, Quotas, Sinks, Sources, State, StateSnapshot};
-use super::{catalog, security, sync};
+use super::subtrees::{DefaultsByTopic, defaults, keeps, quotas};
+use super::{
+    Databases, Histories, Jobs, Keeps, Members, OpenError, Quotas, Sinks, Sources, State, StateSnapshot, access, jobs,
+    views,
+};
 use crate::command::Presence;
 use crate::keyspace::catalog::Catalog;
 use crate::keyspace::presence::PresenceRow;
@@ -53,15 +54,15 @@ impl Definitions {
     pub(super) fn read(rows: &dyn StoreSnapshot) -> Result<Self, OpenError> {
         Ok(Self {
             members: Arc::new(Members::read(rows)?),
-            directory: Arc::new(security::read_directory(rows)?),
+            directory: Arc::new(access::read_directory(rows)?),
             defaults: defaults::read(rows)?,
             quotas: quotas::read(rows)?,
             keeps: keeps::read(rows)?,
-            catalog: catalog::read(rows)?,
+            catalog: views::read(rows)?,
             databases: Databases::read(rows)?,
-            jobs: sync::read_jobs(rows, Table::Job)?,
-            sinks: sync::read_jobs(rows, Table::Sink)?,
-            sources: sync::read_jobs(rows, Table::Source)?,
+            jobs: jobs::read_jobs(rows, Table::Job)?,
+            sinks: jobs::read_jobs(rows, Table::Sink)?,
+            sources: jobs::read_jobs(rows, Table::Source)?,
             histories: Histories::read(rows)?,
             presence: Arc::new(read_presence(rows)?),
         })

@@ -107,90 +107,64 @@
 //! 20. Each message of a sink, a group or a persistent session waits, or is counted once: as delivered, as a dead letter, or as dropped
 //!     with its cause.
 
+mod access;
 mod alter;
 mod apply;
-mod by_topic;
-mod catalog;
-mod change_scan;
 mod checkpoint;
+mod cluster;
 mod consumers;
 mod definitions;
 mod founding;
 mod history;
-mod image;
 mod invariants;
-mod members;
-mod origin;
+mod jobs;
 mod outcome;
 mod receipt;
 mod rows;
 mod scratch;
-mod security;
 mod snapshot;
 mod subtrees;
 mod sync;
 mod time_reset;
 mod topics;
-mod waiting;
+mod views;
 mod write;
 
 #[cfg(test)]
-mod history_test;
-#[cfg(test)]
-mod image_test;
-#[cfg(test)]
-mod partition_test;
-#[cfg(test)]
 mod state_test;
 #[cfg(test)]
-mod sync_test;
-#[cfg(test)]
 mod testing;
-#[cfg(test)]
-mod waiting_test;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use self::access::SecurityRefusal;
 pub use self::alter::{Alter, alter_entries, altered};
 pub use self::apply::{Applied, ApplyError};
-pub use self::change_scan::{ByTopic, ChangeScan, Upcoming};
 pub use self::checkpoint::{FrozenState, OpenError};
-pub use self::consumers::BacklogSize;
-pub use self::consumers::Group;
-pub use self::consumers::Holding;
-pub use self::consumers::Receiver;
-pub use self::consumers::Retention;
-pub use self::consumers::Unacknowledged;
-pub use self::consumers::{Displaced, Dropped, Fates};
+pub use self::cluster::{Admission, EnterRefusal, Members};
+pub use self::consumers::{
+    BacklogSize, Displaced, Dropped, Fates, Group, Holding, Receiver, Retention, Sinks, Unacknowledged,
+};
 pub use self::definitions::Definitions;
 pub use self::founding::{founding_id, founding_position};
-pub use self::history::{
-    Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, Reverted, force_partitions,
-};
-pub use self::image::{ImageError, ImageSum, push_indexed};
-pub use self::members::{Admission, EnterRefusal, Members};
+pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, force_partitions};
+pub use self::jobs::{Jobs, Sources};
 pub use self::outcome::{
     Assigned, Assignment, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition,
     OriginOpened, Outcome, OverQuota,
 };
-pub use self::rows::Digest;
-pub use self::rows::{force_interruptions, is_interruption_forced};
-pub use self::security::SecurityRefusal;
-pub use self::snapshot::{ChangeRow, StateSnapshot};
-pub use self::subtrees::DefaultsByTopic;
-pub use self::subtrees::Keeps;
-pub use self::subtrees::Quotas;
-pub use self::sync::{Databases, Jobs, Sinks, Sources, SyncRefusal};
-pub use self::topics::CacheLoad;
-pub use self::topics::LargeValues;
-pub use self::topics::Lookups;
-pub use self::topics::Search;
-pub use self::topics::TombstoneBounds;
-pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
-pub use self::write::{PatchError, StepResult, Transacted};
+pub use self::rows::{Digest, force_interruptions, is_interruption_forced};
+pub use self::snapshot::{
+    ByTopic, ChangeRow, ChangeScan, ImageError, ImageSum, MatchingChanges, StateSnapshot, Upcoming, Waiting,
+    WaitingRow, push_indexed,
+};
+pub use self::subtrees::{DefaultsByTopic, Keeps, Quotas};
+pub use self::sync::{Databases, SyncRefusal};
+pub use self::topics::{CacheLoad, LargeValues, Lookups, Search, TombstoneBounds};
+pub use self::write::{PatchError, Reverted, StepResult, Transacted};
 use crate::feature::FeatureLevel;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::StatePosition;

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::Fates;
-use super::history::Author;
 use super::rows::Work;
+use super::write::Author;
 use crate::keyspace::history::JournalChange;
 
 /// The counts and unwritten rows of the current entry. Each entry begins with the default.

@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 
-use super::retention::has_entry;
-use super::retention::{Interest, Wants};
+use super::retention::{Interest, Wants, has_entry};
 use crate::command::{ChangeSink, JobChange, SinkHold};
 use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES};
 use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
@@ -12,8 +11,7 @@ use crate::keyspace::sync::{Row, Table};
 use crate::limits::{SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use crate::position::MessagePosition;
 use crate::state::rows::ROW_WORK;
-use crate::state::sync::Jobs;
-use crate::state::{Applied, ApplyError, Change, ChangeKind, Outcome, State, StateSnapshot, SyncRefusal};
+use crate::state::{Applied, ApplyError, Change, ChangeKind, Jobs, Outcome, State, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
 use crate::tally::{ConsumerKind, DropCause, Fate};
 use crate::topic::{TopicFilter, TopicName};

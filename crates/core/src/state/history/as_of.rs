@@ -17,7 +17,7 @@ use crate::keyspace::{TopicRecord, scan};
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 use crate::position::MessagePosition;
 use crate::state::StateSnapshot;
-use crate::state::waiting::damaged;
+use crate::state::snapshot::damaged;
 use crate::store::{Direction, RangeIter, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
 

@@ -23,7 +23,11 @@
 
 mod as_of;
 mod gap_memo;
+#[cfg(test)]
+pub(super) mod history_test;
 mod partition;
+#[cfg(test)]
+mod partition_test;
 mod past;
 mod record;
 mod trim;
@@ -34,8 +38,6 @@ use std::sync::Arc;
 pub use self::partition::force_partitions;
 pub use self::past::{HistoryError, Horizon, JournalEntry, Past};
 use super::rows::RowSum;
-pub use super::write::Reverted;
-pub(super) use super::write::{Author, deleted_by};
 use super::{ApplyError, OpenError, Outcome, State, StateSnapshot};
 use crate::command::{ChangeHistory, HistoryDefinition};
 use crate::keyspace::group::RevisionGap;

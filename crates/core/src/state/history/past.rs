@@ -7,7 +7,7 @@ use crate::keyspace::history::{History, JournalChange, Stamp, Version, journal_r
 use crate::position::MessagePosition;
 use crate::security::{is_covered, meet};
 use crate::state::StateSnapshot;
-use crate::state::waiting::damaged;
+use crate::state::snapshot::damaged;
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 

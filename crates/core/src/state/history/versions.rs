@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::keyspace::history::{History, Stamp, Version, partition_key, past_key, past_of_partition_key, stored_at};
 use crate::state::StateSnapshot;
-use crate::state::waiting::damaged;
+use crate::state::snapshot::damaged;
 use crate::store::{Direction, PartitionId, RangeIter, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
 

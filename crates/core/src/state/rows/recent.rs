@@ -19,7 +19,7 @@ use imbl::Vector;
 use crate::keyspace::change::position_bytes;
 use crate::keyspace::{KeyKind, RecordHead, Tombstone, TopicRecord};
 use crate::position::MessagePosition;
-use crate::state::waiting::damaged;
+use crate::state::snapshot::damaged;
 use crate::store::{FrozenLayer, StoreError, TakeRow, preloaded};
 
 /// The position of a topic's change.

@@ -81,7 +81,7 @@ fn a_history_reads_no_value_that_was_written_since_the_start() {
     let [without, with] = [0, 1 << 20].map(|cache_bytes| {
         let mut node = Harness::new();
         node.state.set_topic_cache_bytes(cache_bytes);
-        node.batch(&[crate::state::history_test::define("h", "t/#", &[], 99).into()]);
+        node.batch(&[crate::state::history::history_test::define("h", "t/#", &[], 99).into()]);
         node.batch(&["t/a", "t/b", "other"].map(|text| put(text, "1").into()));
         node.batch(&[delete("t/b").into()]);
         assert_eq!(node.state.cached_records.count(), usize::from(cache_bytes > 0));
@@ -104,7 +104,7 @@ fn large_values_are_known_while_they_exist_and_may_be_copied() {
     };
     node.batch(&["t/a", "t/b", "t/c"].map(|text| put(text, &large).into()));
     assert_eq!(known(&node), None);
-    node.batch(&[crate::state::history_test::define("h", "other/#", &[], 99).into()]);
+    node.batch(&[crate::state::history::history_test::define("h", "other/#", &[], 99).into()]);
     assert_eq!(known(&node), Some([1, 1, 1]));
     node.checkpoint();
     node.state = open(&node.store);

@@ -17,22 +17,17 @@
 mod blobs;
 mod databases;
 mod draft;
-mod jobs;
 mod locals;
 mod queries;
 mod revise;
-mod sources;
+#[cfg(test)]
+mod sync_test;
 mod tend;
 mod write;
 
 use bytes::Bytes;
 
 pub use self::databases::Databases;
-pub use self::jobs::Jobs;
-pub(super) use self::jobs::read_jobs;
-pub use self::sources::Sources;
-pub use super::consumers::Sinks;
-pub(super) use super::consumers::has_entry_for;
 use super::{Applied, ApplyError, Outcome, State};
 use crate::command::{ChangeSync, SyncChange};
 use crate::keyspace::sync::Row;

@@ -9,7 +9,7 @@ use crate::keyspace::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic,
 use crate::keyspace::{FormatError, KeyKind};
 use crate::position::MessagePosition;
 use crate::state::StateSnapshot;
-use crate::state::waiting::damaged;
+use crate::state::snapshot::damaged;
 use crate::store::{Direction, RangeIter, StoreError, StoreSnapshot};
 use crate::sync::{BlobId, Content, LocalKind, LocalName, Rev};
 use crate::topic::TopicName;

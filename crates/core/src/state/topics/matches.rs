@@ -10,7 +10,7 @@ use crate::keyspace::remaining::Remaining;
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{Scan, Selection, TopicRecord, topic_key};
 use crate::position::MessagePosition;
-use crate::state::waiting::PositionReader;
+use crate::state::snapshot::PositionReader;
 use crate::state::{State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};

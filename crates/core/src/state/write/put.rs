@@ -4,16 +4,15 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
+use super::deleted_by;
 use crate::command::{Delete, Event, Put};
 use crate::feature::MARKS_EXPIRIES;
 use crate::keyspace::history::{Version, VersionContent};
 use crate::keyspace::{MessageContent, RecordFields, Tombstone, TopicRecord};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::history::deleted_by;
 use crate::state::rows::ROW_WORK;
-use crate::state::topics::{Current, TopicKey};
-use crate::state::topics::{condition_failed, not_newer};
+use crate::state::topics::{Current, TopicKey, condition_failed, not_newer};
 use crate::state::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::topic::TopicName;
 

@@ -14,8 +14,7 @@ use crate::limits::{
 };
 use crate::metadata::Metadata;
 use crate::state::subtrees::Planned;
-use crate::state::topics::Search;
-use crate::state::topics::{Current, TopicKey};
+use crate::state::topics::{Current, Search, TopicKey};
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::topic::TopicName;
 

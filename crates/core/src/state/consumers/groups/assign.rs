@@ -37,7 +37,7 @@ use crate::position::MessagePosition;
 use crate::security::Credential;
 use crate::state::consumers::retention::Wants;
 use crate::state::rows::{ROW_WORK, SMALL_WORK};
-use crate::state::waiting::{PositionReader, Waiting};
+use crate::state::snapshot::{PositionReader, Waiting};
 use crate::state::{ApplyError, Assigned, Change, ChangeKind, Session, State};
 use crate::store::StoreError;
 use crate::tally::{DropCause, Fate};

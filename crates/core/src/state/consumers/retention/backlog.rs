@@ -27,7 +27,7 @@ use crate::keyspace::{FormatError, KeyKind, Message, MessageContent};
 use crate::limits::TRIM_CHUNK_BYTES_MAX;
 use crate::position::MessagePosition;
 use crate::state::rows::SMALL_WORK;
-use crate::state::waiting::damaged;
+use crate::state::snapshot::damaged;
 use crate::state::{ApplyError, OpenError, Retention, State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{SubscriptionFilter, TopicFilter};

@@ -1,6 +1,6 @@
 //! Stores messages for sessions and groups that have not received them yet.
 //!
-//! A disconnected session is a cursor. Its messages are found by position ([`crate::state::waiting`]). Each message is stored
+//! A disconnected session is a cursor. Its messages are found by position ([`crate::state::snapshot::waiting`]). Each message is stored
 //! once, however many sessions wait for it:
 //!
 //! - An event or a delete of QoS 1 or 2 that matches a persistent session's subscription becomes a [`Message`] row when

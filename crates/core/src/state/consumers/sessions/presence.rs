@@ -18,7 +18,7 @@ use crate::keyspace::presence::{PRESENCE_KEY, Place, PresenceRow, encode_count, 
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::Metadata;
 use crate::security::{Credential, Subject};
-use crate::state::history::Author;
+use crate::state::write::Author;
 use crate::state::{Applied, ApplyError, HistoryRefusal, OpenError, Outcome, State};
 use crate::store::{SearchKey, StoreSnapshot};
 use crate::tenant::Qualified;

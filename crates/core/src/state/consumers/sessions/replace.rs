@@ -14,8 +14,7 @@ use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
 use crate::keyspace::{Session, SubscriptionRow, Subscriptions};
 use crate::position::MessagePosition;
-use crate::state::rows::RowSum;
-use crate::state::rows::{ROW_WORK, SMALL_WORK};
+use crate::state::rows::{ROW_WORK, RowSum, SMALL_WORK};
 use crate::state::{ApplyError, State};
 use crate::topic::SubscriptionFilter;
 

@@ -10,7 +10,7 @@ use crate::keyspace::{FormatError, Session};
 use crate::planted::{Bug, planted};
 use crate::publisher;
 use crate::security::{Action, Credential, Mode};
-use crate::state::history::Author;
+use crate::state::write::Author;
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::tenant::Qualified;
 

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::history_test::{define, versions};
-use super::testing::{Harness, delete, open, put, verify_image};
-use super::*;
 use crate::command::{ChangeHistory, HistoryDefinition, Item, Operation, Put};
 use crate::feature::{HAS_NAMES, PARTITIONS_HISTORIES};
 use crate::keyspace::history::History;
+use crate::state::testing::{Harness, delete, open, put, verify_image};
+use crate::state::*;
 use crate::store::{Direction, PARTITION_KIND, PartitionId, Store};
 
 const LARGE: usize = 1 << 20;

@@ -12,8 +12,6 @@
 
 use bytes::Bytes;
 
-use super::rows::RecentRows;
-use super::{Change, ChangeKind, ChangeRow, DeleteCause, Deletion, StateSnapshot};
 use crate::command::Event;
 use crate::keyspace::change::{change_key, change_of_key, position_bytes};
 use crate::keyspace::message::{message_key, message_of_key};
@@ -24,6 +22,8 @@ use crate::keyspace::topic::{stored_topic, topic_of_stored};
 use crate::keyspace::{Audience, KeyKind, Message, MessageContent, Tombstone, TopicRecord, topic_key};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
+use crate::state::rows::RecentRows;
+use crate::state::{Change, ChangeKind, ChangeRow, DeleteCause, Deletion, StateSnapshot};
 use crate::store::{Direction, LayeredSnapshot, RangeIter, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 
@@ -68,14 +68,14 @@ const EXAMINED_POSITIONS_MAX: usize = 8_192;
 type Get<'a> = &'a dyn Fn(&[u8]) -> Result<Option<Bytes>, StoreError>;
 
 /// The parts of a state or snapshot that reading by position needs.
-pub(super) struct PositionReader<'a> {
+pub(in crate::state) struct PositionReader<'a> {
     /// For rows of the kinds Change and Message, which are never hot.
-    pub(super) snapshot: &'a LayeredSnapshot,
+    pub(in crate::state) snapshot: &'a LayeredSnapshot,
     /// Positions of changes that are not in `snapshot`.
-    pub(super) recent: &'a RecentRows,
+    pub(in crate::state) recent: &'a RecentRows,
     /// Reads topics and tombstones.
-    pub(super) get: Get<'a>,
-    pub(super) compacted_revision: u64,
+    pub(in crate::state) get: Get<'a>,
+    pub(in crate::state) compacted_revision: u64,
 }
 
 /// A row of the index of changes, which may be stale.
@@ -99,7 +99,7 @@ impl PositionReader<'_> {
     ///
     /// Stale rows, and so the end of this read, differ between replicas: do not use the result for replicated
     /// decisions.
-    pub(super) fn waiting_after(
+    pub(in crate::state) fn waiting_after(
         &self,
         position: MessagePosition,
         sink: Option<&str>,
@@ -112,7 +112,7 @@ impl PositionReader<'_> {
     /// As [`waiting_after`](Self::waiting_after), up to `through`, with the same result on every replica: stale rows do
     /// not count, and the number of revisions up to `through` bounds the effort. `next` is `None` if there are no more
     /// messages up to `through`.
-    pub(super) fn waiting_through(
+    pub(in crate::state) fn waiting_through(
         &self,
         position: MessagePosition,
         through: MessagePosition,
@@ -180,7 +180,7 @@ impl PositionReader<'_> {
     }
 
     /// The rows of messages from `first` to `last`, until there are `rows_max` or `bytes_max`, and the position at which they end.
-    pub(super) fn message_rows(
+    pub(in crate::state) fn message_rows(
         &self,
         first: MessagePosition,
         last: MessagePosition,
@@ -207,7 +207,7 @@ impl PositionReader<'_> {
     }
 
     /// The message at `position`, if it is stored.
-    pub(super) fn message_at(&self, position: MessagePosition) -> Result<Option<Change>, StoreError> {
+    pub(in crate::state) fn message_at(&self, position: MessagePosition) -> Result<Option<Change>, StoreError> {
         if let Some(row) = self.snapshot.get(&message_key(position))? {
             return Ok(Some(change_of(position, Message::parse(&row).map_err(damaged)?).0));
         }
@@ -220,7 +220,7 @@ impl PositionReader<'_> {
     }
 
     /// Rows of the index of changes from `first` to `last`, including stale ones.
-    pub(super) fn index_between(
+    pub(in crate::state) fn index_between(
         &self,
         first: MessagePosition,
         last: MessagePosition,
@@ -311,7 +311,7 @@ fn take_at(head: &mut Option<(MessagePosition, Bytes)>, position: MessagePositio
 }
 
 /// The change that a stored message contains, and its audience.
-pub(super) fn change_of(position: MessagePosition, message: Message) -> (Change, Option<Audience>) {
+pub(in crate::state) fn change_of(position: MessagePosition, message: Message) -> (Change, Option<Audience>) {
     let Message {
         kept_at_us,
         topic,
@@ -467,7 +467,7 @@ impl StateSnapshot {
         self.positions(|reader| reader.message_at(position))
     }
 
-    pub(super) fn positions<R>(&self, read: impl FnOnce(&PositionReader<'_>) -> R) -> R {
+    pub(in crate::state) fn positions<R>(&self, read: impl FnOnce(&PositionReader<'_>) -> R) -> R {
         self.positions_in(&self.store, read)
     }
 
@@ -483,6 +483,6 @@ impl StateSnapshot {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "shape of map_err")]
-pub(super) fn damaged(error: FormatError) -> StoreError {
+pub(in crate::state) fn damaged(error: FormatError) -> StoreError {
     StoreError(error.to_string())
 }

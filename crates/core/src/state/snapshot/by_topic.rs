@@ -1,17 +1,15 @@
 //! Reads the messages of a few filters by topic, at a cost that does not depend on the traffic of other topics.
 //!
 //! The latest change of each topic is its record or tombstone, and all other messages of a filter are in its
-//! [backlog](super::consumers::retention::backlog). Filters with many topics are left to the [read by position](super::waiting).
-//! A [`ChangeScan`](super::ChangeScan) chooses between the two.
+//! [backlog](crate::state::consumers::retention::backlog). Filters with many topics are left to the [read by position](super::waiting).
+//! A [`ChangeScan`](crate::state::ChangeScan) chooses between the two.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::consumers::entries_of;
 use super::waiting::damaged;
-use super::{ChangeRow, MatchingChanges, StateSnapshot, Waiting, WaitingRow};
 use crate::feature::COUNTS_MESSAGES;
 use crate::keyspace::job::own_backlog;
 use crate::keyspace::message::message_key;
@@ -22,6 +20,8 @@ use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{FormatError, KeyKind, Tombstone, TopicRecord};
 use crate::position::MessagePosition;
+use crate::state::consumers::entries_of;
+use crate::state::{ChangeRow, MatchingChanges, StateSnapshot, Waiting, WaitingRow};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::TopicFilter;
 
@@ -45,7 +45,7 @@ impl StateSnapshot {
     ///
     /// # Errors
     /// The store could not be read, or is damaged.
-    pub(super) fn waiting_by_topic(
+    pub(in crate::state) fn waiting_by_topic(
         &self,
         filters: &[TopicFilter],
         sink: Option<&str>,
@@ -114,7 +114,7 @@ impl StateSnapshot {
     ///
     /// # Errors
     /// The store could not be read, or is damaged.
-    pub(super) fn changes_by_topic(
+    pub(in crate::state) fn changes_by_topic(
         &self,
         filters: &[TopicFilter],
         after: MessagePosition,

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::rows::RowSum;
-use super::{Disposition, OriginOpened, State};
 use crate::command::BatchId;
 use crate::keyspace::OriginRow;
 use crate::keyspace::origin::origin_key_bytes;
+use crate::state::rows::RowSum;
+use crate::state::{Disposition, OriginOpened, State};
 use crate::store::StoreError;
 
 impl State {
@@ -21,7 +21,7 @@ impl State {
 
     /// Opens the next incarnation of a node, whose batches start at 1 again. With the nonce of the current incarnation
     /// nothing changes, so that a node may repeat the request after a missed answer.
-    pub(super) fn open_origin(&mut self, node_id: u64, nonce: u64) -> OriginOpened {
+    pub(in crate::state) fn open_origin(&mut self, node_id: u64, nonce: u64) -> OriginOpened {
         let row = match self.origins.get(&node_id) {
             Some(row) if row.nonce == nonce => *row,
             former => {
@@ -51,7 +51,7 @@ impl State {
 
     /// Accepts the batch `id` if it is the next of its origin, and returns the number of its commands that are applied already.
     /// Otherwise returns the reason for skipping it.
-    pub(super) fn take_batch(&mut self, id: BatchId) -> Result<usize, Disposition> {
+    pub(in crate::state) fn take_batch(&mut self, id: BatchId) -> Result<usize, Disposition> {
         let Some(row) = self.origins.get(&id.node_id).copied() else {
             return Err(Disposition::Fenced { incarnation: 0 });
         };
@@ -80,7 +80,7 @@ impl State {
     }
 
     /// Expects the batch `id`, which was just taken, once more, and will then skip its first `applied_count` commands.
-    pub(super) fn interrupt_batch(&mut self, id: BatchId, applied_count: usize) {
+    pub(in crate::state) fn interrupt_batch(&mut self, id: BatchId, applied_count: usize) {
         let row = OriginRow {
             next_sequence: id.sequence,
             applied_count: applied_count as u16,

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 
-use super::{Jobs, SyncRefusal};
+use super::Jobs;
 use crate::command::{ChangeSource, Delete, Import, Operation, Put};
 use crate::keyspace::job::{SourceJob, SourceOffset, source_secret_key};
 use crate::keyspace::sync::Table;
 use crate::limits::SOURCES_MAX;
-use crate::state::history::Author;
 use crate::state::topics::TopicKey;
-use crate::state::{Applied, ApplyError, Outcome, State, StateSnapshot};
+use crate::state::write::Author;
+use crate::state::{Applied, ApplyError, Outcome, State, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
 
 /// All sources, by name. Cheap to clone.

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::consumers::Wants;
-use super::testing::*;
-use super::*;
 use crate::command::{Delete, Event, Item, Operation, Put};
 use crate::feature::FeatureLevel;
 use crate::keyspace::topic_key;
 use crate::position::MessagePosition;
+use crate::state::consumers::Wants;
+use crate::state::testing::*;
+use crate::state::*;
 use crate::store::StoreSnapshot;
 use crate::topic::{TopicFilter, TopicName};
 
@@ -153,7 +153,7 @@ struct World {
 impl World {
     fn at(level: FeatureLevel) -> Self {
         let mut h = Harness::at(level);
-        h.state.tombstone_bounds = super::TombstoneBounds {
+        h.state.tombstone_bounds = crate::state::TombstoneBounds {
             age_us: 1_000_000,
             revisions: 3,
         };

@@ -8,11 +8,11 @@ mod sinks;
 
 use std::collections::BTreeMap;
 
-use super::testing::*;
-use super::{Change, Outcome};
 use crate::command::{ChangeSync, Condition, DocumentWrite, IncomingRev, Item, SyncChange};
 use crate::keyspace::sync::Document;
 use crate::limits::HISTORY_REVS;
+use crate::state::testing::*;
+use crate::state::{Change, Outcome};
 use crate::sync::{Content, DatabaseSettings, Rev, RevTree};
 
 const LAMP: &str = "home/kitchen/lamp";

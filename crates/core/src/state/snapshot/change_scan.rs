@@ -9,8 +9,8 @@
 //! A reader keeps its own position and one [`ChangeScan`]. If it has a watch, it calls [`ChangeScan::skip_unmatched`]
 //! before each read.
 
-use super::{MatchingChanges, StateSnapshot, Waiting};
 use crate::position::MessagePosition;
+use crate::state::{MatchingChanges, StateSnapshot, Waiting};
 use crate::store::StoreError;
 use crate::topic::TopicFilter;
 

@@ -1,5 +1,14 @@
 //! Queries on a snapshot of the state.
 
+mod by_topic;
+mod change_scan;
+mod image;
+#[cfg(test)]
+mod image_test;
+mod waiting;
+#[cfg(test)]
+mod waiting_test;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Deref};
@@ -8,12 +17,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::OrdMap;
 
-use super::consumers::BacklogIndex;
-use super::consumers::Groups;
-use super::consumers::Kept;
-use super::rows::RecentRows;
-use super::rows::RowSum;
-use super::waiting::damaged;
+pub use self::change_scan::{ByTopic, ChangeScan, Upcoming};
+pub use self::image::{ImageError, ImageSum, push_indexed};
+pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
+pub(super) use self::waiting::{PositionReader, change_of, damaged};
+use super::consumers::{BacklogIndex, Groups, Kept};
+use super::rows::{RecentRows, RowSum};
 use super::{Definitions, Digest, Session, State};
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::origin::origin_key;

@@ -1,14 +1,17 @@
 //! Stores jobs, the node that runs each, and their progress.
 
+mod sources;
+
 use bytes::Bytes;
 use imbl::OrdMap;
 
-use super::SyncRefusal;
+pub use self::sources::Sources;
+use super::sync::SyncRefusal;
+use super::{OpenError, Outcome, State, StateSnapshot};
 use crate::command::{ChangeJob, JobChange};
 use crate::keyspace::job::{Job, secret_key};
 use crate::keyspace::sync::{Row, Table};
 use crate::limits::JOBS_MAX;
-use crate::state::{OpenError, Outcome, State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::tally::Tally;
 use crate::topic::TopicName;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::testing::{Harness, START_US, delete, delete_filter, put, topic};
-use super::*;
 use crate::command::{ChangeHistory, Condition, Delete, EarlierValue, HistoryDefinition, Item, Operation, Put, Revert};
 use crate::keyspace::history::{History, Stamp, Version};
 use crate::keyspace::{KeyKind, Selection, TopicRecord};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
+use crate::state::testing::{Harness, START_US, delete, delete_filter, put, topic};
+use crate::state::*;
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 
@@ -20,7 +20,7 @@ fn filter(text: &str) -> TopicFilter {
     text.parse().unwrap()
 }
 
-pub(super) fn define(name: &str, topics: &str, skip: &[&str], keep_changes: u64) -> ChangeHistory {
+pub(in crate::state) fn define(name: &str, topics: &str, skip: &[&str], keep_changes: u64) -> ChangeHistory {
     let definition = HistoryDefinition {
         filter: filter(topics),
         skip: skip.iter().copied().map(filter).collect(),

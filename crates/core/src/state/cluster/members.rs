@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::rows::RowSum;
-use super::{Applied, ApplyError, OpenError, State};
 use crate::command::{MemberChange, MemberGoal, TokenHash};
 use crate::keyspace::KeyKind;
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_key, member_of_key, token_key};
 use crate::keyspace::origin::origin_key;
 use crate::limits::{JOIN_TOKENS_MAX, SESSION_CHUNK_MAX};
+use crate::state::rows::RowSum;
+use crate::state::{Applied, ApplyError, OpenError, State};
 use crate::store::{Direction, StoreSnapshot};
 
 /// Goals of nodes, and join tokens.
@@ -59,7 +59,7 @@ pub enum EnterRefusal {
 
 impl Members {
     /// Reads the rows when a state is opened.
-    pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+    pub(in crate::state) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
         let (lower, upper) = KeyKind::Member.range();
         let mut members = Self::default();
         for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
@@ -137,7 +137,11 @@ impl Members {
 }
 
 impl State {
-    pub(super) fn change_members(&mut self, change: &MemberChange, applied: &mut Applied) -> Result<(), ApplyError> {
+    pub(in crate::state) fn change_members(
+        &mut self,
+        change: &MemberChange,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
         let now_us = self.position.log_time_us;
         let expired: Vec<TokenHash> = self
             .definitions

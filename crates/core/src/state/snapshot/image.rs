@@ -6,7 +6,7 @@
 //! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt, Sync, Presence | yes | the digest includes them |
 //! | History, Partition | unless it is [left out](StateSnapshot::without_histories) | the digest includes it |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
-//! | Name | no | the new cluster [builds it](super::topics::names) while it serves |
+//! | Name | no | the new cluster [builds it](crate::state::topics::names) while it serves |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
 //! | Secret | no | a backup must not give access to other servers; the digest leaves it out |
 //! | Meta | no | the position is stored separately; the membership belongs to one cluster |
@@ -16,8 +16,6 @@
 
 use bytes::Bytes;
 
-use super::rows::RowSum;
-use super::{Digest, StateSnapshot};
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogRow};
 use crate::keyspace::catalog::DefinedView;
 use crate::keyspace::change::change_key;
@@ -29,11 +27,12 @@ use crate::keyspace::loss::{LOSS_PREFIX, Loss};
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::origin::{origin_key, origin_of_key};
-use crate::keyspace::presence;
 use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::security::SecurityRow;
 use crate::keyspace::tombstone::tombstone_age_key;
-use crate::keyspace::{FormatError, KeyKind, OriginRow, Tombstone, TopicRecord, history};
+use crate::keyspace::{FormatError, KeyKind, OriginRow, Tombstone, TopicRecord, history, presence};
+use crate::state::rows::RowSum;
+use crate::state::{Digest, StateSnapshot};
 use crate::store::{StoreError, WriteBatch};
 
 /// The part of an image to which the rows of a kind belong.

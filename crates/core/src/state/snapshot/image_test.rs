@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::testing::*;
-use super::*;
 use crate::command::{BatchId, Connect, Item, Operation, Put};
 use crate::keyspace::KeyKind;
+use crate::state::testing::*;
+use crate::state::*;
 
 /// A state with rows of every kind: topics, one that expires, tombstones, sessions, a group, a stored message.
 fn everything() -> Harness {
