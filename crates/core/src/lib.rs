@@ -25,6 +25,7 @@
 //! | [`feature`] | features that all members must support before any member uses them |
 //! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
 //! | [`small_map`] | an ordered map that is small while it has few entries |
+//! | [`counter`] | subtraction from counts, checked in tests and simulations |
 //! | [`rate`] | a rate limit with a burst, on the clock of its caller |
 //! | [`timestamp`] | timestamps as decimal numbers |
 //! | [`position`] | the place of a message in the order of all changes |
@@ -39,6 +40,7 @@ pub mod authorize;
 pub mod cause;
 pub mod command;
 pub mod control;
+pub mod counter;
 pub mod dead_letter;
 pub mod feature;
 pub mod gap;
