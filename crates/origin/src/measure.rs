@@ -107,13 +107,9 @@ impl CommandResult {
                 | Outcome::NumberReused
                 | Outcome::NumberOvertaken
                 | Outcome::TooManyKeys
-                | Outcome::TooManyDefaults
-                | Outcome::TooManyQuotas
-                | Outcome::TooManyKeeps
+                | Outcome::TooMany(_)
                 | Outcome::OverQuota(_)
                 | Outcome::HistoryRefused(_)
-                | Outcome::TooManyViews
-                | Outcome::TooManyPolicies
                 | Outcome::Retried { .. }
                 | Outcome::SyncRefused(_)
                 | Outcome::Fenced

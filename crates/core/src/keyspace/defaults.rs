@@ -6,32 +6,28 @@
 
 use bytes::Bytes;
 
-use super::topic::{stored_topic, topic_of_stored};
-use super::{FormatError, KeyKind};
+use super::topic::{key_of_root, topic_of_stored};
+use super::{DefinitionKind, DefinitionRow, FormatError, KeyKind};
 use crate::command::Defaults;
-use crate::topic::TopicName;
 
 const VERSION: u8 = 1;
 
-/// Key of the defaults of the subtree `topic`.
-#[must_use]
-pub fn defaults_key(topic: &TopicName) -> Bytes {
-    [&[KeyKind::Defaults as u8], &stored_topic(topic)[..]].concat().into()
-}
+impl DefinitionRow for Defaults {
+    const KIND: DefinitionKind = DefinitionKind::Defaults;
+    const PREFIX: &[u8] = &[KeyKind::Defaults as u8];
 
-/// The stored form.
-#[must_use]
-pub fn encode_defaults(defaults: Defaults) -> Bytes {
-    [&[VERSION], &defaults.to_bytes()[..]].concat().into()
-}
+    fn key(root: &str) -> Bytes {
+        key_of_root(KeyKind::Defaults, root)
+    }
 
-/// Decodes a row.
-///
-/// # Errors
-/// The row is malformed.
-pub fn parse_defaults(key: &[u8], value: &[u8]) -> Result<(TopicName, Defaults), FormatError> {
-    match (key.get(1..).and_then(topic_of_stored), <[u8; 5]>::try_from(value)) {
-        (Some(topic), Ok([VERSION, fields @ ..])) => Ok((topic, Defaults::from_bytes(fields))),
-        _ => Err(FormatError::new("row of defaults", "is malformed")),
+    fn encode(&self) -> Bytes {
+        [&[VERSION], &self.to_bytes()[..]].concat().into()
+    }
+
+    fn parse(key: &[u8], value: &Bytes) -> Result<(String, Self), FormatError> {
+        match (key.get(1..).and_then(topic_of_stored), <[u8; 5]>::try_from(&value[..])) {
+            (Some(root), Ok([VERSION, fields @ ..])) => Ok((root.as_str().to_owned(), Self::from_bytes(fields))),
+            _ => Err(FormatError::new("row of defaults", "is malformed")),
+        }
     }
 }

@@ -22,10 +22,12 @@
 //! | | ≥ 2 | in version 4: the [`Tally`] |
 //! | | | client identifier of the member that received the latest message, to the end, may be empty |
 
+use std::sync::Arc;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::KeyKind;
 use super::record::{FormatError, read_versioned};
+use super::{DefinitionKind, DefinitionRow, KeyKind};
 use crate::command::GroupPolicy;
 use crate::limits::{CLIENT_ID_BYTES_MAX, STORE_KEY_BYTES_MAX, TOPIC_BYTES_MAX};
 use crate::position::MessagePosition;
@@ -272,31 +274,25 @@ pub fn retry_key(text: &[u8], position: MessagePosition) -> Bytes {
     [&returned_key(text, position)[..], &[RETRY_SUFFIX]].concat().into()
 }
 
-/// Key of the policy for `scope`.
-#[must_use]
-pub fn policy_key(scope: &str) -> Bytes {
-    [&POLICY_PREFIX[..], scope.as_bytes()].concat().into()
-}
+/// The name of a policy is its scope. Groups share the policy that applies to them.
+impl DefinitionRow for Arc<GroupPolicy> {
+    const KIND: DefinitionKind = DefinitionKind::Policy;
+    const PREFIX: &[u8] = &POLICY_PREFIX;
 
-/// The stored form of a policy.
-#[must_use]
-pub fn encode_policy(policy: &GroupPolicy) -> Bytes {
-    let mut out = vec![VERSION];
-    policy.encode(&mut out);
-    out.into()
-}
+    fn encode(&self) -> Bytes {
+        let mut out = vec![VERSION];
+        GroupPolicy::encode(self, &mut out);
+        out.into()
+    }
 
-/// Decodes the row of a policy.
-///
-/// # Errors
-/// The row is malformed.
-pub fn parse_policy(key: &[u8], value: &Bytes) -> Result<(String, GroupPolicy), FormatError> {
-    let name = key
-        .strip_prefix(&POLICY_PREFIX)
-        .and_then(|name| str::from_utf8(name).ok());
-    let name = name.ok_or_else(|| malformed("has a malformed key"))?;
-    let policy = read_versioned(value, VERSION, "policy of a group", GroupPolicy::decode)?;
-    Ok((name.to_owned(), policy))
+    fn parse(key: &[u8], value: &Bytes) -> Result<(String, Self), FormatError> {
+        let name = key
+            .strip_prefix(&POLICY_PREFIX)
+            .and_then(|name| str::from_utf8(name).ok());
+        let name = name.ok_or_else(|| malformed("has a malformed key"))?;
+        let policy = read_versioned(value, VERSION, "policy of a group", GroupPolicy::decode)?;
+        Ok((name.to_owned(), Self::new(policy)))
+    }
 }
 
 /// Text and meaning of a key of kind 0x23.

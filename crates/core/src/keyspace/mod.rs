@@ -41,6 +41,7 @@ mod buffer;
 pub mod catalog;
 pub mod change;
 pub mod defaults;
+pub mod definition;
 pub mod expiry;
 pub mod group;
 pub mod history;
@@ -70,6 +71,7 @@ pub mod tombstone;
 pub mod topic;
 pub mod will;
 
+pub use definition::{DefinitionKind, DefinitionRow};
 pub use group::GroupRow;
 pub use kind::KeyKind;
 pub use message::{Audience, Message, MessageContent};

@@ -7,10 +7,9 @@
 use bytes::Bytes;
 
 use super::record::read_versioned;
-use super::topic::{key_of_kind, topic_of_stored};
-use super::{FormatError, KeyKind};
+use super::topic::{key_of_root, topic_of_stored};
+use super::{DefinitionKind, DefinitionRow, FormatError, KeyKind};
 use crate::command::Quota;
-use crate::topic::TopicName;
 use crate::wire::put_numbers;
 
 const VERSION: u8 = 1;
@@ -18,28 +17,27 @@ const VERSION: u8 = 1;
 /// A quota and its use.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct QuotaRow {
-    /// Its limits.
+    /// The limits.
     pub quota: Quota,
     /// Bytes of the topics, payloads and properties that are counted.
     pub bytes: u64,
     /// The number of values that are counted.
     pub topics: u64,
-    /// The number of writes that it has refused.
+    /// The number of writes that the quota has refused.
     pub refusals: u64,
     /// While the values from before the quota are being counted: the key of the next.
     pub uncounted: Option<Bytes>,
 }
 
-/// Key of the quota of the subtree `topic`.
-#[must_use]
-pub fn quota_key(topic: &TopicName) -> Bytes {
-    key_of_kind(KeyKind::Quota, topic)
-}
+impl DefinitionRow for QuotaRow {
+    const KIND: DefinitionKind = DefinitionKind::Quota;
+    const PREFIX: &[u8] = &[KeyKind::Quota as u8];
 
-impl QuotaRow {
-    /// The stored form.
-    #[must_use]
-    pub fn encode(&self) -> Bytes {
+    fn key(root: &str) -> Bytes {
+        key_of_root(KeyKind::Quota, root)
+    }
+
+    fn encode(&self) -> Bytes {
         let mut out = vec![VERSION];
         self.quota.encode(&mut out);
         put_numbers(&mut out, &[self.bytes, self.topics, self.refusals]);
@@ -47,11 +45,7 @@ impl QuotaRow {
         out.into()
     }
 
-    /// Decodes a row.
-    ///
-    /// # Errors
-    /// The row is malformed.
-    pub fn parse(key: &[u8], value: &Bytes) -> Result<(TopicName, Self), FormatError> {
+    fn parse(key: &[u8], value: &Bytes) -> Result<(String, Self), FormatError> {
         let topic = key.get(1..).and_then(topic_of_stored);
         let topic = topic.ok_or(FormatError::new("quota", "has a malformed key"))?;
         let row = read_versioned(value, VERSION, "quota", |reader| {
@@ -63,6 +57,6 @@ impl QuotaRow {
                 uncounted: Some(Bytes::copy_from_slice(&reader.rest())).filter(|key| !key.is_empty()),
             })
         })?;
-        Ok((topic, row))
+        Ok((topic.as_str().to_owned(), row))
     }
 }

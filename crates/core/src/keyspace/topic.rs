@@ -78,6 +78,11 @@ pub(super) fn key_of_kind(kind: KeyKind, topic: &TopicName) -> Bytes {
     })
 }
 
+/// The key of a definition for the subtree at `root`.
+pub(super) fn key_of_root(kind: KeyKind, root: &str) -> Bytes {
+    key_of_kind(kind, &TopicName::parse(root).expect("a root is a topic"))
+}
+
 /// The topic whose record has this key; `None` if it is not the key of a topic.
 pub fn topic_of_key(key: &Bytes) -> Option<TopicName> {
     match key.split_first() {

@@ -135,8 +135,8 @@ impl State {
         self.settle_groups()?;
         self.settle_sessions();
         self.settle_histories()?;
-        self.settle_quotas()?;
-        self.settle_keeps()?;
+        self.definitions
+            .write_rows(&mut self.layer, &mut self.position.session_digest)?;
         self.read_ahead.clear();
         applied.fates = std::mem::take(&mut self.scratch.fates);
         invariants::assert_entry(&before, &self.position, &applied);

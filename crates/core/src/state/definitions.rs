@@ -1,22 +1,24 @@
 //! The definitions of members, users, views, jobs and the like: a small part of the state, wholly in memory.
 //!
 //! A new kind of definition is a field of [`Definitions`] and a line in its `read`. The state, its snapshots and the
-//! replica then all have it. The module of the kind changes the field together with its rows.
+//! replica then all have it. A simple kind is a [`DefinitionTable`], with a line in `write_rows`. The module of any other
+//! kind changes the field together with its rows.
 
 use std::sync::Arc;
 
 use super::consumers::read_presence;
-use super::subtrees::{DefaultsByTopic, defaults, keeps, quotas};
+use super::topics::StoredRecord;
 use super::{
-    Databases, Histories, Jobs, Keeps, Members, OpenError, Quotas, Sinks, Sources, State, StateSnapshot, access, jobs,
-    views,
+    ApplyError, Databases, DefinitionTable, Histories, Jobs, Keeps, Members, OpenError, Sinks, Sources, State,
+    StateSnapshot, access, jobs, views,
 };
-use crate::command::Presence;
+use crate::command::{Defaults, Presence};
 use crate::keyspace::catalog::Catalog;
 use crate::keyspace::presence::PresenceRow;
+use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::sync::Table;
 use crate::security::Directory;
-use crate::store::StoreSnapshot;
+use crate::store::{Layered, StoreSnapshot};
 
 /// All definitions of a state. A clone allocates nothing, and later entries do not change it.
 ///
@@ -28,9 +30,9 @@ pub struct Definitions {
     /// Users, roles, tokens, issuers, and whether their rules apply. Each change replaces the [`Arc`].
     pub directory: Arc<Directory>,
     /// The defaults of subtrees, by the root of each.
-    pub defaults: DefaultsByTopic,
+    pub defaults: DefinitionTable<Defaults>,
     /// The quotas of subtrees, with their use.
-    pub quotas: Quotas,
+    pub quotas: DefinitionTable<QuotaRow>,
     /// The keep rules, with their counts.
     pub keeps: Keeps,
     /// The definitions of views. Each change replaces the [`Arc`].
@@ -55,9 +57,9 @@ impl Definitions {
         Ok(Self {
             members: Arc::new(Members::read(rows)?),
             directory: Arc::new(access::read_directory(rows)?),
-            defaults: defaults::read(rows)?,
-            quotas: quotas::read(rows)?,
-            keeps: keeps::read(rows)?,
+            defaults: DefinitionTable::read(rows)?,
+            quotas: DefinitionTable::read(rows)?,
+            keeps: Keeps::read(rows)?,
             catalog: views::read(rows)?,
             databases: Databases::read(rows)?,
             jobs: jobs::read_jobs(rows, Table::Job)?,
@@ -66,6 +68,17 @@ impl Definitions {
             histories: Histories::read(rows)?,
             presence: Arc::new(read_presence(rows)?),
         })
+    }
+
+    /// Writes the rows of the tables that the current entry has changed.
+    pub(super) fn write_rows(
+        &mut self,
+        layer: &mut Layered<StoredRecord>,
+        digest: &mut u128,
+    ) -> Result<(), ApplyError> {
+        self.defaults.write_rows(layer, digest)?;
+        self.quotas.write_rows(layer, digest)?;
+        self.keeps.table.write_rows(layer, digest)
     }
 }
 
@@ -99,7 +112,7 @@ impl StateSnapshot {
 
     /// The defaults that are set, by the root of their subtree.
     #[must_use]
-    pub const fn defaults(&self) -> &DefaultsByTopic {
+    pub const fn defaults(&self) -> &DefinitionTable<Defaults> {
         &self.definitions.defaults
     }
 

@@ -23,6 +23,7 @@
 //! | `transaction` | tests, and several reads and writes at one revision |
 //! | `receipt` | the stored outcomes of commands with an idempotency key |
 //! | `definitions` | members, users, views and the other definitions, as one value |
+//! | `definition_table` | the definitions of one simple kind, and their rows |
 //! | `keeps` | rules that turn messages into values |
 //! | `quotas` | bounds on the values of a subtree |
 //! | `shedding` | drops messages that stay unacknowledged |
@@ -113,6 +114,7 @@ mod apply;
 mod checkpoint;
 mod cluster;
 mod consumers;
+mod definition_table;
 mod definitions;
 mod founding;
 mod history;
@@ -148,6 +150,7 @@ pub use self::cluster::{Admission, EnterRefusal, Members};
 pub use self::consumers::{
     BacklogSize, Displaced, Dropped, Fates, Group, Holding, Receiver, Retention, Sinks, Unacknowledged,
 };
+pub use self::definition_table::DefinitionTable;
 pub use self::definitions::Definitions;
 pub use self::founding::{founding_id, founding_position};
 pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, force_partitions};
@@ -161,7 +164,7 @@ pub use self::snapshot::{
     ByTopic, ChangeRow, ChangeScan, ImageError, ImageSum, MatchingChanges, StateSnapshot, Upcoming, Waiting,
     WaitingRow, push_indexed,
 };
-pub use self::subtrees::{DefaultsByTopic, Keeps, Quotas};
+pub use self::subtrees::Keeps;
 pub use self::sync::{Databases, SyncRefusal};
 pub use self::topics::{CacheLoad, LargeValues, Lookups, Search, TombstoneBounds};
 pub use self::write::{PatchError, Reverted, StepResult, Transacted};

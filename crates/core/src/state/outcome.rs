@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::{HistoryRefusal, PatchError, Reverted, SecurityRefusal, SyncRefusal, Transacted};
 use crate::command::{BatchId, Event};
 use crate::feature::{FeatureLevel, HAS_VERDICTS};
-use crate::keyspace::TopicRecord;
+use crate::keyspace::{DefinitionKind, TopicRecord};
 use crate::metadata::Metadata;
 use crate::topic::TopicName;
 
@@ -101,23 +101,15 @@ pub enum Outcome {
         /// Revision of the change: it applies to later writes.
         revision: u64,
     },
-    /// No further subtree can have defaults.
-    TooManyDefaults,
+    /// The cluster has no room for a further definition of this kind.
+    TooMany(DefinitionKind),
     /// The first messages of an [`Import`](crate::command::Import) have taken effect.
     Imported {
         /// Their number.
         count: usize,
     },
-    /// No further keep rule can be set.
-    TooManyKeeps,
-    /// The most subtrees that may have a quota have one.
-    TooManyQuotas,
     /// The write would exceed a quota. Nothing has changed.
     OverQuota(Box<OverQuota>),
-    /// No further view, or none with a function, can be defined.
-    TooManyViews,
-    /// No further group can have a policy.
-    TooManyPolicies,
     /// Dead letters were sent again.
     Retried {
         /// Number of topics of the command that are done. Its node proposes the others again.

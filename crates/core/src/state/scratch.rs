@@ -3,7 +3,7 @@
 //! They decide outcomes, but are in no checkpoint. A value that outlived its entry would therefore make a restarted
 //! node differ from the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
@@ -30,10 +30,6 @@ pub(super) struct EntryScratch {
     pub(super) author: Author,
     /// The previous rows of the sessions that it has changed, by client identifier.
     pub(super) touched_sessions: BTreeMap<Bytes, Option<Bytes>>,
-    /// The roots of the quotas whose rows it may have changed.
-    pub(super) touched_quotas: BTreeSet<String>,
-    /// The names of the keep rules whose rows it may have changed.
-    pub(super) touched_keeps: BTreeSet<String>,
     /// Its changes that are not in a journal yet, by the index of their history.
     pub(super) unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
 }

@@ -6,8 +6,8 @@ use bytes::Bytes;
 
 use super::{OpenError, Outcome, State};
 use crate::command::{ChangeView, ViewChange};
-use crate::keyspace::KeyKind;
 use crate::keyspace::catalog::{Catalog, DefinedView, StoredDefinition, catalog_key};
+use crate::keyspace::{DefinitionKind, KeyKind};
 use crate::limits::{FUNCTION_VIEWS_MAX, VIEWS_MAX};
 use crate::store::{Direction, StoreSnapshot};
 
@@ -48,7 +48,7 @@ impl State {
         catalog.extend(new.clone().map(|view| (name, view)));
         let has_function = |view: &&DefinedView| view.definitions().any(|definition| definition.has_function);
         if catalog.len() > VIEWS_MAX || catalog.values().filter(has_function).count() > FUNCTION_VIEWS_MAX {
-            return Outcome::TooManyViews;
+            return Outcome::TooMany(DefinitionKind::View);
         }
         self.definitions.catalog = Arc::new(catalog);
         self.replace_row(

@@ -114,14 +114,10 @@ impl From<ProposeResult> for Verdict {
             | Outcome::TooCostly
             | Outcome::Deferred
             | Outcome::DefaultsChanged { .. }
-            | Outcome::TooManyDefaults
-            | Outcome::TooManyQuotas
-            | Outcome::TooManyKeeps
+            | Outcome::TooMany(_)
             | Outcome::Imported { .. }
             | Outcome::HistoryRefused(_)
             | Outcome::Reverted(_)
-            | Outcome::TooManyViews
-            | Outcome::TooManyPolicies
             | Outcome::Retried { .. }
             | Outcome::Synced
             | Outcome::Revised { .. }

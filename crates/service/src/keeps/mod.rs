@@ -13,7 +13,8 @@ use std::time::Duration;
 use banyan_alarms::AlarmKind;
 use banyan_api::keep::{Keep, KeepSettings};
 use banyan_core::command::{Attributed, Event, Operation, Put};
-use banyan_core::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept};
+use banyan_core::keep::{KeepRules, KeptAs, TopicTemplate, Unkept};
+use banyan_core::keyspace::keep::KeepRow;
 use banyan_core::security::{Placeholder, meet};
 use banyan_core::topic::TopicFilter;
 use banyan_runtime::metrics::Families;
@@ -53,7 +54,7 @@ pub(crate) fn attributed(operation: Operation, rules: &KeepRules, access: &Acces
 
 /// A rule as the API shows it.
 #[must_use]
-pub fn describe(name: &str, rule: &KeepRule, counts: &KeepCounts) -> Keep {
+pub fn describe(name: &str, KeepRow { rule, counts }: &KeepRow) -> Keep {
     let causes = Unkept::ALL
         .into_iter()
         .zip(counts.unkept)
@@ -107,19 +108,19 @@ impl Keeps {
         let mut seen: BTreeMap<String, (u64, Option<Instant>)> = BTreeMap::new();
         loop {
             tokio::time::sleep(INTERVAL).await;
-            let counts = replica
+            let table = replica
                 .keep_rules()
-                .map(|_| replica.definitions().keeps.counts)
+                .map(|_| replica.definitions().keeps.table)
                 .unwrap_or_default();
             let former = std::mem::take(&mut seen);
-            for (name, counts) in counts {
+            for (name, KeepRow { counts, .. }) in table.iter() {
                 let failures = counts.unkept.iter().sum::<u64>() - counts.unkept[Unkept::Empty as usize];
-                let rose_at = match former.get(&name) {
+                let rose_at = match former.get(name) {
                     Some((count, _)) if failures > *count => Some(Instant::now()),
                     Some((count, rose_at)) if failures == *count => *rose_at,
                     _ => None,
                 };
-                seen.insert(name, (failures, rose_at));
+                seen.insert(name.clone(), (failures, rose_at));
             }
             let is_recent = |at: Instant| replica.is_leader() && at.elapsed() < ALARM_TIME;
             let failing = seen.iter().filter(|(_, (_, rose_at))| rose_at.is_some_and(is_recent));
@@ -132,7 +133,7 @@ impl Keeps {
 
     /// Adds the samples of the rules, which are the same on all nodes.
     pub(crate) fn gather(&self, families: &mut Families) {
-        for (name, counts) in &self.layers.replica.definitions().keeps.counts {
+        for (name, KeepRow { counts, .. }) in self.layers.replica.definitions().keeps.table.iter() {
             let kept = counter("banyan_keep_kept", counts.kept, "Messages that a rule has kept.");
             let unkept = Unkept::ALL.into_iter().zip(counts.unkept).map(|(cause, count)| {
                 counter(

@@ -14,14 +14,16 @@
 //! Rows come in key order and from the snapshot. Between checkpoints the current origins are only in memory, and their rows
 //! in the store are outdated.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
+use crate::command::{Defaults, GroupPolicy};
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogRow};
 use crate::keyspace::catalog::DefinedView;
 use crate::keyspace::change::change_key;
-use crate::keyspace::defaults::parse_defaults;
 use crate::keyspace::expiry::expiry_key;
-use crate::keyspace::group::{POLICY_PREFIX, parse_policy};
+use crate::keyspace::group::POLICY_PREFIX;
 use crate::keyspace::keep::KeepRow;
 use crate::keyspace::loss::{LOSS_PREFIX, Loss};
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_of_key};
@@ -30,7 +32,7 @@ use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::security::SecurityRow;
 use crate::keyspace::tombstone::tombstone_age_key;
-use crate::keyspace::{FormatError, KeyKind, OriginRow, Tombstone, TopicRecord, history, presence};
+use crate::keyspace::{DefinitionRow, FormatError, KeyKind, OriginRow, Tombstone, TopicRecord, history, presence};
 use crate::state::rows::RowSum;
 use crate::state::{Digest, StateSnapshot};
 use crate::store::{StoreError, WriteBatch};
@@ -326,11 +328,11 @@ fn validate(key: &Bytes, value: &Bytes) -> Result<(), ImageError> {
         Some(KeyKind::History | KeyKind::Partition) => history::validate(key, value)?,
         Some(KeyKind::Keep) => drop(KeepRow::parse(key, value)?),
         Some(KeyKind::Quota) => drop(QuotaRow::parse(key, value)?),
-        Some(KeyKind::Defaults) => drop(parse_defaults(key, value)?),
+        Some(KeyKind::Defaults) => drop(Defaults::parse(key, value)?),
         Some(KeyKind::Catalog) => drop(DefinedView::parse(key, value)?),
         Some(KeyKind::Group) if key.starts_with(&BACKLOG_PREFIX) => drop(BacklogRow::parse(key, value)?),
         Some(KeyKind::Group) if key.starts_with(&LOSS_PREFIX) => drop(Loss::parse(key, value)?),
-        Some(KeyKind::Group) if key.starts_with(&POLICY_PREFIX) => drop(parse_policy(key, value)?),
+        Some(KeyKind::Group) if key.starts_with(&POLICY_PREFIX) => drop(Arc::<GroupPolicy>::parse(key, value)?),
         Some(_) => {}
     }
     Ok(())

@@ -2,6 +2,9 @@
 
 use super::*;
 use crate::command::{ChangeView, ViewChange};
+use crate::keyspace::DefinitionKind;
+
+const TOO_MANY: Outcome = Outcome::TooMany(DefinitionKind::View);
 
 fn change(harness: &mut Harness, name: &str, change: ViewChange) -> Outcome {
     harness
@@ -59,12 +62,9 @@ fn only_the_latest_working_replacement_becomes_active() {
 fn views_and_functions_are_limited() {
     let mut harness = Harness::new();
     for (text, accepted) in [("function", 16), ("paths", 48)] {
-        let refused = (0..100)
-            .position(|number| change(&mut harness, &format!("{text}{number}"), define(text)) == Outcome::TooManyViews);
+        let refused =
+            (0..100).position(|number| change(&mut harness, &format!("{text}{number}"), define(text)) == TOO_MANY);
         assert_eq!(refused, Some(accepted));
     }
-    assert_eq!(
-        change(&mut harness, "paths0", define("function")),
-        Outcome::TooManyViews
-    );
+    assert_eq!(change(&mut harness, "paths0", define("function")), TOO_MANY);
 }

@@ -6,44 +6,46 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use imbl::OrdMap;
 
 use super::quotas::Planned;
 use crate::command::{Condition, Event, Operation, Put, SetKeep};
 use crate::json::Json;
 use crate::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept};
-use crate::keyspace::KeyKind;
-use crate::keyspace::keep::{KeepRow, encode_keep, keep_key};
-use crate::limits::{KEEPS_MAX, MERGED_BYTES_MAX};
+use crate::keyspace::keep::KeepRow;
+use crate::limits::MERGED_BYTES_MAX;
 use crate::security::Subject;
 use crate::state::rows::ROW_WORK;
 use crate::state::topics::{Current, TopicKey};
-use crate::state::{Applied, ApplyError, OpenError, Outcome, State};
-use crate::store::{Direction, StoreSnapshot};
+use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome, State};
+use crate::store::StoreSnapshot;
 use crate::topic::TopicName;
 
 /// The keep rules. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Keeps {
-    /// Each change replaces the [`Arc`].
+    /// The rules with their counts.
+    pub table: DefinitionTable<KeepRow>,
+    /// The rules of the table alone, for matching. Each change of a rule replaces the [`Arc`].
     pub rules: Arc<KeepRules>,
-    /// Of each rule, by its name.
-    pub counts: OrdMap<String, KeepCounts>,
 }
 
 /// The result of a rule for one message.
 type Kept<T = ()> = Result<T, Unkept>;
 
-/// Reads the rows when a state is opened.
-pub(in crate::state) fn read(snapshot: &dyn StoreSnapshot) -> Result<Keeps, OpenError> {
-    let ((lower, upper), mut keeps) = (KeyKind::Keep.range(), Keeps::default());
-    for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
-        let (key, value) = row?;
-        let KeepRow { name, rule, counts } = KeepRow::parse(&key, &value)?;
-        Arc::make_mut(&mut keeps.rules).0.insert(name.clone(), rule);
-        keeps.counts.insert(name, counts);
+impl Keeps {
+    /// Reads the rows when a state is opened.
+    pub(in crate::state) fn read(rows: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        let table = DefinitionTable::read(rows)?;
+        let rules = rules_of(&table);
+        Ok(Self { table, rules })
     }
-    Ok(keeps)
+}
+
+fn rules_of(table: &DefinitionTable<KeepRow>) -> Arc<KeepRules> {
+    let rules = table
+        .iter()
+        .map(|(name, row)| (name.clone(), KeepRule::clone(&row.rule)));
+    Arc::new(KeepRules(rules.collect()))
 }
 
 /// The write or event that `rule` makes of `message`.
@@ -68,22 +70,20 @@ fn kept_form(rule: &KeepRule, mut message: Event, timestamp_us: Option<u64>) -> 
 
 impl State {
     pub(in crate::state) fn set_keep(&mut self, SetKeep { name, rule }: SetKeep) -> Outcome {
-        let Keeps { rules, counts } = &mut self.definitions.keeps;
-        let created = !rules.0.contains_key(&name);
-        match rule {
-            None if created => return Outcome::NotFound,
-            None => drop((Arc::make_mut(rules).0.remove(&name), counts.remove(&name))),
-            Some(_) if created && rules.0.len() >= KEEPS_MAX => return Outcome::TooManyKeeps,
-            Some(rule) if rules.0.get(&name) == Some(&rule) => {
-                let revision = self.position.revision;
-                return Outcome::Unchanged { revision };
-            }
-            Some(rule) => {
-                Arc::make_mut(rules).0.insert(name.clone(), rule);
-                counts.insert(name.clone(), KeepCounts::default());
-            }
+        let Keeps { table, rules } = &mut self.definitions.keeps;
+        if rule.is_some() && rule.as_ref() == rules.0.get(&name) {
+            let revision = self.position.revision;
+            return Outcome::Unchanged { revision };
         }
-        self.scratch.touched_keeps.insert(name);
+        let row = rule.map(|rule| KeepRow {
+            rule: Arc::new(rule),
+            counts: KeepCounts::default(),
+        });
+        let created = match table.set(&name, row) {
+            Ok(former) => former.is_none(),
+            Err(refusal) => return refusal,
+        };
+        *rules = rules_of(table);
         let revision = self.next_revision();
         Outcome::Applied { revision, created }
     }
@@ -236,7 +236,7 @@ impl State {
     }
 
     fn count_kept(&mut self, name: &str, kept: Kept, topic: &TopicName) {
-        let Some(counts) = self.definitions.keeps.counts.get_mut(name) else {
+        let Some(KeepRow { counts, .. }) = self.definitions.keeps.table.get_mut(name) else {
             return;
         };
         match kept {
@@ -246,26 +246,6 @@ impl State {
         if kept.is_err_and(|cause| cause != Unkept::Empty) {
             counts.last_unkept = Some(topic.detach());
         }
-        if !self.scratch.touched_keeps.contains(name) {
-            self.scratch.touched_keeps.insert(name.to_owned());
-        }
-    }
-
-    /// Writes the rows of the rules that this entry has changed or counted for.
-    pub(in crate::state) fn settle_keeps(&mut self) -> Result<(), ApplyError> {
-        while let Some(name) = self.scratch.touched_keeps.pop_first() {
-            let (key, Keeps { rules, counts }) = (keep_key(&name), &self.definitions.keeps);
-            let new = rules
-                .0
-                .get(&name)
-                .zip(counts.get(&name))
-                .map(|(rule, counts)| encode_keep(rule, counts));
-            let old = self.layer.get(&key)?;
-            if old != new {
-                self.replace_row(key, old, new);
-            }
-        }
-        Ok(())
     }
 }
 

@@ -6,25 +6,21 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
 use bytes::Bytes;
-use imbl::OrdMap;
 
 use super::defaults::roots_of;
 use crate::command::{Condition, Operation, SetQuota};
-use crate::keyspace::quota::{QuotaRow, quota_key};
+use crate::counter;
+use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::topic::subtree_range;
-use crate::keyspace::{KeyKind, RecordHead, TopicRecord};
-use crate::limits::QUOTAS_MAX;
+use crate::keyspace::{RecordHead, TopicRecord};
 use crate::metadata::Metadata;
 use crate::state::rows::SMALL_WORK;
 use crate::state::topics::{Current, TopicKey};
-use crate::state::{Applied, ApplyError, OpenError, Outcome, OverQuota, State};
+use crate::state::{Applied, ApplyError, Outcome, OverQuota, State};
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::TopicName;
 
-/// By the root of the subtree. Cheap to clone.
-pub type Quotas = OrdMap<String, QuotaRow>;
-
-/// What a command may do to a topic.
+/// A change that a command may make to a topic.
 pub(in crate::state) struct Planned<'a> {
     topic: &'a TopicName,
     /// The size of the metadata and the payload; `None` for a deletion.
@@ -71,18 +67,6 @@ impl<'a> Planned<'a> {
     }
 }
 
-/// Reads the rows when a state is opened.
-pub(in crate::state) fn read(snapshot: &dyn StoreSnapshot) -> Result<Quotas, OpenError> {
-    let (lower, upper) = KeyKind::Quota.range();
-    let rows = snapshot.range(&lower, Some(&upper), Direction::Ascending);
-    rows.map(|row| {
-        let (key, value) = row?;
-        let (topic, row) = QuotaRow::parse(&key, &value)?;
-        Ok((topic.as_str().to_owned(), row))
-    })
-    .collect()
-}
-
 /// The bytes and the topics that are added when the content of `topic` changes from `old` to `new`.
 fn growth(topic: &TopicName, old: Option<u64>, new: Option<u64>) -> [i64; 2] {
     let bytes = |content: Option<u64>| content.map_or(0, |bytes| (topic.len() as u64 + bytes).cast_signed());
@@ -104,20 +88,21 @@ impl Current {
 impl State {
     pub(in crate::state) fn set_quota(&mut self, SetQuota { topic, quota }: SetQuota) -> Result<Outcome, ApplyError> {
         let (root, quotas) = (topic.as_str(), &mut self.definitions.quotas);
-        let created = !quotas.contains_key(root);
-        match (quota, created) {
-            (None, true) => return Ok(Outcome::NotFound),
-            (None, false) => drop(quotas.remove(root)),
-            (Some(_), true) if quotas.len() >= QUOTAS_MAX => return Ok(Outcome::TooManyQuotas),
-            (Some(quota), _) => {
-                let new = || QuotaRow {
-                    uncounted: Some(subtree_range(&topic).0),
-                    ..QuotaRow::default()
-                };
-                quotas.entry(root.to_owned()).or_insert_with(new).quota = quota;
-            }
-        }
-        self.touch_quota(root);
+        let row = quota.map(|quota| match quotas.get(root) {
+            Some(former) => QuotaRow {
+                quota,
+                ..former.clone()
+            },
+            None => QuotaRow {
+                quota,
+                uncounted: Some(subtree_range(&topic).0),
+                ..QuotaRow::default()
+            },
+        });
+        let created = match quotas.set(root, row) {
+            Ok(former) => former.is_none(),
+            Err(refusal) => return Ok(refusal),
+        };
         self.count_for_quota(&topic)?;
         let revision = self.next_revision();
         Ok(quota.map_or(Outcome::Deleted { revision }, |_| Outcome::Applied {
@@ -152,26 +137,26 @@ impl State {
     }
 
     fn count_for_quota(&mut self, root: &TopicName) -> Result<(), ApplyError> {
-        let Some(mut row) = self.definitions.quotas.get(root.as_str()).cloned() else {
+        let row = self.definitions.quotas.get(root.as_str());
+        let Some(lower) = row.and_then(|row| row.uncounted.clone()) else {
             return Ok(());
         };
-        let Some(lower) = row.uncounted.take() else {
-            return Ok(());
-        };
+        let (mut bytes, mut topics, mut uncounted) = (0, 0, None);
         let (snapshot, (_, upper)) = (self.layer.sorted_snapshot(), subtree_range(root));
         for stored in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = stored?;
             if self.is_item_full() {
-                row.uncounted = Some(Bytes::copy_from_slice(&key));
+                uncounted = Some(Bytes::copy_from_slice(&key));
                 break;
             }
             self.scratch.work.add(SMALL_WORK + key.len() + value.len());
             // A key is its topic after the byte of its kind.
-            row.bytes += key.len() as u64 - 1 + TopicRecord::parse(value)?.head().content_bytes();
-            row.topics += 1;
+            bytes += key.len() as u64 - 1 + TopicRecord::parse(value)?.head().content_bytes();
+            topics += 1;
         }
-        self.definitions.quotas.insert(root.as_str().to_owned(), row);
-        self.touch_quota(root.as_str());
+        if let Some(row) = self.definitions.quotas.get_mut(root.as_str()) {
+            (row.bytes, row.topics, row.uncounted) = (row.bytes + bytes, row.topics + topics, uncounted);
+        }
         Ok(())
     }
 
@@ -192,9 +177,8 @@ impl State {
             if self.definitions.quotas.get(root).is_some_and(is_counted)
                 && let Some(row) = self.definitions.quotas.get_mut(root)
             {
-                row.bytes = row.bytes.saturating_add_signed(bytes);
-                row.topics = row.topics.saturating_add_signed(topics);
-                self.touch_quota(root);
+                row.bytes = counter::add_signed(row.bytes, bytes);
+                row.topics = counter::add_signed(row.topics, topics);
             }
         }
     }
@@ -265,28 +249,6 @@ impl State {
         if let Some(row) = self.definitions.quotas.get_mut(&over.root) {
             row.refusals += 1;
         }
-        self.touch_quota(&over.root);
         Ok(Some(Outcome::OverQuota(Box::new(over))))
-    }
-
-    fn touch_quota(&mut self, root: &str) {
-        if !self.scratch.touched_quotas.contains(root) {
-            self.scratch.touched_quotas.insert(root.to_owned());
-        }
-    }
-
-    /// Writes the rows of the quotas that this entry has changed.
-    pub(in crate::state) fn settle_quotas(&mut self) -> Result<(), ApplyError> {
-        while let Some(root) = self.scratch.touched_quotas.pop_first() {
-            let key = quota_key(&TopicName::parse(&root).expect("a root is a topic"));
-            let (old, new) = (
-                self.layer.get(&key)?,
-                self.definitions.quotas.get(&root).map(QuotaRow::encode),
-            );
-            if old != new {
-                self.replace_row(key, old, new);
-            }
-        }
-        Ok(())
     }
 }

@@ -1,8 +1,9 @@
 //! Invariants of every state between two entries.
 
 use super::*;
+use crate::keyspace::DefinitionRow;
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogRow};
-use crate::keyspace::group::{POLICY_PREFIX, Retry, parse_policy};
+use crate::keyspace::group::{POLICY_PREFIX, Retry};
 use crate::keyspace::name::NameList;
 use crate::keyspace::security::SecurityRow;
 
@@ -56,7 +57,7 @@ fn tombstone_ages(state: &mut State) -> Vec<(MessagePosition, Bytes)> {
 
 /// Each quota has counted exactly the values before the first that it has not.
 fn verify_quotas(snapshot: &StateSnapshot) {
-    for (root, row) in &snapshot.definitions().quotas {
+    for (root, row) in snapshot.definitions().quotas.iter() {
         let (lower, upper) = crate::keyspace::topic::subtree_range(&crate::topic::TopicName::parse(root).unwrap());
         let upper = row.uncounted.as_ref().unwrap_or(&upper);
         let sizes = Vec::from_iter(
@@ -276,7 +277,9 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             // Checked by `verify_backlogs`.
             KeyKind::Group
                 if key.starts_with(&BACKLOG_PREFIX) || key.starts_with(&crate::keyspace::loss::LOSS_PREFIX) => {}
-            KeyKind::Group if key.starts_with(&POLICY_PREFIX) => drop(parse_policy(key, value).unwrap()),
+            KeyKind::Group if key.starts_with(&POLICY_PREFIX) => {
+                drop(Arc::<crate::command::GroupPolicy>::parse(key, value).unwrap())
+            }
             KeyKind::Group => match group_of_key(key).unwrap().1 {
                 GroupKey::Group => drop(GroupRow::parse(value).unwrap()),
                 GroupKey::Returned(_) => assert!(value.is_empty()),
@@ -296,7 +299,7 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             KeyKind::History | KeyKind::Partition => crate::keyspace::history::validate(key, value).unwrap(),
             KeyKind::Keep => drop(crate::keyspace::keep::KeepRow::parse(key, value).unwrap()),
             KeyKind::Quota => drop(crate::keyspace::quota::QuotaRow::parse(key, value).unwrap()),
-            KeyKind::Defaults => drop(crate::keyspace::defaults::parse_defaults(key, value).unwrap()),
+            KeyKind::Defaults => drop(crate::command::Defaults::parse(key, value).unwrap()),
             // Checked by the tests of receipts and documents.
             KeyKind::Receipt | KeyKind::Sync | KeyKind::Secret => {}
             KeyKind::Security => drop(SecurityRow::parse(key, value).unwrap()),

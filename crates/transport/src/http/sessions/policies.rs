@@ -9,7 +9,7 @@ use banyan_core::command::{ChangeGroup, GroupPolicy, PolicyScope};
 use banyan_core::control::parse_cursor;
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::feature::{HAS_GROUP_POLICIES, Need};
-use banyan_core::limits::{GROUP_POLICIES_MAX, TOPIC_LEVELS_MAX};
+use banyan_core::limits::TOPIC_LEVELS_MAX;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_core::tenant::Qualified;
@@ -106,9 +106,6 @@ async fn set(http: &Caller, scope: String, policy: Option<GroupPolicy>) -> Resul
             ProblemKind::GroupNotFound,
             "No policy has this name, tenant and filter. GET /v1/groups lists them.",
         )),
-        Outcome::TooManyPolicies => Err(Failure::body(format!(
-            "{GROUP_POLICIES_MAX} groups have a policy already; delete one."
-        ))),
         other => Err(Failure::of_outcome(&other)),
     }
 }

@@ -145,9 +145,8 @@ fn mistake_in(http: &Caller, KeepRule { filter, skip, to, .. }: &KeepRule) -> Op
 }
 
 fn described(snapshot: &StateSnapshot) -> impl Iterator<Item = Keep> {
-    let keeps = &snapshot.definitions().keeps;
-    let rules = keeps.rules.0.iter().zip(keeps.counts.values());
-    rules.map(|((name, rule), counts)| describe(name, rule, counts))
+    let rows = snapshot.definitions().keeps.table.iter();
+    rows.map(|(name, row)| describe(name, row))
 }
 
 fn not_found() -> Failure {

@@ -5,12 +5,10 @@ use axum::body::Body;
 use axum::http::header::ETAG;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
-use banyan_api::problem::ProblemKind;
 use banyan_api::view::{ViewDefined, ViewList, ViewState};
 use banyan_api::write::DeleteAnswer;
 use banyan_core::command::{ChangeView, ViewChange};
 use banyan_core::feature::{HAS_DATABASE_VIEWS, INDEXES_ROOTS, Need};
-use banyan_core::limits::{FUNCTION_VIEWS_MAX, VIEWS_MAX};
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
 use banyan_index::{Definition, InvalidDefinition};
@@ -131,12 +129,6 @@ async fn change(http: &Caller, name: &str, headers: &HeaderMap, change: ViewChan
 fn not_changed(http: &Caller, outcome: &Outcome) -> Failure {
     match outcome {
         Outcome::NotFound => Failure::of_view(&http.access, ViewError::NotFound),
-        Outcome::TooManyViews => Failure::new(
-            ProblemKind::TooManyViews,
-            format!(
-                "A cluster has at most {VIEWS_MAX} views, {FUNCTION_VIEWS_MAX} of them with a function. Delete one."
-            ),
-        ),
         Outcome::ConditionFailed { current } => Failure::condition_failed("view", *current),
         other => Failure::of_outcome(other),
     }

@@ -3,9 +3,8 @@
 mod conversions;
 
 use banyan_api::problem::{Problem, ProblemKind};
-use banyan_core::limits::{
-    DEFAULTS_MAX, KEEPS_MAX, QUOTAS_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX,
-};
+use banyan_core::keyspace::DefinitionKind;
+use banyan_core::limits::{FUNCTION_VIEWS_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
 use banyan_core::state::{HistoryRefusal, Outcome, PatchError, SyncRefusal};
 use banyan_security::{Access, LoginError, Refused};
 use banyan_service::ProposeError;
@@ -123,18 +122,7 @@ impl Failure {
                 "Too many idempotency keys were used in the last ten minutes. Nothing was written; try again later.",
             ),
             Outcome::OverQuota(ref over) => Self::new(ProblemKind::QuotaExceeded, sentence(over)),
-            Outcome::TooManyKeeps => Self::new(
-                ProblemKind::UnsafeChange,
-                format!("A cluster can have {KEEPS_MAX} keep rules. Delete one, or use wildcards and placeholders."),
-            ),
-            Outcome::TooManyQuotas => Self::new(
-                ProblemKind::UnsafeChange,
-                format!("At most {QUOTAS_MAX} subtrees can have a quota. Delete one."),
-            ),
-            Outcome::TooManyDefaults => Self::new(
-                ProblemKind::UnsafeChange,
-                format!("At most {DEFAULTS_MAX} subtrees can have defaults. Set them for an enclosing subtree."),
-            ),
+            Outcome::TooMany(kind) => too_many(kind),
             Outcome::SyncRefused(refusal) => {
                 let kind = match refusal {
                     SyncRefusal::NoDatabase | SyncRefusal::Skipped => ProblemKind::DatabaseNotFound,
@@ -154,6 +142,26 @@ impl Failure {
             }
             _ => Self::new(ProblemKind::Internal, "The write returned an unexpected outcome."),
         }
+    }
+}
+
+/// The cluster has no room for a further definition of `kind`.
+fn too_many(kind: DefinitionKind) -> Failure {
+    let max = kind.count_max();
+    let unsafe_change = |detail: String| Failure::new(ProblemKind::UnsafeChange, detail);
+    match kind {
+        DefinitionKind::Defaults => unsafe_change(format!(
+            "At most {max} subtrees can have defaults. Set them for an enclosing subtree."
+        )),
+        DefinitionKind::Quota => unsafe_change(format!("At most {max} subtrees can have a quota. Delete one.")),
+        DefinitionKind::Keep => unsafe_change(format!(
+            "A cluster can have {max} keep rules. Delete one, or use wildcards and placeholders."
+        )),
+        DefinitionKind::Policy => Failure::body(format!("{max} groups have a policy already; delete one.")),
+        DefinitionKind::View => Failure::new(
+            ProblemKind::TooManyViews,
+            format!("A cluster has at most {max} views, {FUNCTION_VIEWS_MAX} of them with a function. Delete one."),
+        ),
     }
 }
 

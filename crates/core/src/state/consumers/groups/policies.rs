@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use imbl::OrdMap;
-
 use crate::command::{GroupPolicy, PolicyScope};
 use crate::security::is_covered;
+use crate::state::DefinitionTable;
 use crate::topic::{SharedFilter, TopicFilter};
 
 /// Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Policies(pub(super) OrdMap<String, Arc<GroupPolicy>>);
+pub(super) struct Policies(pub(super) DefinitionTable<Arc<GroupPolicy>>);
 
 type Entry<'a> = (PolicyScope<'a>, &'a Arc<GroupPolicy>);
 
@@ -52,12 +51,10 @@ mod tests {
     #[test]
     fn the_narrowest_scope_applies() {
         let scopes = ["g", "g/#", "g/a/#", "g/a/+/x", "g-2", "g0/a/#", "h/a/#"];
-        let policies = Policies(
-            scopes
-                .iter()
-                .map(|scope| (scope.to_string(), Arc::<GroupPolicy>::default()))
-                .collect(),
-        );
+        let mut policies = Policies::default();
+        for scope in scopes {
+            policies.0.set(scope, Some(Arc::default())).unwrap();
+        }
         for (group, expected) in [
             ("g/a/b/x", Some("g/a/+/x")),
             ("g/a/+/x", Some("g/a/+/x")),

@@ -3,12 +3,9 @@
 use std::sync::Arc;
 
 use crate::command::{ChangeGroup, GroupPolicy, PolicyScope};
-use crate::keyspace::backlog::BACKLOG_PREFIX;
-use crate::keyspace::group::{POLICY_PREFIX, encode_policy, parse_policy, policy_key};
-use crate::limits::GROUP_POLICIES_MAX;
 use crate::state::rows::ROW_WORK;
-use crate::state::{Applied, ApplyError, OpenError, Outcome, State, StateSnapshot};
-use crate::store::{Direction, StoreSnapshot};
+use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome, State, StateSnapshot};
+use crate::store::StoreSnapshot;
 use crate::topic::SharedFilter;
 
 impl State {
@@ -18,21 +15,18 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         match change {
-            ChangeGroup::SetPolicy { scope, policy } => Ok(self.set_policy(&scope, policy.map(Arc::new).as_ref())),
+            ChangeGroup::SetPolicy { scope, policy } => self.set_policy(&scope, policy),
             ChangeGroup::Skip { filter, position } => self.skip(filter.as_bytes(), position, applied),
         }
     }
 
-    fn set_policy(&mut self, scope: &str, policy: Option<&Arc<GroupPolicy>>) -> Outcome {
-        let policies = &mut self.groups.policies.0;
-        let former = match (policy, policies.contains_key(scope)) {
-            (None, false) => return Outcome::NotFound,
-            (None, true) => policies.remove(scope),
-            (Some(_), false) if policies.len() >= GROUP_POLICIES_MAX => return Outcome::TooManyPolicies,
-            (Some(policy), _) => policies.insert(scope.to_owned(), Arc::clone(policy)),
+    fn set_policy(&mut self, scope: &str, policy: Option<GroupPolicy>) -> Result<Outcome, ApplyError> {
+        let (policies, is_set) = (&mut self.groups.policies.0, policy.is_some());
+        let created = match policies.set(scope, policy.map(Arc::new)) {
+            Ok(former) => former.is_none(),
+            Err(refusal) => return Ok(refusal),
         };
-        let [old, new] = [former.as_ref(), policy].map(|policy| policy.map(|policy| encode_policy(policy)));
-        self.replace_row(policy_key(scope), old, new);
+        policies.write_rows(&mut self.layer, &mut self.position.session_digest)?;
         let name = PolicyScope::of(scope).name;
         let scope_count = self.groups.policies.named(name).count();
         for filter in Vec::from_iter(self.groups.named(name).map(|group| group.filter.clone())) {
@@ -55,22 +49,15 @@ impl State {
             self.touch_group(&text);
         }
         let revision = self.next_revision();
-        match policy {
-            Some(_) => Outcome::Applied {
-                revision,
-                created: former.is_none(),
-            },
-            None => Outcome::Deleted { revision },
-        }
+        Ok(match is_set {
+            true => Outcome::Applied { revision, created },
+            false => Outcome::Deleted { revision },
+        })
     }
 
     /// Reads the policies of a state that is being opened.
     pub(in crate::state) fn open_policies(&mut self, rows: &dyn StoreSnapshot) -> Result<(), OpenError> {
-        for row in rows.range(&POLICY_PREFIX, Some(&BACKLOG_PREFIX), Direction::Ascending) {
-            let (key, value) = row?;
-            let (scope, policy) = parse_policy(&key, &value)?;
-            self.groups.policies.0.insert(scope, Arc::new(policy));
-        }
+        self.groups.policies.0 = DefinitionTable::read(rows)?;
         Ok(())
     }
 }
