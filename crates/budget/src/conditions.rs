@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_core::party::PartyMember;
 use banyan_document::{Condition, SyntaxError};
 use banyan_runtime::blocking;
-use banyan_runtime::party::PartyMember;
 use parking_lot::Mutex;
 
 use crate::Turns;

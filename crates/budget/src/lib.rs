@@ -9,11 +9,13 @@
 //! | `queue` | the order in which waiting clients are served |
 //! | `slots` | [`Slots`] for streams |
 //! | `turns` | [`Turns`] for work that takes long or needs much memory |
+//! | `leases` | [`Leases`] on the snapshots that cursors read |
 //! | `pace` | detects stalled clients |
 //! | `conditions` | compiled regular expressions of `where` |
 
 mod bytes;
 mod conditions;
+mod leases;
 mod pace;
 mod queue;
 mod slots;
@@ -22,12 +24,13 @@ mod turns;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use banyan_core::party::PartyMember;
 use banyan_runtime::log_limit::LogLimit;
-use banyan_runtime::party::PartyMember;
 use banyan_runtime::processors;
 
 pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
 pub use self::conditions::{ConditionError, Conditions};
+pub use self::leases::Leases;
 pub use self::pace::TransferPace;
 pub use self::slots::{Slot, Slots};
 pub use self::turns::{Busy, Turn, Turns};

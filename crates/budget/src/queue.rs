@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use banyan_runtime::party::Party;
+use banyan_core::party::Party;
 
 /// The order in which the entries of one party are served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +69,7 @@ mod tests {
             let mut queue = Queue::default();
             queue
                 .entries
-                .extend((0..7).map(|number| ((Party::Client((number / 5).into()), number), number)));
+                .extend((0..7).map(|number| ((Party::User(number / 5), number), number)));
             assert_eq!(queue.serve(order, |_| false), None);
             assert_eq!(
                 Vec::from_iter(std::iter::from_fn(|| queue.serve(order, |_| true))),

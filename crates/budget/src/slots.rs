@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use banyan_core::party::{Party, PartyMember};
 use banyan_core::share::has_room;
-use banyan_runtime::party::{Party, PartyMember};
 use parking_lot::Mutex;
 
 /// See the module. Cheap to clone.
@@ -104,7 +104,7 @@ mod tests {
     fn a_party_leaves_room_for_others_and_all_for_an_administrator() {
         let slots = Slots::new(16);
         let take_all = |party| Vec::from_iter(std::iter::from_fn(|| slots.try_take(&party)));
-        let held = [1, 2, 3, 4, 5, 6].map(|number| take_all(Party::Client(number)));
+        let held = [1, 2, 3, 4, 5, 6].map(|number| take_all(Party::User(number)));
         assert_eq!(held.each_ref().map(Vec::len), [16, 4, 2, 1, 1, 0]);
         assert_eq!(take_all(Party::Administrator).len(), 4);
         drop(held);
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn a_slot_grows_within_the_share_of_its_party() {
         let slots = Slots::new(100);
-        let [mut first, mut second] = [1, 2].map(|number| slots.try_take(&Party::Client(number)).unwrap());
+        let [mut first, mut second] = [1, 2].map(|number| slots.try_take(&Party::User(number)).unwrap());
         assert!(!first.try_resize(100) && first.try_resize(99));
         assert!(!second.try_resize(30) && second.try_resize(25));
         drop(first);

@@ -1,6 +1,6 @@
 //! Limits how many clients do a kind of work at a time.
 
-use banyan_runtime::party::PartyMember;
+use banyan_core::party::PartyMember;
 
 use crate::queue::Order;
 use crate::{Budget, Reservation, WAIT_MAX, Waiting};
@@ -56,7 +56,7 @@ impl Turns {
 
 #[cfg(test)]
 mod tests {
-    use banyan_runtime::party::Party;
+    use banyan_core::party::Party;
     use futures_util::FutureExt;
 
     use super::*;
@@ -65,7 +65,7 @@ mod tests {
     async fn turns_in_order_are_granted_by_arrival() {
         let turns = Turns::in_order(1);
         let mut held = turns.try_take();
-        for mut waiting in [(); 4].map(|()| turns.take(&Party::Client(1))) {
+        for mut waiting in [(); 4].map(|()| turns.take(&Party::User(1))) {
             assert!((&mut waiting).now_or_never().is_none());
             drop(held);
             assert!(turns.try_take().is_none(), "a newcomer does not overtake");

@@ -20,7 +20,8 @@
 //! | [`security`] | rules about who may read and write what, and the decisions |
 //! | [`keep`] | rules that turn messages into values |
 //! | [`tenant`] | client identifiers and names of groups that belong to a tenant |
-//! | [`share`] | the part of a common limit that one party may take |
+//! | [`party`] | the unit of fairness between clients |
+//! | [`share`] | the part of a common limit that one party may take, and the party that gives way |
 //! | [`publisher`] | the client and the user that have sent a message |
 //! | [`feature`] | features that all members must support before any member uses them |
 //! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
@@ -49,6 +50,7 @@ pub mod keep;
 pub mod keyspace;
 pub mod limits;
 pub mod metadata;
+pub mod party;
 pub mod planted;
 pub mod position;
 pub mod publisher;

@@ -11,7 +11,6 @@
 //! | [`blocking`] | work that must not run on the threads of clients and consensus |
 //! | [`gather`] | lets other tasks contribute before a step that costs as much for one as for many |
 //! | [`backoff`] | waits that double after each failure |
-//! | [`leases`] | values that are dropped when they were not used for some time |
 //! | [`swept_map`] | a map that removes its expired entries as it grows |
 //! | [`files`] | files as people save them: text, secrets, certificates |
 //! | [`metrics`] | counters, and their export to Prometheus |
@@ -19,7 +18,6 @@
 //! | [`log_limit`] | a limit for repeated log lines |
 //! | [`log_queue`] | log lines on their way to standard error |
 //! | [`escape`] | clients' text in logs and terminals |
-//! | [`party`] | the unit of fairness between clients |
 //! | [`secrets`] | removes tokens from text for operators |
 
 pub mod backoff;
@@ -28,12 +26,10 @@ pub mod clock;
 pub mod escape;
 pub mod files;
 pub mod gather;
-pub mod leases;
 pub mod log_limit;
 pub mod log_queue;
 pub mod metrics;
 pub mod net;
-pub mod party;
 pub mod processors;
 pub mod random;
 pub mod secrets;

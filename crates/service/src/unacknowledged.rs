@@ -4,12 +4,14 @@
 //! loses none.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use banyan_core::command::{Operation, Shed};
 use banyan_core::feature::SHEDS_UNACKNOWLEDGED;
+use banyan_core::party::Party;
 use banyan_core::position::MessagePosition;
+use banyan_core::share::Usage;
 use banyan_core::state::{Holding, StateSnapshot};
 use banyan_core::store::StoreError;
 use banyan_runtime::blocking;
@@ -82,51 +84,51 @@ fn examine(snapshot: &StateSnapshot, former: &Survey, bytes_max: u64) -> Result<
 /// Messages, each counted once however many consumers hold it.
 #[derive(Default)]
 struct Held {
-    bytes: u64,
     holder_counts: BTreeMap<MessagePosition, u64>,
 }
 
 impl Held {
-    fn add(&mut self, holding: &Holding, sizes: &Sizes) {
-        for position in &holding.positions {
-            let count = self.holder_counts.entry(*position).or_default();
-            self.bytes += if *count == 0 { sizes[position] } else { 0 };
+    /// Returns the bytes of the messages that were not held before.
+    fn add(&mut self, holding: &Holding, sizes: &Sizes) -> u64 {
+        let added = holding.positions.iter().filter(|position| {
+            let count = self.holder_counts.entry(**position).or_default();
             *count += 1;
-        }
+            *count == 1
+        });
+        added.map(|position| sizes[position]).sum()
     }
 
-    fn remove(&mut self, holding: &Holding, sizes: &Sizes) {
-        for position in &holding.positions {
-            let count = self.holder_counts.entry(*position).or_default();
+    /// Returns the bytes of the messages that are no longer held.
+    fn remove(&mut self, holding: &Holding, sizes: &Sizes) -> u64 {
+        let freed = holding.positions.iter().filter(|position| {
+            let count = self.holder_counts.entry(**position).or_default();
             *count -= 1;
-            self.bytes -= if *count == 0 { sizes[position] } else { 0 };
-        }
+            *count == 0
+        });
+        freed.map(|position| sizes[position]).sum()
     }
 }
 
 /// The consumers without which the messages are within `bytes_max`: each time the largest of the party that holds most.
 fn choose(holdings: &mut [Holding], sizes: &Sizes, bytes_max: u64) -> Vec<Shed> {
     holdings.sort_by_cached_key(|holding| holding.positions.iter().map(|position| sizes[position]).sum::<u64>());
-    let (mut all, mut parties) = (Held::default(), BTreeMap::<_, (Held, Vec<_>)>::new());
+    let (mut bytes, mut all) = (0, Held::default());
+    let (mut usage, mut by_party) = (Usage::default(), BTreeMap::<Party, Held>::new());
     for (index, holding) in holdings.iter().enumerate() {
         // A consumer without a user is a party of its own.
-        let (held, own) = parties.entry(holding.party.ok_or(index)).or_default();
-        all.add(holding, sizes);
-        held.add(holding, sizes);
-        own.push(holding);
+        let party = holding.party.map_or(Party::Anonymous(index as u128), Party::User);
+        bytes += all.add(holding, sizes);
+        usage.add(party, index, by_party.entry(party).or_default().add(holding, sizes));
     }
-    let mut by_bytes = BinaryHeap::from_iter(parties.iter().map(|(party, (held, _))| (held.bytes, *party)));
     let mut chosen = Vec::new();
-    while all.bytes > bytes_max
-        && chosen.len() < SHED_MAX
-        && let Some((_, party)) = by_bytes.pop()
-        && let Some((held, own)) = parties.get_mut(&party)
-        && let Some(holding) = own.pop()
-    {
-        all.remove(holding, sizes);
-        held.remove(holding, sizes);
+    while bytes > bytes_max && chosen.len() < SHED_MAX {
+        let Some((_, party, &index)) = usage.largest_first().next() else {
+            break;
+        };
+        let holding = &holdings[index];
+        bytes -= all.remove(holding, sizes);
+        usage.remove(party, &index, by_party.entry(party).or_default().remove(holding, sizes));
         chosen.push(holding.holder.clone());
-        by_bytes.push((held.bytes, party));
     }
     chosen
 }

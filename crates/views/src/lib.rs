@@ -38,6 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::Alarms;
+use banyan_budget::Leases;
 use banyan_budget::{Slots, Turns};
 use banyan_consensus::Replica;
 use banyan_core::command::{ChangeView, Condition, Operation, ViewChange};
@@ -46,7 +47,6 @@ use banyan_function::Engine;
 use banyan_index::IndexSnapshot;
 use banyan_origin::{Completion, Origin};
 use banyan_peer::Peers;
-use banyan_runtime::leases::Leases;
 use banyan_runtime::processors;
 use banyan_storage::IndexStores;
 use parking_lot::Mutex;

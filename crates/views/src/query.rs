@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use banyan_core::party::PartyMember;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::ClusterRight;
 use banyan_core::store::StoreError;
@@ -11,7 +12,6 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_index::{Chunk, Content, IndexSnapshot, Item, Query, Subject};
 use banyan_peer::wire;
 use banyan_runtime::blocking;
-use banyan_runtime::party::PartyMember;
 use banyan_security::{Access, Permissions};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use banyan_core::party::Party;
 use banyan_core::topic::TopicFilter;
 use banyan_index::{Chunk, Query};
 use banyan_peer::{Codec, Lane, Request, Response, kinds};
-use banyan_runtime::party::Party;
 use banyan_security::Access;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -93,7 +93,7 @@ impl Views {
             Source::Fresh(name, revision) => self.choose(&Access::free(), &name, revision).await?,
         };
         // The member may end its page anywhere in the chunk. The clients of other members count as one party.
-        self.leases.keep(id.key(), Arc::clone(&snapshot), Party::Client(0));
+        self.leases.keep(id.key(), Arc::clone(&snapshot), Party::Anonymous(0));
         Ok(ChunkAnswer {
             id,
             filter: snapshot.filter.to_string(),

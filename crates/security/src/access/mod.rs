@@ -10,10 +10,10 @@ use std::time::Duration;
 use banyan_core::authorize::{Denied, Sight};
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::keyspace::Scan;
+use banyan_core::party::{Party, PartyMember};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, Subject, are_covered};
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
-use banyan_runtime::party::{Party, PartyMember};
 use parking_lot::{Mutex, RwLock};
 
 use crate::jwt::SPLIT_ADVICE;
@@ -315,9 +315,9 @@ impl Access {
     pub fn party(&self) -> Party {
         match (self.permissions(), self.credential(), self.address) {
             (Permissions::Limited(rights), ..) if rights.is_admin() => Party::Administrator,
-            (_, Some(credential), _) => Party::Client(credential.party().into()),
-            (.., Some(IpAddr::V4(address))) => Party::Client(address.to_ipv6_mapped().to_bits()),
-            (.., Some(IpAddr::V6(address))) => Party::Client(address.to_bits()),
+            (_, Some(credential), _) => Party::User(credential.party()),
+            (.., Some(IpAddr::V4(address))) => Party::Anonymous(address.to_ipv6_mapped().to_bits()),
+            (.., Some(IpAddr::V6(address))) => Party::Anonymous(address.to_bits()),
             (.., None) => Party::Administrator,
         }
     }

@@ -35,6 +35,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use banyan_broker::Broker;
+use banyan_budget::Leases;
 use banyan_budget::{Busy, ConditionError, Reservation};
 use banyan_consensus::Replica;
 use banyan_core::state::StateSnapshot;
@@ -42,7 +43,6 @@ use banyan_core::store::StoreError;
 use banyan_core::topic::TopicName;
 use banyan_peer::Peers;
 use banyan_runtime::clock::Clock;
-use banyan_runtime::leases::Leases;
 use banyan_security::{Access, Readable};
 
 pub use self::children::{Child, Children};

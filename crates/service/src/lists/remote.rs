@@ -184,9 +184,9 @@ mod tests {
     use std::time::Duration;
 
     use banyan_core::keyspace::Selection;
+    use banyan_core::party::Party;
     use banyan_core::state::State;
     use banyan_core::store::{Direction, MemoryStore};
-    use banyan_runtime::party::Party;
 
     use super::super::cursor::Listing;
     use super::super::node_topics::record;

@@ -5,8 +5,8 @@ use std::process::{Command, Stdio};
 
 use banyan_api::object::{ObjectPage, ObjectUpdate};
 use banyan_api::url::encode;
+use banyan_core::party::Party;
 use banyan_mqtt::ReasonCode;
-use banyan_runtime::party::Party;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, SubscribeOptions};
 use banyan_testing::packets::{payload_of, topic_of};
 use banyan_testing::wait::until;
@@ -358,7 +358,7 @@ fn a_result_that_outgrows_a_limit_ends_with_the_reason() {
 
     let results = &node.service().budgets().results;
     let _taken = Vec::from_iter((0..40).filter_map(|party| {
-        let mut slot = results.try_take(&Party::Client(party))?;
+        let mut slot = results.try_take(&Party::User(party))?;
         (0..27).rev().any(|power| slot.try_resize(1 << power)).then_some(slot)
     }));
     let refused = get(

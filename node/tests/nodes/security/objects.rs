@@ -332,7 +332,7 @@ fn long_queries_need_a_slot_and_short_ones_do_not() {
     let slots = &node.service().budgets().queries;
     let parties = (0..100)
         .flat_map(|party| [party; 40])
-        .map(banyan_runtime::party::Party::Client);
+        .map(banyan_core::party::Party::User);
     let taken = Vec::from_iter(parties.filter_map(|party| slots.try_take(&party)));
     assert!(
         count(By::Token(&bobs), "many/+")

@@ -2,8 +2,7 @@
 //!
 //! A backlog belongs to a user if all sessions that hold its filter are of that user. Any other backlog stands for itself.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crate::share::Usage;
 use crate::small_map::SmallMap;
 use crate::topic::TopicFilter;
 
@@ -19,20 +18,9 @@ pub(super) struct Share {
     bytes: u64,
 }
 
+/// The backlogs of each user, by their size in bytes and their filter.
 #[derive(Debug, Default)]
-pub(super) struct Shares {
-    by_party: BTreeMap<u64, Owned>,
-    /// The parties after the size of their backlogs.
-    by_bytes: BTreeSet<(u64, u64)>,
-}
-
-/// The backlogs of one user.
-#[derive(Debug, Default)]
-struct Owned {
-    bytes: u64,
-    /// The filters after the size of their backlog.
-    backlogs: SmallMap<(u64, TopicFilter), ()>,
-}
+pub(super) struct Shares(Usage<u64, (u64, TopicFilter)>);
 
 impl Holders {
     pub(super) fn add(&mut self, party: u64) {
@@ -49,7 +37,7 @@ impl Holders {
         }
     }
 
-    /// The share of their backlog, which has `bytes`.
+    /// The share of the backlog of these users, which has `bytes`.
     pub(super) fn share(&self, bytes: u64) -> Option<Share> {
         if bytes == 0 || self.0.len() != 1 {
             return None;
@@ -61,32 +49,16 @@ impl Holders {
 impl Shares {
     pub(super) fn replace(&mut self, filter: &TopicFilter, old: Option<Share>, new: Option<Share>) {
         if let Some(Share { party, bytes }) = old {
-            self.change(party, |owned| {
-                owned.backlogs.remove(&(bytes, filter.clone()));
-                owned.bytes -= bytes;
-            });
+            self.0.remove(party, &(bytes, filter.clone()), bytes);
         }
         if let Some(Share { party, bytes }) = new {
-            self.change(party, |owned| {
-                owned.backlogs.insert((bytes, filter.detach()), ());
-                owned.bytes += bytes;
-            });
-        }
-    }
-
-    fn change(&mut self, party: u64, change: impl FnOnce(&mut Owned)) {
-        let owned = self.by_party.entry(party).or_default();
-        self.by_bytes.remove(&(owned.bytes, party));
-        change(owned);
-        match owned.bytes {
-            0 => drop(self.by_party.remove(&party)),
-            bytes => drop(self.by_bytes.insert((bytes, party))),
+            self.0.add(party, (bytes, filter.detach()), bytes);
         }
     }
 
     /// The largest backlog of the user who has most, if that user has more than `bytes`.
     pub(super) fn largest_above(&self, bytes: u64) -> Option<&TopicFilter> {
-        let (_, party) = self.by_bytes.last().filter(|(most, _)| *most > bytes)?;
-        self.by_party[party].backlogs.last_key().map(|(_, filter)| filter)
+        let (most, _, (_, filter)) = self.0.largest_first().next()?;
+        (most > bytes).then_some(filter)
     }
 }

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_core::party::Party;
+use banyan_core::share::Usage;
+use banyan_runtime::tasks;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-
-use crate::party::Party;
-use crate::tasks;
 
 /// The most parties that are recorded for one snapshot.
 const HOLDERS_MAX: usize = 8;
@@ -34,24 +34,26 @@ struct Table<K, V> {
 struct Lease<V> {
     snapshot: V,
     used_at: Instant,
-    /// The latest parties that have kept it. It goes when the last of them gives way.
+    /// The latest parties that have kept the snapshot. It is dropped when the last of them gives way.
     holders: Vec<Party>,
 }
 
 impl<K: Ord + Copy, V> Table<K, V> {
     /// Takes one snapshot from the party that has most, other than that of `spared`. Returns whether there was one.
     fn give_way(&mut self, spared: K) -> bool {
-        let holds = || {
-            self.kept
-                .iter()
-                .flat_map(|(key, lease)| lease.holders.iter().map(move |party| (*key, *party, lease.used_at)))
-        };
-        let mut weights = BTreeMap::<_, usize>::new();
-        for (_, party, _) in holds() {
-            *weights.entry(party).or_default() += usize::from(party != Party::Administrator);
+        let mut usage = Usage::default();
+        for (key, lease) in &self.kept {
+            let item = (*key != spared).then_some((Reverse(lease.used_at), *key));
+            for party in &lease.holders {
+                // An administrator gives way last.
+                usage.add(*party, item, u64::from(*party != Party::Administrator));
+            }
         }
-        let others = holds().filter(|(key, ..)| *key != spared);
-        let Some((key, party, _)) = others.max_by_key(|(_, party, used_at)| (weights[party], Reverse(*used_at))) else {
+        // Of parties with equally many snapshots, the one with the least recently used gives way.
+        let candidates = usage
+            .largest_first()
+            .filter_map(|(count, party, item)| Some((count, (*item)?, party)));
+        let Some((_, (_, key), party)) = candidates.max() else {
             return false;
         };
         self.kept.retain(|other, lease| {
@@ -138,20 +140,20 @@ mod tests {
     #[tokio::test]
     async fn the_least_recently_used_goes_first() {
         let snapshots = Leases::new(Duration::from_secs(3600), 2);
-        snapshots.keep(1, (), Party::Client(1));
-        snapshots.keep(2, (), Party::Client(1));
+        snapshots.keep(1, (), Party::User(1));
+        snapshots.keep(2, (), Party::User(1));
         assert!(snapshots.get(1).is_some());
-        snapshots.keep(3, (), Party::Client(1));
+        snapshots.keep(3, (), Party::User(1));
         assert!(snapshots.get(2).is_none());
         assert!(snapshots.get(1).is_some() && snapshots.get(3).is_some());
-        snapshots.keep(3, (), Party::Client(1));
+        snapshots.keep(3, (), Party::User(1));
         assert_eq!(snapshots.count(), 2, "one view per revision");
     }
 
     #[tokio::test]
     async fn the_party_with_most_gives_way() {
         let snapshots = Leases::new(Duration::from_secs(3600), 6);
-        let (modest, greedy) = (Party::Client(1), Party::Client(2));
+        let (modest, greedy) = (Party::User(1), Party::User(2));
         (0..3).for_each(|key| snapshots.keep(key, (), Party::Administrator));
         for (key, party) in [(3, modest), (4, greedy), (3, greedy)] {
             snapshots.keep(key, (), party);
@@ -166,7 +168,7 @@ mod tests {
     #[tokio::test]
     async fn a_snapshot_of_two_parties_outlasts_the_one_that_gives_way() {
         let snapshots = Leases::new(Duration::from_secs(3600), 6);
-        let (slow, fast) = (Party::Client(1), Party::Client(2));
+        let (slow, fast) = (Party::User(1), Party::User(2));
         (0..4).for_each(|key| snapshots.keep(key, (), slow));
         (3..70).for_each(|key| snapshots.keep(key, (), fast));
         assert!(snapshots.get(3).is_some());
@@ -176,7 +178,7 @@ mod tests {
     async fn idle_snapshots_are_dropped_without_being_asked_for() {
         let snapshots = Leases::new(Duration::ZERO, 2);
         for revision in 1..3 {
-            snapshots.keep(revision, (), Party::Client(1));
+            snapshots.keep(revision, (), Party::User(1));
             while snapshots.count() > 0 {
                 tokio::task::yield_now().await;
             }
