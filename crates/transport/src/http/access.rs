@@ -4,12 +4,14 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Deref;
 use std::sync::Arc;
 
+use axum::Json;
 use axum::body::{Body, HttpBody};
 use axum::extract::{ConnectInfo, FromRequestParts, Request};
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
 use axum::response::Response;
+use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeSync, Command, Operation, OperationKind, RequestKey, Transaction};
 use banyan_core::feature::SIGNS_MESSAGES;
@@ -169,6 +171,22 @@ impl Caller {
     /// Carries out `operation` and waits for its outcome.
     pub(super) async fn write(&self, operation: impl Into<Operation>) -> Result<Outcome, Failure> {
         self.write_with_key(operation.into(), self.key).await
+    }
+
+    /// Carries out an `operation` that sets or deletes a definition. The answer is the same for all kinds of definitions.
+    pub(super) async fn define(
+        &self,
+        operation: impl Into<Operation>,
+        not_found: fn() -> Failure,
+    ) -> Result<Json<SettingChanged>, Failure> {
+        match self.write(operation).await? {
+            Outcome::Applied { revision, .. }
+            | Outcome::Deleted { revision }
+            | Outcome::Unchanged { revision }
+            | Outcome::DefaultsChanged { revision } => Ok(Json(SettingChanged { revision })),
+            Outcome::NotFound => Err(not_found()),
+            other => Err(Failure::of_outcome(&other)),
+        }
     }
 
     /// As [`write`](Self::write), for one of several operations of a request.

@@ -88,26 +88,21 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
     let warnings = warnings.await;
     let revision = match is_dry_run {
         true => snapshot.revision,
-        false => set(&http, scope, Some(policy)).await?,
+        false => set(&http, scope, Some(policy)).await?.revision,
     };
     Ok(Json(PolicyChanged { revision, warnings }).into_response())
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
-    let revision = set(&http, scope(&target)?, None).await?;
-    Ok(Json(SettingChanged { revision }).into_response())
+    Ok(set(&http, scope(&target)?, None).await?.into_response())
 }
 
-/// Returns the revision of the change.
-async fn set(http: &Caller, scope: String, policy: Option<GroupPolicy>) -> Result<u64, Failure> {
-    match http.write(ChangeGroup::SetPolicy { scope, policy }).await? {
-        Outcome::Applied { revision, .. } | Outcome::Deleted { revision } => Ok(revision),
-        Outcome::NotFound => Err(Failure::new(
-            ProblemKind::GroupNotFound,
-            "No policy has this name, tenant and filter. GET /v1/groups lists them.",
-        )),
-        other => Err(Failure::of_outcome(&other)),
-    }
+async fn set(http: &Caller, scope: String, policy: Option<GroupPolicy>) -> Result<Json<SettingChanged>, Failure> {
+    let not_found = || {
+        let detail = "No policy has this name, tenant and filter. GET /v1/groups lists them.";
+        Failure::new(ProblemKind::GroupNotFound, detail)
+    };
+    http.define(ChangeGroup::SetPolicy { scope, policy }, not_found).await
 }
 
 /// Makes a dead letter of one message.

@@ -4,10 +4,9 @@ use std::num::NonZeroU32;
 
 use axum::Json;
 use axum::response::IntoResponse;
-use banyan_api::defaults::{self as api, DefaultsChanged, DefaultsList, SubtreeDefaults};
+use banyan_api::defaults::{self as api, DefaultsList, SubtreeDefaults};
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Defaults, SetDefaults};
-use banyan_core::state::Outcome;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -54,11 +53,10 @@ pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
 async fn set(http: &Caller, target: &RequestTarget, defaults: Option<Defaults>) -> Answer {
     let topic = target.topic()?;
     refuse_reserved(&http.service, &topic)?;
-    match http.write(SetDefaults { topic, defaults }).await? {
-        Outcome::DefaultsChanged { revision } => Ok(Json(DefaultsChanged { revision }).into_response()),
-        Outcome::NotFound => Err(not_found()),
-        other => Err(Failure::of_outcome(&other)),
-    }
+    Ok(http
+        .define(SetDefaults { topic, defaults }, not_found)
+        .await?
+        .into_response())
 }
 
 fn render((topic, defaults): (&String, &Defaults)) -> SubtreeDefaults {

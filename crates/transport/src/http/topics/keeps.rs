@@ -2,14 +2,12 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
-use banyan_api::keep::{Keep, KeepList, KeepSettings, UnkeptFilters};
-use banyan_api::past::SettingChanged;
+use banyan_api::keep::{KeepList, KeepSettings, UnkeptFilters};
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{OperationKind, SetKeep};
 use banyan_core::keep::{KeepRule, KeptAs, TopicTemplate};
 use banyan_core::limits::KEEP_SKIPS_MAX;
 use banyan_core::security::{Placeholder, is_name, meet};
-use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::TopicFilter;
 use banyan_service::keeps::describe;
 
@@ -22,9 +20,10 @@ use crate::request::require_level;
 
 pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
     consistency::respond(&http, &target, |snapshot| {
+        let rows = snapshot.definitions().keeps.table.iter();
         Ok(Json(KeepList {
             revision: snapshot.revision,
-            items: described(snapshot).collect(),
+            items: rows.map(|(name, row)| describe(name, row)).collect(),
         }))
     })
     .await
@@ -33,10 +32,8 @@ pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
 pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
     let name = target.name(&JOB_NAME)?;
     consistency::respond(&http, &target, |snapshot| {
-        described(snapshot)
-            .find(|keep| keep.name == name)
-            .map(Json)
-            .ok_or_else(not_found)
+        let row = snapshot.definitions().keeps.table.get(&name);
+        Ok(Json(describe(&name, row.ok_or_else(not_found)?)))
     })
     .await
 }
@@ -65,13 +62,7 @@ pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
 }
 
 async fn set(http: &Caller, name: String, rule: Option<KeepRule>) -> Answer {
-    match http.write(SetKeep { name, rule }).await? {
-        Outcome::Applied { revision, .. } | Outcome::Unchanged { revision } => {
-            Ok(Json(SettingChanged { revision }).into_response())
-        }
-        Outcome::NotFound => Err(not_found()),
-        other => Err(Failure::of_outcome(&other)),
-    }
+    Ok(http.define(SetKeep { name, rule }, not_found).await?.into_response())
 }
 
 async fn refuse_listeners(http: &Caller, rule: &KeepRule) -> Result<(), Failure> {
@@ -142,11 +133,6 @@ fn mistake_in(http: &Caller, KeepRule { filter, skip, to, .. }: &KeepRule) -> Op
     } else {
         (to.as_str() == "%t").then(|| "to: that is the topic of the message itself; omit it.".to_owned())
     }
-}
-
-fn described(snapshot: &StateSnapshot) -> impl Iterator<Item = Keep> {
-    let rows = snapshot.definitions().keeps.table.iter();
-    rows.map(|(name, row)| describe(name, row))
 }
 
 fn not_found() -> Failure {

@@ -2,12 +2,10 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
-use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
 use banyan_api::quota::{self as api, Quotas, SubtreeQuota};
 use banyan_core::command::{Quota, SetQuota};
 use banyan_core::keyspace::quota::QuotaRow;
-use banyan_core::state::Outcome;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -55,13 +53,7 @@ async fn set(http: &Caller, target: &RequestTarget, quota: Option<Quota>) -> Ans
             "Write the root of the subtree without a slash at its end.",
         ));
     }
-    match http.write(SetQuota { topic, quota }).await? {
-        Outcome::Applied { revision, .. } | Outcome::Deleted { revision } => {
-            Ok(Json(SettingChanged { revision }).into_response())
-        }
-        Outcome::NotFound => Err(not_found()),
-        other => Err(Failure::of_outcome(&other)),
-    }
+    Ok(http.define(SetQuota { topic, quota }, not_found).await?.into_response())
 }
 
 fn render((topic, row): (&String, &QuotaRow)) -> SubtreeQuota {
