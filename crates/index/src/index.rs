@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use banyan_core::counter;
 use banyan_core::store::{FrozenLayer, Layered, LayeredSnapshot, Notes, RowState, Store, StoreError, hash_of_key};
 use banyan_core::topic::TopicName;
 use bytes::Bytes;
@@ -95,13 +96,13 @@ impl Index {
     fn remove(&mut self, topic: &[u8], entry: &Entry) {
         if entry.is_err() {
             self.layer.delete(&Kind::Error.key(topic));
-            self.position.error_count = self.position.error_count.saturating_sub(1);
+            self.position.error_count = counter::subtract(self.position.error_count, 1);
         }
         for (emission, row) in entry.iter().flatten().enumerate() {
             let key = format::row_key(row, topic, emission);
             self.layer.append(&key, RowState::Removed, &[]);
             self.runs.change(&key[1..], |run| run.remove(&row.value));
-            self.position.row_count = self.position.row_count.saturating_sub(1);
+            self.position.row_count = counter::subtract(self.position.row_count, 1);
         }
     }
 

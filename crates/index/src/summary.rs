@@ -1,6 +1,7 @@
 //! Count, sum, minimum and maximum of a set of rows.
 
 use banyan_api::rows::ViewGroup;
+use banyan_core::counter;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::store::StoreError;
 use serde::{Deserialize, Serialize};
@@ -41,7 +42,7 @@ impl Summary {
 
     /// Removes a row that was added. The summary may be [stale](Self::is_stale) afterwards.
     pub(crate) fn remove(&mut self, json: &[u8]) {
-        self.count = self.count.saturating_sub(1);
+        self.count = counter::subtract(self.count, 1);
         let Some(value) = number(json) else { return };
         self.sum.add(if planted(Bug::P34) { 0.0 } else { -value });
         self.max.remove(value);

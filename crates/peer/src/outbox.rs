@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use banyan_core::counter;
 use banyan_core::limits::PEER_FRAME_BYTES_MAX;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -69,7 +70,7 @@ impl Outbox {
     /// Releases the space of `bytes` of taken frames that have been written.
     pub(crate) fn written(&self, bytes: usize) {
         let mut state = self.state.lock();
-        state.bytes = state.bytes.saturating_sub(bytes);
+        state.bytes = counter::subtract(state.bytes, bytes);
     }
 
     /// Drops all queued frames, and refuses new ones.

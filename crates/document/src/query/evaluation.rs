@@ -64,7 +64,7 @@ pub struct Evaluation {
     bytes: usize,
     /// Whether `rows` or `groups` may have changed since a client's copy was compared with them.
     pub(super) is_touched: bool,
-    /// Whether an object was removed that was not counted. That is a bug, which then costs a scan, and not the node.
+    /// Whether an object was removed that was not counted. That is a bug: tests panic, and a release repeats the scan.
     is_miscounted: bool,
 }
 
@@ -360,6 +360,7 @@ impl Evaluation {
         let Share { verdict, key, number } = self.share_of(folded, self.now_us);
         let match_count = self.match_count.checked_sub(verdict.is_met.into());
         let Some(counts) = match_count.zip(self.mismatched.checked_sub(verdict.has_mismatch.into())) else {
+            debug_assert!(false, "{} is removed, but was not counted", folded.root());
             self.is_miscounted = true;
             return;
         };

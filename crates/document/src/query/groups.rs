@@ -3,6 +3,7 @@
 use std::cmp::{Ordering, Reverse};
 
 use banyan_api::object::ObjectGroup;
+use banyan_core::counter;
 use fsum::FSum;
 
 use super::firsts::Firsts;
@@ -65,7 +66,7 @@ impl Group {
     pub fn remove(&mut self, number: Option<f64>) {
         self.count -= 1;
         if let Some(number) = number {
-            self.number_count = self.number_count.saturating_sub(1);
+            self.number_count = counter::subtract(self.number_count, 1);
             self.sum.add(-number * SCALE);
             remove_from(&mut self.least, &Ordered(number));
             remove_from(&mut self.greatest, &Reverse(Ordered(number)));

@@ -7,6 +7,8 @@
 
 use std::collections::VecDeque;
 
+use banyan_core::counter;
+
 use super::effect::Token;
 use crate::packet::{Ack, Packet};
 
@@ -112,7 +114,7 @@ impl AckQueue {
         };
         slot.state = State::Decided(ack);
         self.waiting -= 1;
-        self.waiting_bytes = self.waiting_bytes.saturating_sub(bytes);
+        self.waiting_bytes = counter::subtract(self.waiting_bytes, bytes);
     }
 
     fn index(&self, token: Token) -> Option<usize> {

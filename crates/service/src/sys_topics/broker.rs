@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use banyan_core::counter;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::publish;
@@ -72,7 +73,7 @@ impl<'a> Status<'a> {
         self.clients_maximum = self.clients_maximum.max(connected);
         let memory = memory_bytes().unwrap_or_default();
         self.memory_maximum = self.memory_maximum.max(memory);
-        let disconnected = snapshot.session_count().saturating_sub(snapshot.connection_count);
+        let disconnected = counter::subtract(snapshot.session_count(), snapshot.connection_count);
         if self.is_first {
             publish(
                 self.service,
