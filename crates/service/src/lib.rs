@@ -25,7 +25,7 @@
 //! | `accounting`, [`counts`] | messages that were delivered, given up or dropped |
 //! | `unacknowledged` | bounds the messages that consumers do not acknowledge |
 //! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
-//! | [`currency`] | the age of this node's state, and the subscribers of a node that is outdated |
+//! | [`freshness`] | the age of this node's state, and the subscribers of a node that is outdated |
 //! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
 //! | [`expiry`], [`last_backup`] | certificates and tokens that will expire; the age of the last backup |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
@@ -40,7 +40,6 @@ pub mod clients;
 pub mod components;
 pub mod connections;
 pub mod counts;
-pub mod currency;
 pub mod deletes;
 pub mod disconnects;
 pub mod documents;
@@ -51,6 +50,7 @@ pub mod events;
 pub mod expiry;
 pub mod feature;
 pub mod feeds;
+pub mod freshness;
 pub mod groups;
 pub mod history;
 pub mod issuer_keys;
@@ -105,7 +105,6 @@ use banyan_views::{ViewParts, Views};
 use self::clients::Clients;
 pub use self::clients::Connecting;
 use self::connections::Connections;
-use self::currency::Currency;
 use self::disconnects::{Disconnects, Recorder};
 use self::documents::Documents;
 use self::drain::Drain;
@@ -115,6 +114,7 @@ use self::events::Events;
 use self::expiry::Expiry;
 use self::feature::Levels;
 use self::feeds::Feeds;
+use self::freshness::FreshnessMonitor;
 use self::groups::Groups;
 use self::history::History;
 use self::issuer_keys::IssuerKeys;
@@ -228,7 +228,7 @@ parts! {
     /// The logins at all members.
     logins: Arc<Logins>,
     /// The age of this node's state.
-    currency: Currency,
+    freshness: FreshnessMonitor,
     /// Whether this node can serve clients.
     readiness: Arc<Readiness>,
     /// The status of this node and its cluster.
@@ -257,13 +257,13 @@ impl Service {
         let authenticator = Arc::new(new_authenticator(&settings, layers, &issuer_keys));
         let drain = Arc::default();
         let reader = Arc::new(Reader::new(layers, settings.read_timeout, tasks));
-        let currency = Currency::new(layers, settings.node_lost, tasks);
+        let freshness = FreshnessMonitor::new(layers, settings.node_lost, tasks);
         let readiness = Arc::new(Readiness::new(
             layers,
             &authenticator,
             &drain,
             settings.while_copying,
-            currency.clone(),
+            freshness.clone(),
         ));
         let expiry = Arc::default();
         let last_backup = Arc::new(LastBackup::open(
@@ -301,7 +301,7 @@ impl Service {
             views,
             authenticator,
             issuer_keys,
-            currency,
+            freshness,
             readiness,
             expiry,
             last_backup,

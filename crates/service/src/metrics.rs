@@ -90,7 +90,7 @@ impl Service {
             gauge("banyan_alarm", is_raised, "1 while this node has raised an alarm of this kind, about itself or another member.").label("alarm", kind.name())
         }));
         families.add([
-            gauge("banyan_staleness", self.currency().staleness(), "Upper bound of the age of this node's state.").seconds(),
+            gauge("banyan_staleness", self.freshness().staleness(), "Upper bound of the age of this node's state.").seconds(),
         ]);
     }
 

@@ -12,8 +12,8 @@ use banyan_origin::Origin;
 use banyan_peer::Peers;
 use banyan_security::Authenticator;
 
-use crate::currency::Currency;
 use crate::drain::{Drain, DrainState};
+use crate::freshness::FreshnessMonitor;
 use crate::layers::Layers;
 
 /// The requests that a new member serves while it copies the state. Its access rules are missing or outdated until then.
@@ -36,7 +36,7 @@ pub struct Readiness {
     broker: Arc<Broker>,
     authenticator: Arc<Authenticator>,
     drain: Arc<Drain>,
-    currency: Currency,
+    freshness: FreshnessMonitor,
     while_copying: WhileCopying,
     /// Whether requests may not use the state yet; cleared once the state shows this node as a member.
     is_hidden: AtomicBool,
@@ -50,7 +50,7 @@ impl Readiness {
         authenticator: &Arc<Authenticator>,
         drain: &Arc<Drain>,
         while_copying: WhileCopying,
-        currency: Currency,
+        freshness: FreshnessMonitor,
     ) -> Self {
         Self {
             replica: Arc::clone(&layers.replica),
@@ -60,7 +60,7 @@ impl Readiness {
             broker: Arc::clone(&layers.broker),
             authenticator: Arc::clone(authenticator),
             drain: Arc::clone(drain),
-            currency,
+            freshness,
             while_copying,
             is_hidden: AtomicBool::new(while_copying != WhileCopying::All),
             accepts_first_level: AtomicBool::new(false),
@@ -102,7 +102,7 @@ impl Readiness {
     /// # Errors
     /// The reason why it is not ready, as readable text.
     pub async fn wait(&self, timeout: Duration) -> Result<(), String> {
-        let mut heard = self.currency.heard.clone();
+        let mut heard = self.freshness.heard.clone();
         let ready = async {
             loop {
                 heard.mark_unchanged();
@@ -149,7 +149,7 @@ impl Readiness {
         if self.is_cut_off() {
             return Err("this node has no contact with a leader that has a quorum".to_owned());
         }
-        if !self.currency.is_current() {
+        if !self.freshness.is_current() {
             return Err("this node lags behind the cluster".to_owned());
         }
         if self.authenticator.is_waiting() {

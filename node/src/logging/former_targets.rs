@@ -40,10 +40,22 @@ const MOVED: &[(&str, &str)] = &[
     ("service::drain::orders", "service::drainer"),
 ];
 
+/// Modules that were renamed within their crate since 0.5, with their present paths. Both paths follow `banyan_`.
+const RENAMED: &[(&str, &str)] = &[("service::currency", "service::freshness")];
+
 /// `filter` with today's targets in place of the former ones.
 pub(super) fn translate(filter: &str) -> String {
-    let translated = |directive: &str| translate_directive(directive.trim()).unwrap_or_else(|| directive.to_owned());
+    let translated = |directive: &str| {
+        let moved = translate_directive(directive.trim()).unwrap_or_else(|| directive.to_owned());
+        renamed(moved.trim()).unwrap_or(moved)
+    };
     filter.split(',').map(translated).collect::<Vec<_>>().join(",")
+}
+
+fn renamed(directive: &str) -> Option<String> {
+    let path = directive.strip_prefix("banyan_")?;
+    let rename = |(former, present): &(&str, &str)| Some(format!("banyan_{present}{}", path.strip_prefix(former)?));
+    RENAMED.iter().find_map(rename)
 }
 
 fn translate_directive(directive: &str) -> Option<String> {
@@ -79,7 +91,7 @@ mod tests {
     #[test]
     fn moved_targets_exist() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        for (_, present) in MOVED {
+        for (_, present) in MOVED.iter().chain(RENAMED) {
             let folder = if present.starts_with("node") { "" } else { "crates" };
             let module = root
                 .join(folder)
@@ -103,6 +115,11 @@ mod tests {
                 "banyan_node::consensus::intake=debug",
                 "banyan_consensus::leader::intake=debug",
             ),
+            (
+                "info, banyan_service::currency=off",
+                "info,banyan_service::freshness=off",
+            ),
+            ("banyan_node::service::currency", "banyan_service::freshness"),
             ("info, banyan_node::mqtt=off", "info,banyan_transport::mqtt=off"),
             ("banyan_node::server,banyan_peer", "banyan_node::server,banyan_peer"),
         ] {

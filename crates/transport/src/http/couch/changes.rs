@@ -281,7 +281,7 @@ impl Feed {
                 () = sleep_until(check_at) => {}
             }
             // Silence must not look like a database without changes.
-            if service.currency().staleness().is_none_or(|age| age > CONTACT_INTERVAL) {
+            if service.freshness().staleness().is_none_or(|age| age > CONTACT_INTERVAL) {
                 return Ok(false);
             }
             // Nothing is revised while disks are low.

@@ -42,12 +42,12 @@ pub(crate) enum Freshness {
 impl Freshness {
     /// Whether a feed that has caught up with this node may say so.
     pub(crate) fn is_met(self, http: &Http) -> bool {
-        self == Self::Local || http.service.currency().is_current()
+        self == Self::Local || http.service.freshness().is_current()
     }
 
     /// Refuses a feed that would end at once.
     pub(crate) fn check(self, http: &Http) -> Result<(), Failure> {
-        match self == Self::Current && http.service.currency().is_outdated() {
+        match self == Self::Current && http.service.freshness().is_outdated() {
             true => Err(outdated()),
             false => Ok(()),
         }
@@ -56,7 +56,7 @@ impl Freshness {
     /// Completes when the feed must end, with the answer for a client that has had none.
     pub(crate) async fn lost(self, http: &Http) -> Failure {
         match self {
-            Self::Current => http.service.currency().outdated().await,
+            Self::Current => http.service.freshness().outdated().await,
             Self::Local => std::future::pending().await,
         }
         outdated()
@@ -82,7 +82,7 @@ impl Read {
 pub(crate) async fn read(http: &Caller, query: &Query) -> Result<Read, Failure> {
     let consistency = query.consistency()?;
     let staleness = matches!(consistency, Consistency::Local)
-        .then(|| http.service.currency().staleness())
+        .then(|| http.service.freshness().staleness())
         .flatten();
     let snapshot = http.service.reader().read(consistency).await?;
     http.service.budgets().space_out_read(&http.access).await;

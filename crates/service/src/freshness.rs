@@ -29,28 +29,28 @@ const ENDING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The age of this node's state. Cheap to clone.
 #[derive(Clone)]
-pub struct Currency {
+pub struct FreshnessMonitor {
     /// When this node was last in contact with the cluster, and had applied everything committed by then. It changes ten times a
     /// second while the node is current, and never without contact.
     pub(crate) heard: watch::Receiver<Option<Instant>>,
     is_outdated: watch::Receiver<bool>,
 }
 
-impl Currency {
+impl FreshnessMonitor {
     /// The node is outdated once its state may be older than `node_lost`.
     pub(crate) fn new(layers: &Layers, node_lost: Duration, tasks: &Tasks) -> Self {
         let ((heard_sender, heard), (outdated_sender, is_outdated)) = (watch::channel(None), watch::channel(false));
-        let currency = Self { heard, is_outdated };
+        let freshness = Self { heard, is_outdated };
         let (replica, broker) = (&layers.replica, Arc::clone(&layers.broker));
         tasks.spawn(
-            "currency",
+            "freshness",
             measure(Arc::clone(replica), node_lost, heard_sender, outdated_sender),
         );
         tasks.spawn(
             "outdated subscribers",
-            currency.clone().end_subscribers(Arc::clone(replica), broker),
+            freshness.clone().end_subscribers(Arc::clone(replica), broker),
         );
-        currency
+        freshness
     }
 
     /// Greatest possible age of this node's state: time since it was last in contact with the cluster and had applied
