@@ -9,7 +9,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::Replica;
 use crate::apply::state_machine::StateMachine;
-use crate::leader::intake::Submission;
+use crate::leader::proposal_queue::Submission;
 use crate::network::{RaftServer, UNAPPLIED_BYTES_MAX};
 use crate::requests::{OPEN_ORIGIN, READ_INDEX, RESET_TIME, WITNESSED};
 

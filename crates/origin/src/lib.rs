@@ -44,7 +44,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use banyan_consensus::leader::intake::Submission;
+use banyan_consensus::leader::proposal_queue::Submission;
 use banyan_consensus::peer_requests::encode_batch;
 use banyan_consensus::requests::OPEN_ORIGIN;
 use banyan_consensus::types::NodeId;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use banyan_consensus::leader::intake::Reject;
+use banyan_consensus::leader::proposal_queue::Reject;
 use banyan_peer::kinds::REJECT;
 use banyan_peer::{Lane, Peers};
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::{Notice, Origin};
 
 impl Origin {
-    /// Passes the rejections of this node's intake to their origins: this one, or those of other nodes.
+    /// Passes the rejections of this node's proposal queue to their origins: this one, or those of other nodes.
     #[must_use]
     pub fn rejections(&self, peers: Peers) -> Reject {
         let origin = self.clone();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::Replica;
-use banyan_consensus::leader::intake::Submission;
+use banyan_consensus::leader::proposal_queue::Submission;
 use banyan_core::feature::{FeatureLevel, Need};
 use banyan_origin::Origin;
 use tokio::time::Instant;

@@ -23,7 +23,7 @@ const MOVED: &[(&str, &str)] = &[
     ("alarms::looking", "alarms::self_check"),
     ("consensus::checkpoint", "consensus::apply::checkpoint"),
     ("consensus::housekeeping", "consensus::leader::housekeeping"),
-    ("consensus::intake", "consensus::leader::intake"),
+    ("consensus::intake", "consensus::leader::proposal_queue"),
     ("consensus::lost_leader", "consensus::timing::lost_leader"),
     ("consensus::state_machine", "consensus::apply::state_machine"),
     ("consensus::timings", "consensus::timing::timings"),
@@ -41,7 +41,10 @@ const MOVED: &[(&str, &str)] = &[
 ];
 
 /// Modules that were renamed within their crate since 0.5, with their present paths. Both paths follow `banyan_`.
-const RENAMED: &[(&str, &str)] = &[("service::currency", "service::freshness")];
+const RENAMED: &[(&str, &str)] = &[
+    ("consensus::leader::intake", "consensus::leader::proposal_queue"),
+    ("service::currency", "service::freshness"),
+];
 
 /// `filter` with today's targets in place of the former ones.
 pub(super) fn translate(filter: &str) -> String {
@@ -113,7 +116,7 @@ mod tests {
             ("banyan_node::storage::log=trace", "banyan_storage::log=trace"),
             (
                 "banyan_node::consensus::intake=debug",
-                "banyan_consensus::leader::intake=debug",
+                "banyan_consensus::leader::proposal_queue=debug",
             ),
             (
                 "info, banyan_service::currency=off",

@@ -1,4 +1,4 @@
-//! What apply reports back to the leader's intake.
+//! The feedback from apply to the leader's proposal queue.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use banyan_core::state::{Applied, Disposition};
 
 use crate::types::NodeId;
 
-/// The longest pause of the intake. One large change must not stop the writes that follow it.
+/// The longest pause of the proposal queue. One large change must not stop the writes that follow it.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// The effects of the entries that were applied since the intake last took them.
+/// The effects of the entries that were applied since the proposal queue last took them.
 #[derive(Debug, Default)]
 pub(crate) struct Feedback {
     /// Origins with an interrupted batch, which they must send again.

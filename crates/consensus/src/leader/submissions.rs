@@ -1,6 +1,6 @@
-//! The queue in front of the leader's intake, bounded in bytes.
+//! The inbox of the leader's proposal queue, bounded in bytes.
 //!
-//! Without a quorum the intake takes nothing, and origins resend their batches repeatedly. A submission that does not
+//! Without a quorum the proposal queue takes nothing, and origins resend their batches repeatedly. A submission that does not
 //! fit is dropped as if it had been lost on the network: an origin resends its batches and its opening request until
 //! they are applied, and a membership change is reported as not applied.
 
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::intake::Submission;
+use super::proposal_queue::Submission;
 
 /// Size of the queue, bytes. A working leader has at most three batches of each node here.
 const WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -26,7 +26,7 @@ pub struct Submissions {
     room: Arc<Semaphore>,
 }
 
-/// Creates an empty queue; returns the sending end, and the receiving end for the intake.
+/// Creates an empty queue; returns the sending end, and the receiving end for the proposal queue.
 #[must_use]
 pub fn queue() -> (Submissions, mpsc::UnboundedReceiver<Queued>) {
     let (sender, receiver) = mpsc::unbounded_channel();
@@ -45,7 +45,7 @@ impl Submissions {
             return;
         };
         if let Ok(room) = Arc::clone(&self.room).try_acquire_many_owned(bytes) {
-            // The intake ends only with the process.
+            // The proposal queue ends only with the process.
             let _ = self.sender.send((submission, room));
         }
     }

@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::plan::{MemberPlan, Situation, Step};
 use self::request::{MemberRequest, MemberRequestError};
-use crate::leader::intake::Submission;
+use crate::leader::proposal_queue::Submission;
 use crate::replica::Replica;
 use crate::types::{LogId, NodeId};
 

@@ -43,7 +43,7 @@ use crate::apply::state_machine::{Applied, SharedState, StateMachine};
 use crate::changes::ChangeRing;
 use crate::data_loss::ReplicaDataLossCheck;
 use crate::leader::housekeeping::DiscardLimits;
-use crate::leader::intake::Submission;
+use crate::leader::proposal_queue::Submission;
 use crate::leader::submissions::Submissions;
 use crate::log_store::LogHandle;
 use crate::read_index::{ReadIndex, ReadIndexError};
@@ -258,7 +258,7 @@ impl Replica {
         self.shared.log_hold.set_disk_low(is_low);
     }
 
-    /// Passes a submission to this node's intake, which accepts it if this node leads. It may be lost.
+    /// Passes a submission to this node's proposal queue, which accepts it if this node leads. It may be lost.
     pub fn submit(&self, submission: Submission) {
         self.submissions.push(submission);
     }

@@ -32,8 +32,8 @@ use crate::data_loss::ReplicaDataLossCheck;
 use crate::data_loss::witness::{self, Witness};
 use crate::founding::members_of_state;
 use crate::leader::housekeeping::Housekeeper;
-use crate::leader::intake::Reject;
-use crate::leader::{intake, submissions};
+use crate::leader::proposal_queue::Reject;
+use crate::leader::{proposal_queue, submissions};
 use crate::log_store::{LogHandle, LogStore};
 use crate::network::NetworkFactory;
 use crate::read_index::ReadIndex;
@@ -204,8 +204,8 @@ impl Replica {
         ));
         let (submissions, submitted) = submissions::queue();
         tasks.spawn(
-            "intake",
-            intake::run(
+            "proposal queue",
+            proposal_queue::run(
                 Arc::clone(&shared),
                 raft.clone(),
                 Arc::clone(&voter_clocks),

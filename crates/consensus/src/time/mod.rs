@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::Replica;
-use crate::leader::intake::Submission;
+use crate::leader::proposal_queue::Submission;
 use crate::members::request::MemberRequestError;
 use crate::requests::RESET_TIME;
 use crate::types::NodeId;

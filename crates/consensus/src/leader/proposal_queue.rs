@@ -9,7 +9,7 @@
 //! Everything that waits while an earlier entry is in progress, or arrives while other tasks run for a moment, is packed into
 //! the next one, so entries grow with the load and an idle leader appends at once. The leader stamps log time on each entry.
 //!
-//! While compaction is behind, the intake pauses briefly after each entry. That slows down the writers of all nodes alike.
+//! While compaction is behind, the proposal queue pauses briefly after each entry. That slows down the writers of all nodes alike.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -92,7 +92,7 @@ pub type Reject = Arc<dyn Fn(NodeId) + Send + Sync>;
 type Leader = CommittedLeaderIdOf<TypeConfig>;
 type WriteOutcome = oneshot::Receiver<openraft::raft::ClientWriteResult<TypeConfig>>;
 
-/// Runs the intake of `raft` until the node stops.
+/// Runs the proposal queue of `raft` until the node stops.
 pub(crate) async fn run(
     shared: Arc<SharedState>,
     raft: Raft<TypeConfig, StateMachine>,
@@ -102,7 +102,7 @@ pub(crate) async fn run(
     housekeeper: Housekeeper,
     clock_jump_wait: Duration,
 ) {
-    let mut intake = Intake {
+    let mut proposals = ProposalQueue {
         shared,
         raft,
         clocks,
@@ -119,15 +119,15 @@ pub(crate) async fn run(
     housekeeping.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut waiting = Vec::new();
     loop {
-        let room = intake.in_flight.len() < ENTRIES_IN_FLIGHT_MAX && intake.paused_until.is_none();
+        let room = proposals.in_flight.len() < ENTRIES_IN_FLIGHT_MAX && proposals.paused_until.is_none();
         let pause = OptionFuture::from(
-            intake
+            proposals
                 .paused_until
-                .or(intake.housekeeping_continues_at)
+                .or(proposals.housekeeping_continues_at)
                 .map(tokio::time::sleep_until),
         );
         tokio::select! {
-            Some(entry) = intake.in_flight.next(), if !intake.in_flight.is_empty() => intake.on_written(entry),
+            Some(entry) = proposals.in_flight.next(), if !proposals.in_flight.is_empty() => proposals.on_written(entry),
             count = submissions.recv_many(&mut waiting, 1024), if room => {
                 if count == 0 {
                     return;
@@ -136,19 +136,19 @@ pub(crate) async fn run(
                 while let Ok(submission) = submissions.try_recv() {
                     waiting.push(submission);
                 }
-                intake.take(&mut waiting).await;
+                proposals.take(&mut waiting).await;
             }
-            _ = housekeeping.tick(), if room => intake.run_housekeeping(Round::New).await,
-            Some(()) = pause, if room || intake.paused_until.is_some() => {
-                if intake.paused_until.take().is_none() {
-                    intake.run_housekeeping(Round::Continued).await;
+            _ = housekeeping.tick(), if room => proposals.run_housekeeping(Round::New).await,
+            Some(()) = pause, if room || proposals.paused_until.is_some() => {
+                if proposals.paused_until.take().is_none() {
+                    proposals.run_housekeeping(Round::Continued).await;
                 }
             }
         }
     }
 }
 
-struct Intake {
+struct ProposalQueue {
     shared: Arc<SharedState>,
     raft: Raft<TypeConfig, StateMachine>,
     clocks: Arc<VoterClocks>,
@@ -262,7 +262,7 @@ async fn written(outcome: WriteOutcome, waiting: Waiting) -> WrittenEntry {
 
 type Written = std::pin::Pin<Box<dyn Future<Output = WrittenEntry> + Send>>;
 
-impl Intake {
+impl ProposalQueue {
     /// Updates the state of the term; `None` if this node is not the leader.
     fn lead(&mut self) -> Option<&mut Term> {
         let leader = self.raft.as_leader().ok()?.to_committed_leader_id();
