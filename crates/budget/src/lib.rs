@@ -59,8 +59,8 @@ pub struct Budgets {
     pub results: Slots,
     /// The same for the changed objects that live queries share. They count for the query that has read them.
     pub steps: Slots,
-    /// For following the changes of a live result.
-    pub upkeep: Turns,
+    /// For the incremental refresh of a live result.
+    pub refresh: Turns,
     /// Parses `where`.
     pub conditions: Conditions,
     reads: Turns,
@@ -79,7 +79,7 @@ impl Default for Budgets {
             queries: Slots::new(2 * turns),
             results: Slots::new(BYTES_MAX / 2),
             steps: Slots::new(BYTES_MAX / 2),
-            upkeep: Turns::new(turns),
+            refresh: Turns::new(turns),
             conditions: Conditions::default(),
             reads: Turns::new(1),
             stalled_log: LogLimit::default(),

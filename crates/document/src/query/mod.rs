@@ -1,4 +1,4 @@
-//! Queries of objects, and the upkeep of their results.
+//! Queries of objects, and the incremental refresh of their results.
 //!
 //! | file | concept |
 //! |---|---|

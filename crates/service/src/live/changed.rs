@@ -1,4 +1,4 @@
-//! Finds the objects that have changed between two moments, and reads each as it was and as it is.
+//! Finds the objects that have changed between two snapshots, and reads each as it was and as it is.
 //!
 //! A new value of a topic that the query does not [watch](Evaluation::watched) does not count as a change.
 
@@ -15,7 +15,7 @@ use banyan_document::query::Evaluation;
 use banyan_document::{Folded, Members};
 use banyan_security::Readable;
 
-use super::moments::Moment;
+use super::snapshots::TimedSnapshot;
 use crate::feeds::ChangeWatch;
 use crate::lists::{ListError, Needs, ObjectRows, QueryError, Roots};
 use crate::record::weight;
@@ -58,7 +58,7 @@ pub(super) struct Scope {
     pub step_key: Arc<StepKey>,
 }
 
-/// An object at two moments. At either it may not exist.
+/// An object at two snapshots. At either it may not exist.
 pub(super) struct Changed {
     pub root: String,
     before: Before,
@@ -80,7 +80,7 @@ type NewRecords = Option<Vec<(TopicName, Option<TopicRecord>)>>;
 #[derive(Clone)]
 pub(super) struct ChangedReader {
     scope: Arc<Scope>,
-    moments: [Arc<Moment>; 2],
+    snapshots: [Arc<TimedSnapshot>; 2],
     /// The changes up to here are in `roots`; `None`: all of them.
     position: Option<MessagePosition>,
     /// The objects that are not read yet, and the size that they have had.
@@ -107,19 +107,19 @@ impl Changed {
 }
 
 impl ChangedReader {
-    /// `None` if the changes since the first moment are not all known.
-    pub fn new(scope: &Arc<Scope>, moments: [Arc<Moment>; 2]) -> Option<Self> {
-        let [from, to] = moments
+    /// `None` if the changes since the first snapshot are not all known.
+    pub fn new(scope: &Arc<Scope>, snapshots: [Arc<TimedSnapshot>; 2]) -> Option<Self> {
+        let [from, to] = snapshots
             .each_ref()
-            .map(|moment| MessagePosition::end_of(moment.snapshot.revision));
+            .map(|snapshot| MessagePosition::end_of(snapshot.state.revision));
         let position = scope
             .watch
             .after(from)
             .map_or(from, |upcoming| upcoming.skip_through.min(to).max(from));
-        moments[1].snapshot.has_deletions_after(position).then(|| Self {
+        snapshots[1].state.has_deletions_after(position).then(|| Self {
             scope: Arc::clone(scope),
             position: Some(position).filter(|position| *position < to),
-            moments,
+            snapshots,
             roots: BTreeMap::new(),
             root_bytes: 0,
             is_flooded: false,
@@ -204,7 +204,7 @@ impl ChangedReader {
 
     /// Opening a range is most of the cost of a small object. So its later rows are the earlier ones with the `writes`.
     fn read_both(&mut self, root: &str, writes: NewRecords) -> Result<Option<(ObjectRows, ObjectRows)>, QueryError> {
-        let mut read = |at: usize| self.scope.read(&self.moments[at].snapshot, root, &mut self.row_count);
+        let mut read = |at: usize| self.scope.read(&self.snapshots[at].state, root, &mut self.row_count);
         let Some(before) = read(0)? else { return Ok(None) };
         let Some(writes) = writes.filter(|_| before.read_bytes <= SHARED_BYTES_MAX) else {
             return Ok(read(1)?.map(|after| (before, after)));
@@ -229,7 +229,7 @@ impl ChangedReader {
         let Scope {
             roots, readable, watch, ..
         } = &*self.scope;
-        let [former, snapshot] = self.moments.each_ref().map(|moment| &moment.snapshot);
+        let [former, snapshot] = self.snapshots.each_ref().map(|snapshot| &snapshot.state);
         let (mut scan, mut done) = (ChangeScan::default(), 0);
         while done < TURN_WEIGHT
             && let Some(mut position) = self.position

@@ -1,7 +1,7 @@
 //! Queries of objects whose results stay current.
 //!
 //! ```text
-//! scan ──► result at a moment ──► changed objects, before and after ──► result at a later moment ──► …
+//! scan ──► result at a snapshot ──► changed objects, before and after ──► result at a later snapshot ──► …
 //!                  └──► update for the client                                   └──► update for the client
 //! ```
 //!
@@ -10,14 +10,14 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `moments` | the snapshots and steps that queries share |
-//! | `changed` | the objects that have changed between two moments |
-//! | `upkeep` | the way from one moment to the next |
+//! | `snapshots` | the snapshots and steps that queries share |
+//! | `changed` | the objects that have changed between two snapshots |
+//! | `refresh` | the incremental refresh from one snapshot to the next |
 //! | this one | [`LiveQuery`]: waiting, turns, rights and memory |
 
 mod changed;
-mod moments;
-mod upkeep;
+mod refresh;
+mod snapshots;
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -35,8 +35,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use self::changed::Scope;
-use self::moments::Moments;
-use self::upkeep::Current;
+use self::refresh::Current;
+use self::snapshots::RecentSnapshots;
 use crate::Service;
 use crate::lists::{ListError, Lists, QueryError, Roots};
 
@@ -56,18 +56,18 @@ const PARSED_FACTOR: usize = 32;
 /// The part of all queries of a node that they have in common.
 #[derive(Default)]
 pub struct Queries {
-    moments: Mutex<Weak<Moments>>,
+    snapshots: Mutex<Weak<RecentSnapshots>>,
     live: Gauge,
     lag: Histogram,
 }
 
 #[rustfmt::skip] // one line a row
 impl Queries {
-    fn moments(&self) -> Arc<Moments> {
-        let mut shared = self.moments.lock();
-        let moments = shared.upgrade().unwrap_or_default();
-        *shared = Arc::downgrade(&moments);
-        moments
+    fn snapshots(&self) -> Arc<RecentSnapshots> {
+        let mut shared = self.snapshots.lock();
+        let snapshots = shared.upgrade().unwrap_or_default();
+        *shared = Arc::downgrade(&snapshots);
+        snapshots
     }
 
     pub(crate) fn gather(&self, lists: &Lists, families: &mut Families) {
@@ -147,11 +147,11 @@ impl LiveQuery {
                 continue;
             };
             if self.copy.has_result() {
-                self.service.queries().lag.record(current.moment.age());
+                self.service.queries().lag.record(current.snapshot.age());
             }
             current.evaluation.check_rows()?;
             self.count_memory(current.evaluation.bytes(), 0)?;
-            let revision = current.moment.snapshot.revision;
+            let revision = current.snapshot.state.revision;
             let may_block = current.evaluation.has_large_change();
             let update = blocking::read(may_block, || self.copy.update(&mut current.evaluation))
                 .or_else(|| is_heartbeat_due().then(|| ClientCopy::unchanged(&current.evaluation)));
@@ -217,21 +217,24 @@ impl LiveQuery {
         let (lists, readable) = (self.service.lists(), self.readable());
         let watch = self.service.feeds().watch_changes(&readable);
         let revision_min = self.revision_min.max(self.access.revision());
-        let moments = self.service.queries().moments();
-        let moment = moments.present(&self.service, revision_min).await;
-        let mut list = lists.start(&self.access, moment.snapshot.clone(), self.roots.listing());
+        let snapshots = self.service.queries().snapshots();
+        let snapshot = snapshots.present(&self.service, revision_min).await;
+        let mut list = lists.start(&self.access, snapshot.state.clone(), self.roots.listing());
         if *list.readable() != readable {
             return Err(ListError::RulesChanged.into());
         }
-        let (evaluation, begun) = (Evaluation::live(Arc::clone(&self.query), moment.now_us), Instant::now());
+        let (evaluation, begun) = (
+            Evaluation::live(Arc::clone(&self.query), snapshot.now_us),
+            Instant::now(),
+        );
         let (evaluation, _) = list.evaluate(&self.roots, evaluation, slot).await?;
         self.scan_at = Instant::now() + begun.elapsed().min(SCAN_PAUSE_MAX);
         let scope = Arc::new(Scope::new(self.roots.clone(), (readable, watch), &evaluation));
         Ok(Current {
             evaluation,
             scope,
-            moment,
-            moments,
+            snapshot,
+            snapshots,
         })
     }
 
@@ -239,23 +242,23 @@ impl LiveQuery {
     async fn follow(&mut self, current: Current) -> Result<Option<Current>, QueryError> {
         let (service, position) = (&self.service.clone(), current.position());
         let _ = tokio::time::timeout(TICK, service.feeds().wait_for_change(&current.scope.watch, position)).await;
-        let Some(mut upkeep) = current.leave(service).await else {
+        let Some(mut refresh) = current.leave(service).await else {
             return Ok(None);
         };
-        while upkeep.has_work() {
-            let turn = service.budgets().upkeep.take(&self.access).await;
+        while refresh.has_work() {
+            let turn = service.budgets().refresh.take(&self.access).await;
             let memory = service.budgets().steps.try_take(&self.access);
             let row_count;
             // The thread holds the turn, because it continues if the client disconnects.
-            (row_count, upkeep, ()) =
-                blocking::run_in_background(move || (upkeep.work(memory), upkeep, drop(turn))).await;
+            (row_count, refresh, ()) =
+                blocking::run_in_background(move || (refresh.work(memory), refresh, drop(turn))).await;
             service.lists().query_rows.fetch_add(row_count?, Ordering::Relaxed);
-            let (result_bytes, changed_bytes) = upkeep.bytes();
-            // Within an upkeep the result is not yet that of a revision. A scan shows whether the true one fits.
-            if upkeep.needs_scan() || self.count_memory(result_bytes, changed_bytes).is_err() {
+            let (result_bytes, changed_bytes) = refresh.bytes();
+            // Within a refresh the result is not yet that of a revision. A scan shows whether the true one fits.
+            if refresh.needs_scan() || self.count_memory(result_bytes, changed_bytes).is_err() {
                 return Ok(None);
             }
         }
-        Ok(upkeep.finish())
+        Ok(refresh.finish())
     }
 }

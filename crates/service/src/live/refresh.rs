@@ -1,4 +1,4 @@
-//! Takes a live result from one moment to a later one, by the objects that have changed in between.
+//! The incremental refresh of a live result: from one snapshot to a later one, by the objects that have changed in between.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use banyan_core::position::MessagePosition;
 use banyan_document::query::Evaluation;
 
 use super::changed::{ChangedReader, Scope};
-use super::moments::{Moment, Moments, SharedStep};
+use super::snapshots::{RecentSnapshots, SharedStep, TimedSnapshot};
 use crate::Service;
 use crate::lists::QueryError;
 
@@ -18,13 +18,13 @@ const CLOCK_SLACK_US: u64 = 1_000_000;
 pub(super) struct Current {
     pub evaluation: Evaluation,
     pub scope: Arc<Scope>,
-    pub moment: Arc<Moment>,
-    pub moments: Arc<Moments>,
+    pub snapshot: Arc<TimedSnapshot>,
+    pub snapshots: Arc<RecentSnapshots>,
 }
 
-/// A result on its way to a later moment.
-pub(super) struct Upkeep {
-    /// Its moment is the later one already.
+/// A result on its way to a later snapshot.
+pub(super) struct Refresh {
+    /// The result, whose snapshot is the later one already.
     current: Current,
     now_us: u64,
     shared: Option<Arc<SharedStep>>,
@@ -33,11 +33,11 @@ pub(super) struct Upkeep {
 
 impl Current {
     pub fn position(&self) -> MessagePosition {
-        MessagePosition::end_of(self.moment.snapshot.revision)
+        MessagePosition::end_of(self.snapshot.state.revision)
     }
 
-    /// Waits for the next moment. `None` if the result cannot get there by changes.
-    pub async fn leave(mut self, service: &Service) -> Option<Upkeep> {
+    /// Waits for the next snapshot. `None` if the result cannot get there by changes.
+    pub async fn leave(mut self, service: &Service) -> Option<Refresh> {
         let position = self.position();
         let unchanged = self
             .scope
@@ -48,17 +48,17 @@ impl Current {
         let unchanged_through =
             unchanged.revision - u64::from(unchanged != MessagePosition::end_of(unchanged.revision));
         let (target, shared) = self
-            .moments
-            .after(service, (&self.moment, unchanged_through), &self.scope.step_key)
+            .snapshots
+            .after(service, (&self.snapshot, unchanged_through), &self.scope.step_key)
             .await;
         if self.evaluation.deciding().has_times() && target.now_us + CLOCK_SLACK_US < self.evaluation.now_us() {
             return None;
         }
         let now_us = target.now_us.max(self.evaluation.now_us());
-        let former = std::mem::replace(&mut self.moment, Arc::clone(&target));
+        let former = std::mem::replace(&mut self.snapshot, Arc::clone(&target));
         let mut changed = ChangedReader::new(&self.scope, [former, target])?;
         changed.include(self.evaluation.due(now_us).map(str::to_owned));
-        Some(Upkeep {
+        Some(Refresh {
             current: self,
             now_us,
             shared: shared.filter(|_| changed.has_changes()),
@@ -67,7 +67,7 @@ impl Current {
     }
 }
 
-impl Upkeep {
+impl Refresh {
     /// Whether [`work`](Self::work) has anything to read.
     pub fn has_work(&self) -> bool {
         self.changed.has_more()
@@ -103,7 +103,7 @@ impl Upkeep {
         Ok(std::mem::take(&mut self.changed.row_count))
     }
 
-    /// The result at the later moment, once there is no work left; `None` if it has used up a reserve.
+    /// The result at the later snapshot, once there is no work left; `None` if it has used up a reserve.
     pub fn finish(mut self) -> Option<Current> {
         self.current.evaluation.arrive(self.now_us);
         Some(self.current).filter(|current| current.evaluation.is_exact())

@@ -1,4 +1,4 @@
-//! The states at which live results are evaluated. All queries of a node pass through the same ones, so that they can share their steps.
+//! The snapshots at which live results are evaluated. All queries of a node pass through the same ones, so that they can share their steps.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -12,65 +12,72 @@ use tokio::time::Instant;
 use super::changed::{Changed, StepKey};
 use crate::Service;
 
-/// Shortest time between two moments. The changes within it cost each object one evaluation.
+/// Shortest time between two snapshots. The changes within it cost each object one evaluation.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Longest time by which a query can lag, as after its scan, and still share the steps of the others.
 const KEPT_TIME: Duration = Duration::from_secs(10);
-/// Memory of the steps at which the oldest moments are given up. The rest of their budget is for the steps that are being read.
+/// Memory of the steps at which the oldest snapshots are given up. The rest of their budget is for the steps that are being read.
 const KEPT_BYTES: u64 = 24 * 1024 * 1024;
 
-/// The recent moments, oldest first. They exist while a query has a result.
+/// The recent snapshots, oldest first. They exist while a query has a result.
 #[derive(Default)]
-pub(super) struct Moments {
-    recent: Mutex<VecDeque<Arc<Moment>>>,
+pub(super) struct RecentSnapshots {
+    recent: Mutex<VecDeque<Arc<TimedSnapshot>>>,
 }
 
-/// A state, and a time.
-pub(super) struct Moment {
-    pub snapshot: StateSnapshot,
+/// A snapshot of the state, with the time of the cluster at which it was taken. Conditions on ages need both.
+pub(super) struct TimedSnapshot {
+    pub state: StateSnapshot,
     /// The time of the cluster, microseconds.
     pub now_us: u64,
     taken_at: Instant,
-    /// The steps from the previous moment; `None` once this one is not recent.
+    /// The steps from the previous snapshot; `None` once this one is not recent.
     steps: Mutex<Option<BTreeMap<Arc<StepKey>, Arc<SharedStep>>>>,
 }
 
-/// The objects that have changed from one moment to the next. The first query that needs them reads them.
+/// The objects that have changed from one snapshot to the next. The first query that needs them reads them.
 #[derive(Default)]
 pub(super) struct SharedStep {
     /// By root, with their memory; `None` if they are too many or too large to be kept.
     objects: OnceLock<Option<(Vec<Changed>, Slot)>>,
 }
 
-impl Moments {
-    /// Returns a moment of the present that has at least `revision_min`.
-    pub async fn present(&self, service: &Service, revision_min: u64) -> Arc<Moment> {
+impl RecentSnapshots {
+    /// Returns a current snapshot that has at least `revision_min`.
+    pub async fn present(&self, service: &Service, revision_min: u64) -> Arc<TimedSnapshot> {
         loop {
             let latest = self.latest(service);
-            if latest.snapshot.revision >= revision_min {
+            if latest.state.revision >= revision_min {
                 return latest;
             }
             tokio::time::sleep_until(latest.taken_at + INTERVAL).await;
         }
     }
 
-    /// Returns the moment at which a query continues, and the step to it if others can share that. The query is at `former`, and its
+    /// Returns the snapshot at which a query continues, and the step to it if others can share that. The query is at `former`, and its
     /// topics are the same through the revision `unchanged_through`.
     pub async fn after(
         &self,
         service: &Service,
-        (former, unchanged_through): (&Moment, u64),
+        (former, unchanged_through): (&TimedSnapshot, u64),
         step_key: &Arc<StepKey>,
-    ) -> (Arc<Moment>, Option<Arc<SharedStep>>) {
-        let is_equivalent =
-            |moment: &Arc<Moment>| moment.taken_at >= former.taken_at && moment.snapshot.revision <= unchanged_through;
-        let Some(from) = self.recent.lock().iter().rfind(|moment| is_equivalent(moment)).cloned() else {
-            return (self.present(service, former.snapshot.revision).await, None);
+    ) -> (Arc<TimedSnapshot>, Option<Arc<SharedStep>>) {
+        let is_equivalent = |snapshot: &Arc<TimedSnapshot>| {
+            snapshot.taken_at >= former.taken_at && snapshot.state.revision <= unchanged_through
+        };
+        let Some(from) = self
+            .recent
+            .lock()
+            .iter()
+            .rfind(|snapshot| is_equivalent(snapshot))
+            .cloned()
+        else {
+            return (self.present(service, former.state.revision).await, None);
         };
         tokio::time::sleep_until(from.taken_at + INTERVAL).await;
         let latest = self.latest(service);
         let recent = self.recent.lock();
-        let mut later = recent.iter().skip_while(|moment| !Arc::ptr_eq(moment, &from));
+        let mut later = recent.iter().skip_while(|snapshot| !Arc::ptr_eq(snapshot, &from));
         let Some(next) = later.nth(1) else {
             return (latest, None);
         };
@@ -81,12 +88,12 @@ impl Moments {
         (Arc::clone(next), step)
     }
 
-    fn latest(&self, service: &Service) -> Arc<Moment> {
+    fn latest(&self, service: &Service) -> Arc<TimedSnapshot> {
         let mut recent = self.recent.lock();
         if let Some(latest) = recent.back().filter(|latest| latest.age() < INTERVAL) {
             return Arc::clone(latest);
         }
-        let is_old = |oldest: &mut Arc<Moment>| {
+        let is_old = |oldest: &mut Arc<TimedSnapshot>| {
             let is_passed = Arc::strong_count(oldest) == 1;
             is_passed || oldest.age() > KEPT_TIME || service.budgets().steps.taken_count() > KEPT_BYTES
         };
@@ -95,18 +102,18 @@ impl Moments {
         {
             *oldest.steps.lock() = None;
         }
-        let moment = Arc::new(Moment {
-            snapshot: service.reader().local(),
+        let snapshot = Arc::new(TimedSnapshot {
+            state: service.reader().local(),
             now_us: service.log_time_us(),
             taken_at: Instant::now(),
             steps: Mutex::new(Some(BTreeMap::new())),
         });
-        recent.push_back(Arc::clone(&moment));
-        moment
+        recent.push_back(Arc::clone(&snapshot));
+        snapshot
     }
 }
 
-impl Moment {
+impl TimedSnapshot {
     pub fn age(&self) -> Duration {
         self.taken_at.elapsed()
     }
