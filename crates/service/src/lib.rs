@@ -26,7 +26,7 @@
 //! | `unacknowledged` | bounds the messages that consumers do not acknowledge |
 //! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
 //! | [`freshness`] | the age of this node's state, and the subscribers of a node that is outdated |
-//! | [`readiness`], [`status`], [`history`] | the condition of this node and its cluster, now and in the last minutes |
+//! | [`readiness`], [`status`], [`load_statistics`] | the condition of this node and its cluster, now and in the last minutes |
 //! | [`expiry`], [`last_backup`] | certificates and tokens that will expire; the age of the last backup |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
 //! | [`members`], [`feature`] | membership changes; the feature level |
@@ -52,7 +52,6 @@ pub mod feature;
 pub mod feeds;
 pub mod freshness;
 pub mod groups;
-pub mod history;
 pub mod issuer_keys;
 pub mod jobs;
 pub mod keeps;
@@ -60,6 +59,7 @@ pub mod last_backup;
 mod layers;
 pub mod lists;
 pub mod live;
+pub mod load_statistics;
 pub mod local_node;
 pub mod logins;
 pub mod members;
@@ -116,12 +116,12 @@ use self::feature::Levels;
 use self::feeds::Feeds;
 use self::freshness::FreshnessMonitor;
 use self::groups::Groups;
-use self::history::History;
 use self::issuer_keys::IssuerKeys;
 use self::keeps::Keeps;
 use self::last_backup::LastBackup;
 pub use self::layers::Layers;
 use self::lists::Lists;
+use self::load_statistics::LoadStatistics;
 use self::logins::Logins;
 use self::members::Members;
 use self::metrics::ConnectionGauges;
@@ -238,7 +238,7 @@ parts! {
     /// The last backup from this node.
     last_backup: Arc<LastBackup>,
     /// The recent load of all members.
-    history: Arc<History>,
+    load_statistics: Arc<LoadStatistics>,
     /// The feature level.
     levels: Arc<Levels>,
     /// Membership changes.
@@ -293,7 +293,7 @@ impl Service {
             groups: Arc::new(Groups::new(layers)),
             inspector: Inspector::new(),
             logins: Arc::new(Logins::new(layers, &authenticator)),
-            history: Arc::new(History::new(layers, &status)),
+            load_statistics: Arc::new(LoadStatistics::new(layers, &status)),
             members: Members::new(layers, &levels),
             drainer: Arc::new(Drainer::new(layers, &status, &drain, settings.drain_rate)),
             reader,
@@ -336,7 +336,7 @@ impl Service {
         );
         tasks.spawn("groups", Arc::clone(&parts.groups).keep_watching());
         tasks.spawn("unacknowledged messages", unacknowledged::keep_bounding(layers.clone()));
-        tasks.spawn("load history", Arc::clone(&parts.history).keep_recording());
+        tasks.spawn("load statistics", Arc::clone(&parts.load_statistics).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", scheduler::keep_spreading(self.clone()));
         tasks.spawn("alarms of drops", accounting::keep_watching(layers.clone()));

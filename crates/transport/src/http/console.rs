@@ -88,7 +88,7 @@ pub(super) async fn page(State(http): State<Http>, request: HeaderMap) -> Answer
         .replace("/* style.css */", &text("style.css")?)
         .replace("<!-- icon.svg -->", &text("icon.svg")?);
     let policy = format!("{POLICY}; style-src 'self' '{}'; connect-src 'self'", style_hash(&html));
-    let origins = http.service.history().origins().into_iter();
+    let origins = http.service.load_statistics().origins().into_iter();
     let policy = origins.fold(policy, |policy, origin| format!("{policy} {origin}"));
     let headers = [
         (CONTENT_TYPE, "text/html; charset=utf-8"),

@@ -58,19 +58,21 @@ impl Page {
             .get(ORIGIN)
             .filter(|_| {
                 is_listed(headers, origins, is_secure)
-                    || is_listed(headers, &http.service.history().member_origins(), is_secure)
+                    || is_listed(headers, &http.service.load_statistics().member_origins(), is_secure)
             })
             .cloned();
         // PouchDB sends all requests with credentials. `*` does not extend to them.
         let allows_credentials = couch::serves(request.uri().path())
             && (is_listed(headers, origins, false)
-                || is_listed(headers, &http.service.history().member_origins(), false));
+                || is_listed(headers, &http.service.load_statistics().member_origins(), false));
         let is_preflight =
             request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
         let is_open = !is_secure && !http.service.authenticator().requires_credentials();
         let names = request.extensions().get::<OwnNames>();
         let foreign_host = names.filter(|_| is_open && listed.is_none()).and_then(|names| {
-            names.foreign_host(request.version(), headers, || http.service.history().member_origins())
+            names.foreign_host(request.version(), headers, || {
+                http.service.load_statistics().member_origins()
+            })
         });
         let response = if let Some(host) = foreign_host {
             Some(host_refusal(&host).into_response())

@@ -38,7 +38,7 @@ pub(crate) async fn get_members(http: Caller) -> Json<Members> {
 
 /// The recent load of all members. Works without a quorum too.
 pub(crate) async fn get_history(http: Caller, headers: HeaderMap) -> Answer {
-    let history = http.service.history().samples();
+    let history = http.service.load_statistics().samples();
     let count = history.members.iter().map(|member| member.samples.len()).sum();
     let response = render::respond(count, move || history).await?;
     Ok(gzip::if_accepted(&headers, response))

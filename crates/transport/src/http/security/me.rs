@@ -27,7 +27,7 @@ pub(in crate::http) async fn get(caller: Caller) -> Answer {
         .and_then(|id| directory.token(id))
         .map(|token| texts(&token.rules));
     let rules = rules_by_role(&directory, credential).into_iter();
-    let origins = caller.service.history().origins();
+    let origins = caller.service.load_statistics().origins();
     let me = Me {
         user: credential.map(|credential| credential.user.to_string()),
         tenant: credential

@@ -1,7 +1,7 @@
 //! The recent load of all members, from the status that this node requests at intervals.
 //!
-//! Every node records all members itself, in memory. So the history of a lost member remains available, and members of
-//! any version appear in it.
+//! Every node records all members itself, in memory. So the samples of a lost member remain available, and members of
+//! any version appear in them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -57,14 +57,14 @@ impl Series {
 }
 
 /// The recorded status of the current members.
-pub struct History {
+pub struct LoadStatistics {
     clock: Arc<dyn Clock>,
     status: Arc<Status>,
     node_id: u64,
     members: RwLock<BTreeMap<u64, Series>>,
 }
 
-impl History {
+impl LoadStatistics {
     pub(crate) fn new(layers: &Layers, status: &Arc<Status>) -> Self {
         Self {
             clock: Arc::clone(&layers.components.clock),
