@@ -21,18 +21,18 @@
 //! | `completion`, `answers` | responses to waiting clients |
 //! | [`measure`] | durations and outcomes of commands |
 //! | [`message`] | events between nodes, which bypass the log |
-//! | `queued`, `lanes` | commands that wait to be packed, and which of them overtake others |
+//! | `queued`, `priority_queue` | commands that wait to be packed, and which of them overtake others |
 //! | `rejection` | rejected batches |
 //! | `stream` | the stream itself, without its task: packing, order, resend, outcomes |
 //! | this one | the task that drives it |
 
 mod answers;
 mod completion;
-mod lanes;
-#[cfg(test)]
-mod lanes_test;
 pub mod measure;
 pub mod message;
+mod priority_queue;
+#[cfg(test)]
+mod priority_queue_test;
 mod queued;
 mod rejection;
 mod stream;

@@ -17,8 +17,8 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::completion::{Completion, ProposeError};
-use crate::lanes::{Lanes, Outlook};
 use crate::measure::{BatchCounts, Notable, Waiter, WriteCounts};
+use crate::priority_queue::{PriorityQueue, StateView};
 use crate::queued::{Queued, Reserved, ordered_sender};
 
 /// Maximum number of batches that are sealed and not yet applied here. One is on its way to the leader, one is being
@@ -43,7 +43,7 @@ struct InFlight {
     batch: Bytes,
     /// The number of its commands.
     count: usize,
-    /// That of its [heavy](crate::lanes) commands, bytes.
+    /// The weight of its [heavy](crate::priority_queue) commands, bytes.
     weight: usize,
     sealed: Instant,
     /// Whether a leader may have the batch.
@@ -90,7 +90,7 @@ pub struct Stream {
     state: StreamState,
     next_sequence: u64,
     /// The commands that wait to be packed.
-    lanes: Lanes,
+    queue: PriorityQueue,
     /// Commands that came back to be authorized again. They go before all others, once no more can come back.
     returned: VecDeque<Queued>,
     in_flight: VecDeque<InFlight>,
@@ -105,7 +105,7 @@ impl Stream {
     pub fn new(
         node_id: u64,
         nonce: u64,
-        outlook: Box<dyn Outlook>,
+        state_view: Box<dyn StateView>,
         counts: Arc<WriteCounts>,
         telemetry: Telemetry,
     ) -> Self {
@@ -114,7 +114,7 @@ impl Stream {
             nonce,
             state: StreamState::Closed,
             next_sequence: 0,
-            lanes: Lanes::new(outlook),
+            queue: PriorityQueue::new(state_view),
             returned: VecDeque::new(),
             in_flight: VecDeque::new(),
             moved_at: None,
@@ -137,7 +137,7 @@ impl Stream {
 
     /// Adds commands to the waiting ones.
     pub fn enqueue(&mut self, commands: impl IntoIterator<Item = Queued>) {
-        commands.into_iter().for_each(|queued| self.lanes.push(queued));
+        commands.into_iter().for_each(|queued| self.queue.push(queued));
     }
 
     /// Seals the next batch, if one may be sent at `now`. `log_now_us` is the estimated log time at `now`; `rules` the
@@ -159,17 +159,20 @@ impl Stream {
         if self.returned.iter().any(|queued| queued.deadline <= now) {
             return None;
         }
-        self.lanes.push_first(std::mem::take(&mut self.returned));
+        self.queue.push_first(std::mem::take(&mut self.returned));
         let weight_before = self.in_flight.iter().map(|in_flight| in_flight.weight).sum();
-        let (lane, deadline) = self.lanes.begin_batch(now, weight_before)?;
-        let (mut builder, mut weight) = (BatchBuilder::with_capacity(self.lanes.batch_bytes(lane)), weight_before);
-        let mut waiters = Vec::with_capacity(self.lanes.count().min(BATCH_COMMANDS_MAX));
+        let (class, deadline) = self.queue.begin_batch(now, weight_before)?;
+        let (mut builder, mut weight) = (
+            BatchBuilder::with_capacity(self.queue.batch_bytes(class)),
+            weight_before,
+        );
+        let mut waiters = Vec::with_capacity(self.queue.count().min(BATCH_COMMANDS_MAX));
         let commands_max = match simulation::is_triggered(FaultPoint::SmallBatch) {
             true => 1,
             false => BATCH_COMMANDS_MAX,
         };
         while builder.len() < commands_max && builder.bytes() < BATCH_BYTES_TARGET {
-            let Some(queued) = self.lanes.pop(lane, now, deadline + DEADLINE_SPREAD_MAX, &mut weight) else {
+            let Some(queued) = self.queue.pop(class, now, deadline + DEADLINE_SPREAD_MAX, &mut weight) else {
                 break;
             };
             let Queued {
@@ -318,7 +321,7 @@ impl Stream {
     /// Number of commands that wait for their result.
     pub fn waiting(&self) -> usize {
         let in_flight: usize = self.in_flight.iter().map(|in_flight| in_flight.waiters.len()).sum();
-        self.lanes.count() + self.returned.len() + in_flight
+        self.queue.count() + self.returned.len() + in_flight
     }
 
     /// Records that all batches in flight were sent at `now`.
@@ -489,7 +492,7 @@ impl Stream {
         let returned = self.take_returned(|queued| queued.deadline <= now);
         for queued in returned
             .into_iter()
-            .chain(std::iter::from_fn(|| self.lanes.pop_expired(now)))
+            .chain(std::iter::from_fn(|| self.queue.pop_expired(now)))
         {
             cut_off.extend(ordered_sender(&queued.command));
             queued.give_up("no leader accepted it in time", &self.counts);
@@ -518,7 +521,7 @@ impl Stream {
         }
         let is_cut_off = |queued: &Queued| queued.is_of_any(fences);
         let returned = self.take_returned(is_cut_off);
-        for queued in returned.into_iter().chain(self.lanes.take_all(is_cut_off)) {
+        for queued in returned.into_iter().chain(self.queue.take_all(is_cut_off)) {
             queued.give_up(FOLLOWS_DROPPED, &self.counts);
         }
     }

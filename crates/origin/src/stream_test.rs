@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::STALL;
 use crate::completion::{Completion, ProposeError, Reply};
-use crate::lanes::Outlook;
+use crate::priority_queue::StateView;
 use crate::queued::{Queued, Reserved};
 use crate::stream::{IN_FLIGHT_MAX, Stream};
 
@@ -27,11 +27,11 @@ pub(crate) const NONCE: u64 = 99;
 
 /// The topics below `large` have 4 MiB, and each client has the connection 1.
 #[derive(Default)]
-pub(crate) struct FixedOutlook {
+pub(crate) struct FixedStateView {
     pub(crate) is_storage_braking: bool,
 }
 
-impl Outlook for FixedOutlook {
+impl StateView for FixedStateView {
     fn value_bytes(&self, topic: &TopicName) -> usize {
         usize::from(topic.as_str().starts_with("large/")) << 22
     }
@@ -86,7 +86,7 @@ fn open_stream() -> Stream {
     let mut stream = Stream::new(
         NODE,
         NONCE,
-        Box::<FixedOutlook>::default(),
+        Box::<FixedStateView>::default(),
         Arc::default(),
         Telemetry::default(),
     );
@@ -127,7 +127,7 @@ fn nothing_is_sealed_before_the_stream_is_open() {
     let mut stream = Stream::new(
         NODE,
         NONCE,
-        Box::<FixedOutlook>::default(),
+        Box::<FixedStateView>::default(),
         Arc::default(),
         Telemetry::default(),
     );

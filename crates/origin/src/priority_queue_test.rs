@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::queued::Queued;
 use crate::stream::Stream;
-use crate::stream_test::{FixedOutlook, NODE, NONCE, command, opened, taken};
+use crate::stream_test::{FixedStateView, NODE, NONCE, command, opened, taken};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const LARGE: usize = 2 << 20;
@@ -27,8 +27,8 @@ struct Node {
 
 impl Node {
     fn new(is_storage_braking: bool) -> Self {
-        let outlook = Box::new(FixedOutlook { is_storage_braking });
-        let mut stream = Stream::new(NODE, NONCE, outlook, std::sync::Arc::default(), Telemetry::default());
+        let state_view = Box::new(FixedStateView { is_storage_braking });
+        let mut stream = Stream::new(NODE, NONCE, state_view, std::sync::Arc::default(), Telemetry::default());
         stream.on_opened(&opened(3));
         Self {
             stream,
@@ -191,7 +191,7 @@ fn a_large_write_that_expires_takes_the_later_ones_of_its_connection_along() {
     node.put(2, "b", 1);
     node.put(3, "c", LARGE);
     node.put(2, "a", 1);
-    assert_eq!(node.seal(), [[2, 4]], "no tie is left");
+    assert_eq!(node.seal(), [[2, 4]], "no ordering key is left");
 }
 
 proptest! {
@@ -218,8 +218,8 @@ proptest! {
         }
         prop_assert_eq!(applied.len(), puts.len());
         let mut last = BTreeMap::new();
-        for (number, tie) in applied.iter().flat_map(|number| puts[*number].iter().map(move |tie| (number, tie))) {
-            prop_assert!(last.insert(tie, number) < Some(number), "{tie}: {applied:?}");
+        for (number, key) in applied.iter().flat_map(|number| puts[*number].iter().map(move |key| (number, key))) {
+            prop_assert!(last.insert(key, number) < Some(number), "{key}: {applied:?}");
         }
     }
 }

@@ -1,10 +1,10 @@
-//! The order in which waiting commands are packed.
+//! The priority queue of an origin: the order in which waiting commands are packed.
 //!
 //! Commands wait in the order of their arrival, which is also that of their deadlines, with two exceptions:
 //!
-//! - A *heavy* command, which writes or replaces a large value, waits in a lane of its own. So do the later commands that are
-//!   [tied](Tie) to one in that lane. All others overtake it, and it overtakes none. It gives way for half of its time at most,
-//!   so that it does not time out for their sake.
+//! - A *heavy* command, which writes or replaces a large value, waits in a queue of its own. So do the later commands that share
+//!   an [`OrderingKey`] with one in that queue. All others overtake it, and it overtakes none. It gives way for half of its time at
+//!   most, so that it does not time out for their sake.
 //! - A busy subscriber has one `Progress` under way, and gets its next messages only after that. Behind the writes of thousands of
 //!   publishers it would receive less, the more they publish. So it goes ahead, but never of a command of its own connection: a
 //!   worker's acknowledgement must not take effect without the result that it has published before.
@@ -35,8 +35,8 @@ const OVERTAKING_BYTES_PER_BATCH: usize = BATCH_BYTES_TARGET / 2;
 /// The most that they take at once: the members of a group get their messages from the same entry, and answer at the same time.
 const OVERTAKING_BYTES_MAX: usize = 4 * OVERTAKING_BYTES_PER_BATCH;
 
-/// What the lanes ask of this node's state.
-pub trait Outlook: Send {
+/// The facts of this node's state that decide the order.
+pub trait StateView: Send {
     /// See [`Replica::large_value_bytes`].
     fn value_bytes(&self, topic: &TopicName) -> usize;
     /// The fence of the client's current connection.
@@ -45,7 +45,7 @@ pub trait Outlook: Send {
     fn is_storage_braking(&self) -> bool;
 }
 
-impl Outlook for Arc<Replica> {
+impl StateView for Arc<Replica> {
     fn value_bytes(&self, topic: &TopicName) -> usize {
         self.large_value_bytes(topic)
     }
@@ -61,40 +61,40 @@ impl Outlook for Arc<Replica> {
 
 /// Commands that have one of these in common keep their order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Tie {
-    /// The connection with this fence has sent it, or is taken over by it.
+enum OrderingKey {
+    /// The connection with this fence has sent the command, or is taken over by it.
     Connection(u64),
-    /// It has no connection, and this task has proposed it, as for the items of one request.
+    /// The command has no connection, and this task has proposed it, as for the items of one request.
     Task(Option<task::Id>),
-    /// It publishes to this topic. A client of QoS 0 may have left long before its write is applied.
+    /// The command publishes to this topic. A client of QoS 0 may have left long before its write is applied.
     Topic(TopicName),
 }
 
-/// The lane that a batch takes from first.
+/// The class of a command, which has its own queue. A batch takes from one class first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lane {
+pub enum Class {
     Light,
     Heavy,
 }
 
-/// A command in the heavy lane.
+/// A command in the heavy queue.
 struct Held {
     queued: Queued,
     weight: usize,
-    ties: SmallVec<[Tie; 2]>,
+    keys: SmallVec<[OrderingKey; 2]>,
 }
 
 /// The commands that wait to be packed.
-pub struct Lanes {
-    outlook: Box<dyn Outlook>,
+pub struct PriorityQueue {
+    state_view: Box<dyn StateView>,
     light: VecDeque<Queued>,
     heavy: VecDeque<Held>,
-    /// The ties of the heavy lane, with their numbers.
-    ties: BTreeMap<Tie, usize>,
+    /// The ordering keys in the heavy queue, each with its number of commands.
+    keys: BTreeMap<OrderingKey, usize>,
     /// Size of the commands that have gone ahead of others, less their share of the batches since.
     overtaking_bytes: usize,
-    /// The lane of the last batch.
-    last: Lane,
+    /// The class of the last batch.
+    last: Class,
 }
 
 /// Visits the topic of each put, delete, patch or event of `operation`, and tells whether its value is replaced.
@@ -117,15 +117,15 @@ fn for_each_target(operation: &Operation, visit: &mut impl FnMut(&TopicName, boo
     }
 }
 
-impl Lanes {
-    pub fn new(outlook: Box<dyn Outlook>) -> Self {
+impl PriorityQueue {
+    pub fn new(state_view: Box<dyn StateView>) -> Self {
         Self {
-            outlook,
+            state_view,
             light: VecDeque::new(),
             heavy: VecDeque::new(),
-            ties: BTreeMap::new(),
+            keys: BTreeMap::new(),
             overtaking_bytes: 0,
-            last: Lane::Light,
+            last: Class::Light,
         }
     }
 
@@ -137,23 +137,35 @@ impl Lanes {
         let operation = &queued.command.operation;
         let mut weight = operation.written_bytes();
         for_each_target(operation, &mut |topic, replaces| {
-            weight += if replaces { self.outlook.value_bytes(topic) } else { 0 };
+            weight += if replaces {
+                self.state_view.value_bytes(topic)
+            } else {
+                0
+            };
         });
         if weight < HEAVY_BYTES_MIN && self.heavy.is_empty() {
             return self.push_light(queued);
         }
-        let mut ties: SmallVec<[Tie; 2]> = smallvec![queued.fence().map_or(Tie::Task(queued.task), Tie::Connection)];
-        for_each_target(operation, &mut |topic, _| ties.push(Tie::Topic(topic.clone())));
+        let mut keys: SmallVec<[OrderingKey; 2]> = smallvec![
+            queued
+                .fence()
+                .map_or(OrderingKey::Task(queued.task), OrderingKey::Connection)
+        ];
+        for_each_target(operation, &mut |topic, _| keys.push(OrderingKey::Topic(topic.clone())));
         if let Operation::Connect(connect) = operation {
-            ties.extend(self.outlook.fence_of(&connect.client_id).map(Tie::Connection));
+            keys.extend(
+                self.state_view
+                    .fence_of(&connect.client_id)
+                    .map(OrderingKey::Connection),
+            );
         }
-        if weight < HEAVY_BYTES_MIN && !ties.iter().any(|tie| self.ties.contains_key(tie)) {
+        if weight < HEAVY_BYTES_MIN && !keys.iter().any(|key| self.keys.contains_key(key)) {
             return self.push_light(queued);
         }
-        for tie in &ties {
-            *self.ties.entry(tie.clone()).or_default() += 1;
+        for key in &keys {
+            *self.keys.entry(key.clone()).or_default() += 1;
         }
-        self.heavy.push_back(Held { queued, weight, ties });
+        self.heavy.push_back(Held { queued, weight, keys });
     }
 
     fn push_light(&mut self, mut queued: Queued) {
@@ -170,7 +182,7 @@ impl Lanes {
         self.light.insert(place, queued);
     }
 
-    /// Puts `returned` commands before all others. Their deadlines may become earlier, since the order of deadlines is that of the lanes.
+    /// Puts `returned` commands before all others. Their deadlines may become earlier, since the order of deadlines is that of the queues.
     pub fn push_first(&mut self, returned: VecDeque<Queued>) {
         for mut queued in returned.into_iter().rev() {
             let next = self
@@ -184,46 +196,46 @@ impl Lanes {
         }
     }
 
-    /// Whether the first command of the heavy lane may be packed at `now`, with `weight` in flight.
+    /// Whether the first command of the heavy queue may be packed at `now`, with `weight` in flight.
     fn is_heavy_ready(&self, now: Instant, weight: usize) -> bool {
         self.heavy.front().is_some_and(|held| {
             let Queued { received, deadline, .. } = held.queued;
-            let should_wait =
-                weight >= WEIGHT_IN_FLIGHT_MAX || held.weight >= PATIENT_BYTES_MIN && self.outlook.is_storage_braking();
+            let should_wait = weight >= WEIGHT_IN_FLIGHT_MAX
+                || held.weight >= PATIENT_BYTES_MIN && self.state_view.is_storage_braking();
             let has_time = now < received + (deadline - received) / 2;
             !(should_wait && has_time) && self.light.front().is_none_or(|light| light.deadline > deadline)
         })
     }
 
-    /// Chooses the lane of the next batch; if both are ready, they take turns. Also returns the deadline of its first command.
-    pub fn begin_batch(&mut self, now: Instant, weight_in_flight: usize) -> Option<(Lane, Instant)> {
+    /// Chooses the class of the next batch; if both are ready, they take turns. Also returns the deadline of its first command.
+    pub fn begin_batch(&mut self, now: Instant, weight_in_flight: usize) -> Option<(Class, Instant)> {
         let is_heavy =
-            (self.light.is_empty() || self.last == Lane::Light) && self.is_heavy_ready(now, weight_in_flight);
-        let (lane, first) = match is_heavy {
-            true => (Lane::Heavy, &self.heavy.front()?.queued),
-            false => (Lane::Light, self.light.front()?),
+            (self.light.is_empty() || self.last == Class::Light) && self.is_heavy_ready(now, weight_in_flight);
+        let (class, first) = match is_heavy {
+            true => (Class::Heavy, &self.heavy.front()?.queued),
+            false => (Class::Light, self.light.front()?),
         };
-        self.last = lane;
+        self.last = class;
         self.overtaking_bytes = self.overtaking_bytes.saturating_sub(OVERTAKING_BYTES_PER_BATCH);
-        Some((lane, first.deadline))
+        Some((class, first.deadline))
     }
 
-    /// The approximate size of a batch from `lane`, bytes.
-    pub fn batch_bytes(&self, lane: Lane) -> usize {
+    /// The approximate size of a batch from `class`, bytes.
+    pub fn batch_bytes(&self, class: Class) -> usize {
         let light = self
             .light
             .iter()
             .take(BATCH_COMMANDS_MAX)
             .map(|queued| queued.reserved.bytes());
-        match lane {
-            Lane::Light => light.sum::<usize>().min(BATCH_BYTES_TARGET),
-            Lane::Heavy => BATCH_BYTES_TARGET,
+        match class {
+            Class::Light => light.sum::<usize>().min(BATCH_BYTES_TARGET),
+            Class::Heavy => BATCH_BYTES_TARGET,
         }
     }
 
-    /// The next command for a batch of `lane`, unless its deadline is after `latest`. Adds a heavy one to `weight_in_flight`.
-    pub fn pop(&mut self, lane: Lane, now: Instant, latest: Instant, weight_in_flight: &mut usize) -> Option<Queued> {
-        if lane == Lane::Heavy
+    /// The next command for a batch of `class`, unless its deadline is after `latest`. Adds a heavy one to `weight_in_flight`.
+    pub fn pop(&mut self, class: Class, now: Instant, latest: Instant, weight_in_flight: &mut usize) -> Option<Queued> {
+        if class == Class::Heavy
             && self.is_heavy_ready(now, *weight_in_flight)
             && let Some(held) = self.heavy.pop_front_if(|held| held.queued.deadline <= latest)
         {
@@ -253,9 +265,9 @@ impl Lanes {
         taken
     }
 
-    fn release(&mut self, Held { queued, ties, .. }: Held) -> Queued {
-        for tie in ties {
-            if let Entry::Occupied(mut count) = self.ties.entry(tie) {
+    fn release(&mut self, Held { queued, keys, .. }: Held) -> Queued {
+        for key in keys {
+            if let Entry::Occupied(mut count) = self.keys.entry(key) {
                 match count.get() {
                     1 => drop(count.remove()),
                     _ => *count.get_mut() -= 1,
