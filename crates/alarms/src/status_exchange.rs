@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use banyan_consensus::replica::ClusterMember;
 use banyan_consensus::time::CLOCKS_APART_MAX_US;
-use banyan_peer::{Lane, PeerError};
+use banyan_peer::{Channel, PeerError};
 use banyan_runtime::clock::format_rough;
 use banyan_storage::fatal::FatalError;
 use banyan_storage::verdict::Verdict;
@@ -84,7 +84,7 @@ impl StatusExchange {
         let (asked_us, asked_at) = (self.alarms.0.clock.now_us(), Instant::now());
         let peers = &self.watched.peers;
         // QoS 0 events are lost without an open connection: open it before the first event.
-        let _ = peers.is_connected(node_id, Lane::Origin);
+        let _ = peers.is_connected(node_id, Channel::Origin);
         let timeout = REQUEST_TIMEOUT + 2 * peers.round_trip(node_id).unwrap_or_default();
         let vitals = VITALS.send(peers, node_id, &(), timeout).await?;
         self.watched.replica.record_clock(node_id, vitals.now_us);

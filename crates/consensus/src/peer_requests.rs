@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use banyan_peer::kinds::{self, BATCH};
-use banyan_peer::{DataLossCheck, Lane, PeerStream, Response};
+use banyan_peer::{Channel, DataLossCheck, PeerStream, Response};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::Replica;
@@ -64,7 +64,7 @@ impl ReplicaRequests {
     }
 
     /// Handles a request. An unknown kind is refused.
-    pub fn on_request(&self, from: u64, lane: Lane, kind: u8, body: &Bytes) -> Response {
+    pub fn on_request(&self, from: u64, channel: Channel, kind: u8, body: &Bytes) -> Response {
         let replica = Arc::clone(&self.replica);
         match kind {
             kinds::READ_INDEX => READ_INDEX.answer(body, async move |()| {
@@ -79,7 +79,7 @@ impl ReplicaRequests {
                 Ok(replica.reset_time_as_leader(dry_run).await)
             }),
             _ if replica.is_stopping() => Box::pin(std::future::ready(Err(STOPPING.to_owned()))),
-            _ => self.raft.on_request(from, lane, kind, body),
+            _ => self.raft.on_request(from, channel, kind, body),
         }
     }
 
@@ -96,10 +96,10 @@ impl ReplicaRequests {
     }
 
     /// Handles a stream. An unknown kind is refused.
-    pub fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream) {
+    pub fn on_stream(&self, from: u64, channel: Channel, kind: u8, stream: PeerStream) {
         match self.replica.is_stopping() {
             true => stream.sender.fail(STOPPING),
-            false => self.raft.on_stream(from, lane, kind, stream),
+            false => self.raft.on_stream(from, channel, kind, stream),
         }
     }
 }

@@ -54,7 +54,7 @@ use banyan_core::feature::{FeatureLevel, Need};
 use banyan_core::security::Directory;
 use banyan_core::state::{BatchOutcome, OriginOpened, StateSnapshot};
 use banyan_peer::kinds::BATCH;
-use banyan_peer::{Lane, Peers};
+use banyan_peer::{Channel, Peers};
 use banyan_runtime::random::Random;
 use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::Telemetry;
@@ -456,7 +456,7 @@ impl Driver {
         let leader = self.leadership.borrow_and_update().leader;
         *link = leader
             .filter(|leader| *leader != self.replica.node_id())
-            .map(|leader| self.peers.link_epoch(leader, Lane::Origin));
+            .map(|leader| self.peers.link_epoch(leader, Channel::Origin));
         if let Some(link) = link.as_mut() {
             link.mark_unchanged();
         }
@@ -545,7 +545,7 @@ impl Driver {
     fn received_until(&self, now: Instant) -> Option<Instant> {
         match self.leadership.borrow().leader? {
             leader if leader == self.replica.node_id() => Some(now),
-            leader => self.peers.received_until(leader, Lane::Origin),
+            leader => self.peers.received_until(leader, Channel::Origin),
         }
     }
 
@@ -555,6 +555,7 @@ impl Driver {
             self.replica.submit(Submission::Batch { from, term, batch });
             return true;
         }
-        self.peers.send(leader, Lane::Origin, BATCH, encode_batch(term, &batch))
+        self.peers
+            .send(leader, Channel::Origin, BATCH, encode_batch(term, &batch))
     }
 }

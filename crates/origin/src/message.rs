@@ -1,4 +1,4 @@
-//! Events between nodes: one-way messages that bypass the log, on the lane of the origins.
+//! Events between nodes: one-way messages that bypass the log, on the channel of the origins.
 
 use banyan_core::command::{Batch, BatchBuilder, BatchId, Command, Event, Operation};
 use banyan_core::wire::DecodeError;

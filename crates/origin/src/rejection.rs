@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use banyan_consensus::leader::proposal_queue::Reject;
 use banyan_peer::kinds::REJECT;
-use banyan_peer::{Lane, Peers};
+use banyan_peer::{Channel, Peers};
 use bytes::Bytes;
 
 use crate::{Notice, Origin};
@@ -20,7 +20,7 @@ impl Origin {
                 origin.on_rejected();
             } else {
                 // If this fails, the origin resends after it has reconnected.
-                let _ = peers.send(from, Lane::Origin, REJECT, Bytes::new());
+                let _ = peers.send(from, Channel::Origin, REJECT, Bytes::new());
             }
         })
     }

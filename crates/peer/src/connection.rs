@@ -4,7 +4,7 @@
 //!
 //! Two kinds of links work only in part:
 //!
-//! - A link may lose large packets and pass small ones. Heartbeats would then hide that no entry arrives. So the control lane sends
+//! - A link may lose large packets and pass small ones. Heartbeats would then hide that no entry arrives. So the control channel sends
 //!   *probes*: pings and pongs that fill a packet. A probe that is lost blocks its connection, and the link counts as down.
 //! - On a thin link, a ping waits behind the frames before it. The side that receives those frames then sends signs of life by itself.
 
@@ -96,7 +96,7 @@ impl Liveness {
         probes: None,
         silence_max: Duration::from_secs(3),
     };
-    /// The same on the control lane.
+    /// The same on the control channel.
     pub(crate) const PROBER: Self = Self {
         probes: Some(Duration::from_secs(8)),
         ..Self::OPENER

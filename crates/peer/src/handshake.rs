@@ -4,7 +4,7 @@
 //! Both frames are small and bounded, so nothing is buffered for a program that is not a peer.
 //!
 //! Hello (33 bytes): magic `BNYN`, lowest protocol version u16, cluster id u64, own node id u64, requested node id u64
-//! (0 = any), purpose u8 (a lane, 253 to ask about the founding, 254 to join, 255 to identify the node), highest protocol version
+//! (0 = any), purpose u8 (a channel, 253 to ask about the founding, 254 to join, 255 to identify the node), highest protocol version
 //! u16. The cluster id is that of the founding ([`ClusterIds`](crate::ClusterIds)). Welcome: node id u64, protocol version u16 of the connection. Refusal: kind = [`HandshakeRefusal`], body = text. The kind of a
 //! hello or a welcome is 1 if its sender has no data yet, otherwise 0 ([`DataLossCheck`](crate::DataLossCheck)).
 //!
@@ -24,7 +24,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::data_loss::{DataLossCheck, Progress};
 use crate::frame::{FRAME_HEADER_BYTES, Frame, FrameError, FrameType};
-use crate::{ClusterIdentity, Lane, PeerHandler, Peers};
+use crate::{Channel, ClusterIdentity, PeerHandler, Peers};
 
 /// Protocol versions that this program supports, for all communication between nodes.
 const PROTOCOL_VERSIONS: RangeInclusive<u16> = 1..=3;
@@ -49,7 +49,7 @@ const FOUNDING: u8 = 253;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// Communication between members.
-    Lane(Lane),
+    Channel(Channel),
     /// A request to join the cluster; the connection is closed after the answer.
     Join,
     /// The question of a node without a cluster, to a node of any cluster or none; the connection is closed after the answer.
@@ -61,7 +61,7 @@ pub(crate) enum Purpose {
 impl Purpose {
     const fn to_u8(self) -> u8 {
         match self {
-            Self::Lane(lane) => lane as u8,
+            Self::Channel(channel) => channel as u8,
             Self::Join => JOIN,
             Self::Founding => FOUNDING,
             Self::Identify => IDENTIFY,
@@ -73,7 +73,7 @@ impl Purpose {
             IDENTIFY => Some(Self::Identify),
             JOIN => Some(Self::Join),
             FOUNDING => Some(Self::Founding),
-            lane => Lane::from_u8(lane).map(Self::Lane),
+            channel => Channel::from_u8(channel).map(Self::Channel),
         }
     }
 }
@@ -282,7 +282,7 @@ pub(crate) async fn open(
                 write(stream, &Frame::new(FrameType::Refusal, body.freeze())).await?;
                 return Err(HandshakeError::RolledBack(node_id));
             }
-            if matches!(hello.purpose, Purpose::Lane(_)) && !data_loss_check.verify(own) {
+            if matches!(hello.purpose, Purpose::Channel(_)) && !data_loss_check.verify(own) {
                 return Err(HandshakeError::RolledBack(hello.from));
             }
             Ok(Welcome {
@@ -349,7 +349,7 @@ pub(crate) async fn answer(
     let mut checked = hello.and_then(|(hello, version)| match hello {
         hello if hello.purpose != Purpose::Founding && Some(hello.cluster_id) != founding_id => {
             // A node without a cluster may have had another id before it lost its data.
-            if matches!(hello.purpose, Purpose::Lane(_)) && (hello.to == local || founding_id.is_none()) {
+            if matches!(hello.purpose, Purpose::Channel(_)) && (hello.to == local || founding_id.is_none()) {
                 identity.note_stranger(hello.from);
             }
             Err(founding_id.map_or(HandshakeRefusal::NotFounded, |_| HandshakeRefusal::Cluster))
@@ -364,7 +364,7 @@ pub(crate) async fn answer(
         hello => Ok((hello, version)),
     });
     if let (Ok((hello, _)), Some(peers)) = (checked, handler.peers())
-        && matches!(hello.purpose, Purpose::Lane(_))
+        && matches!(hello.purpose, Purpose::Channel(_))
         && peers.is_duplicate(hello.from, hello.process_id).await
     {
         checked = Err(HandshakeRefusal::Duplicate);

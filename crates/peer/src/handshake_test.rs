@@ -8,7 +8,7 @@ const HELLO: Hello = Hello {
     cluster_id: 9,
     from: 1,
     to: 2,
-    purpose: Purpose::Lane(Lane::Append),
+    purpose: Purpose::Channel(Channel::Append),
     process_id: 5,
 };
 
@@ -32,13 +32,13 @@ impl PeerHandler for Known {
         node == 66
     }
 
-    fn on_request(&self, _: u64, _: Lane, _: u8, _: Bytes) -> crate::Response {
+    fn on_request(&self, _: u64, _: Channel, _: u8, _: Bytes) -> crate::Response {
         Box::pin(std::future::pending())
     }
 
-    fn on_message(&self, _: u64, _: Lane, _: u8, _: Bytes) {}
+    fn on_message(&self, _: u64, _: Channel, _: u8, _: Bytes) {}
 
-    fn on_stream(&self, _: u64, _: Lane, _: u8, _: crate::PeerStream) {}
+    fn on_stream(&self, _: u64, _: Channel, _: u8, _: crate::PeerStream) {}
 }
 
 impl DataLossCheck for Known {
@@ -125,7 +125,7 @@ async fn refuses_strangers_with_a_reason() {
     );
     assert_eq!(refusal_of(Hello { to: 3, ..HELLO }).await, HandshakeRefusal::Node);
     assert_eq!(refusal_of(Hello { from: 2, ..HELLO }).await, HandshakeRefusal::Oneself);
-    for purpose in [Purpose::Lane(Lane::Control), Purpose::Join, Purpose::Identify] {
+    for purpose in [Purpose::Channel(Channel::Control), Purpose::Join, Purpose::Identify] {
         let removed = Hello {
             from: 66,
             purpose,

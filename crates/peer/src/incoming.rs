@@ -26,7 +26,7 @@ use crate::handshake::{HandshakeError, HandshakeRefusal, Purpose};
 use crate::outbox::Outbox;
 use crate::round_trip::RoundTrip;
 use crate::stream::StreamTable;
-use crate::{ClusterIdentity, Lane, PeerError, PeerHandler, Progress, connection, handshake, join};
+use crate::{Channel, ClusterIdentity, PeerError, PeerHandler, Progress, connection, handshake, join};
 
 /// Longest time for the first frame of a connection.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -97,8 +97,8 @@ struct Incoming {
     identity: ClusterIdentity,
     handler: Arc<dyn PeerHandler>,
     shutdown: CancellationToken,
-    /// The connection of each lane of each node. A newer one replaces it: the node no longer uses the older one.
-    current: Mutex<BTreeMap<(u64, Lane), CancellationToken>>,
+    /// The connection of each channel of each node. A newer one replaces it: the node no longer uses the older one.
+    current: Mutex<BTreeMap<(u64, Channel), CancellationToken>>,
     connections: AtomicUsize,
     joins: Semaphore,
     log: LogLimit,
@@ -135,8 +135,8 @@ impl Incoming {
             Ok(hello) => hello?,
             Err(_) => return Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()),
         };
-        let lane = match hello.purpose {
-            Purpose::Lane(lane) => lane,
+        let channel = match hello.purpose {
+            Purpose::Channel(channel) => channel,
             Purpose::Identify => return Ok(None),
             Purpose::Join | Purpose::Founding => {
                 let Ok(_permit) = self.joins.try_acquire() else {
@@ -150,26 +150,26 @@ impl Incoming {
         let replaced = CancellationToken::new();
         {
             let mut current = self.current.lock();
-            if let Some(older) = current.insert((hello.from, lane), replaced.clone()) {
+            if let Some(older) = current.insert((hello.from, channel), replaced.clone()) {
                 older.cancel();
             }
         }
         let end = tokio::select! {
             biased;
             () = replaced.cancelled() => None,
-            end = self.converse(hello.from, lane, stream, buffer) => Some(end),
+            end = self.converse(hello.from, channel, stream, buffer) => Some(end),
         };
         let mut current = self.current.lock();
         if !replaced.is_cancelled() {
-            current.remove(&(hello.from, lane));
+            current.remove(&(hello.from, channel));
         }
         Ok(end)
     }
 
-    async fn converse(&self, from: u64, lane: Lane, stream: BoxStream, buffer: BytesMut) -> End {
+    async fn converse(&self, from: u64, channel: Channel, stream: BoxStream, buffer: BytesMut) -> End {
         let conversation = Conversation {
             from,
-            lane,
+            channel,
             handler: &self.handler,
             outbox: Arc::default(),
             streams: Arc::default(),
@@ -203,7 +203,7 @@ impl Incoming {
 /// One open connection, on the side that accepted it.
 struct Conversation<'a> {
     from: u64,
-    lane: Lane,
+    channel: Channel,
     handler: &'a Arc<dyn PeerHandler>,
     outbox: Arc<Outbox>,
     streams: Arc<StreamTable>,
@@ -221,18 +221,18 @@ impl Conversation<'_> {
                         after,
                         frame.kind,
                         frame.body.clone(),
-                        |handler, from, lane, kind, body| {
-                            handler.on_message(from, lane, kind, body);
+                        |handler, from, channel, kind, body| {
+                            handler.on_message(from, channel, kind, body);
                             Box::pin(std::future::ready(()))
                         },
                     );
                 }
-                self.handler.on_message(self.from, self.lane, frame.kind, frame.body);
+                self.handler.on_message(self.from, self.channel, frame.kind, frame.body);
                 Ok(())
             }
             FrameType::StreamOpen => {
                 let stream = self.streams.open(frame.id, &self.outbox)?;
-                self.handler.on_stream(self.from, self.lane, frame.kind, stream);
+                self.handler.on_stream(self.from, self.channel, frame.kind, stream);
                 Ok(())
             }
             FrameType::StreamData | FrameType::StreamClose => self.streams.on_frame(frame),
@@ -260,13 +260,13 @@ impl Conversation<'_> {
                 after,
                 frame.kind,
                 frame.body.clone(),
-                |handler, from, lane, kind, body| {
-                    let answer = handler.on_request(from, lane, kind, body);
+                |handler, from, channel, kind, body| {
+                    let answer = handler.on_request(from, channel, kind, body);
                     Box::pin(async { drop(answer.await) })
                 },
             );
         }
-        let answer = self.handler.on_request(self.from, self.lane, frame.kind, frame.body);
+        let answer = self.handler.on_request(self.from, self.channel, frame.kind, frame.body);
         requests.push(Box::pin(respond_in_time(
             answer,
             frame.id,
@@ -282,12 +282,12 @@ impl Conversation<'_> {
         after: Duration,
         kind: u8,
         body: Bytes,
-        take: fn(&dyn PeerHandler, u64, Lane, u8, Bytes) -> BoxFuture<'static, ()>,
+        take: fn(&dyn PeerHandler, u64, Channel, u8, Bytes) -> BoxFuture<'static, ()>,
     ) {
-        let (handler, from, lane) = (Arc::clone(self.handler), self.from, self.lane);
+        let (handler, from, channel) = (Arc::clone(self.handler), self.from, self.channel);
         tokio::spawn(async move {
             tokio::time::sleep(after).await;
-            take(&*handler, from, lane, kind, body).await;
+            take(&*handler, from, channel, kind, body).await;
         });
     }
 

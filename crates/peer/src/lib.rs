@@ -1,6 +1,6 @@
 //! Communication between nodes: requests, one-way messages and streams, over TCP.
 //!
-//! A node opens up to four connections to each other node, one per [`Lane`], so that large transfers do not delay
+//! A node opens up to four connections to each other node, one per [`Channel`], so that large transfers do not delay
 //! urgent messages, and reopens them as long as the node is a peer. A connection carries the requests, messages and
 //! streams of its opener; the other side uses connections of its own for its own. Each connection preserves the order.
 //! Messages in flight are lost when it breaks: senders of one-way messages follow [`Peers::link_epoch`] and send again
@@ -69,10 +69,12 @@ use self::outgoing::{Connection, Link, LinkContext};
 pub use self::request::{Codec, Request, Response};
 pub use self::stream::{PeerStream, STREAM_QUEUE_BYTES_MAX, StreamReceiver, StreamSender};
 
-/// The purpose of a connection. Lanes of one pair of nodes are separate connections and do not delay each other.
+/// The purpose of a connection. Channels of one pair of nodes are separate connections and do not delay each other.
+///
+/// Log lines and errors call it `lane`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub enum Lane {
+pub enum Channel {
     /// Small and urgent: votes, heartbeats, read index, status.
     Control = 0,
     /// Log entries from the leader.
@@ -83,8 +85,8 @@ pub enum Lane {
     Snapshot = 3,
 }
 
-impl Lane {
-    /// All lanes.
+impl Channel {
+    /// All channels.
     pub const ALL: [Self; 4] = [Self::Control, Self::Append, Self::Origin, Self::Snapshot];
 
     fn from_u8(byte: u8) -> Option<Self> {
@@ -135,13 +137,13 @@ pub trait PeerHandler: Send + Sync + 'static {
     ///
     /// Requests of one connection run concurrently, up to a bound, on the task of the connection: long work must be
     /// spawned. The future is dropped at the deadline of the request and with its connection.
-    fn on_request(&self, from: u64, lane: Lane, kind: u8, body: Bytes) -> Response;
+    fn on_request(&self, from: u64, channel: Channel, kind: u8, body: Bytes) -> Response;
 
     /// Handles a one-way message. Called in the order of sending for each connection; must not block.
-    fn on_message(&self, from: u64, lane: Lane, kind: u8, body: Bytes);
+    fn on_message(&self, from: u64, channel: Channel, kind: u8, body: Bytes);
 
     /// Handles a stream that another node opened. Must not block. Dropping the stream closes it.
-    fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream);
+    fn on_stream(&self, from: u64, channel: Channel, kind: u8, stream: PeerStream);
 
     /// Handles the request of a node to join the cluster ([`Topic::Join`]).
     fn on_join(&self, from: u64, body: Bytes) -> Response {
@@ -180,7 +182,7 @@ struct Inner {
 struct Node {
     address: watch::Sender<Option<String>>,
     /// Opened at first use.
-    links: [Option<Arc<Link>>; Lane::ALL.len()],
+    links: [Option<Arc<Link>>; Channel::ALL.len()],
 }
 
 impl Default for Node {
@@ -193,10 +195,10 @@ impl Default for Node {
 }
 
 impl Node {
-    /// The link of `lane`, started at first use.
-    fn link(&mut self, context: &Arc<LinkContext>, id: u64, lane: Lane) -> Arc<Link> {
-        let link = &mut self.links[lane as usize];
-        Arc::clone(link.get_or_insert_with(|| Link::start(context, id, lane, self.address.subscribe())))
+    /// The link of `channel`, started at first use.
+    fn link(&mut self, context: &Arc<LinkContext>, id: u64, channel: Channel) -> Arc<Link> {
+        let link = &mut self.links[channel as usize];
+        Arc::clone(link.get_or_insert_with(|| Link::start(context, id, channel, self.address.subscribe())))
     }
 }
 
@@ -279,7 +281,7 @@ impl Peers {
     pub async fn request(
         &self,
         to: u64,
-        lane: Lane,
+        channel: Channel,
         kind: u8,
         body: Bytes,
         timeout: Duration,
@@ -289,7 +291,7 @@ impl Peers {
             false => timeout,
         };
         let deadline = Instant::now() + timeout;
-        let connection = self.connected(to, lane, deadline).await?;
+        let connection = self.connected(to, channel, deadline).await?;
         let answer = connection.request(kind, body, deadline);
         match tokio::time::timeout_at(deadline, answer).await {
             Err(_) | Ok(Err(_)) if planted(Bug::P28) => std::future::pending().await,
@@ -298,14 +300,14 @@ impl Peers {
         }
     }
 
-    /// Sends a one-way message. Messages of one lane arrive in order, each once, while the connection is open; messages
+    /// Sends a one-way message. Messages of one channel arrive in order, each once, while the connection is open; messages
     /// that were not delivered when it broke are lost.
     ///
     /// Returns false if the message was not queued: not connected (the link connects now), or too many bytes are queued
     /// already.
     #[must_use]
-    pub fn send(&self, to: u64, lane: Lane, kind: u8, body: Bytes) -> bool {
-        let Ok(link) = self.link(to, lane) else {
+    pub fn send(&self, to: u64, channel: Channel, kind: u8, body: Bytes) -> bool {
+        let Ok(link) = self.link(to, channel) else {
             return false;
         };
         link.connection()
@@ -316,42 +318,48 @@ impl Peers {
     ///
     /// # Errors
     /// [`PeerError::Unreachable`], [`PeerError::Busy`], or [`PeerError::Disconnected`].
-    pub async fn open_stream(&self, to: u64, lane: Lane, kind: u8, timeout: Duration) -> Result<PeerStream, PeerError> {
-        self.connected(to, lane, Instant::now() + timeout)
+    pub async fn open_stream(
+        &self,
+        to: u64,
+        channel: Channel,
+        kind: u8,
+        timeout: Duration,
+    ) -> Result<PeerStream, PeerError> {
+        self.connected(to, channel, Instant::now() + timeout)
             .await?
             .open_stream(kind)
     }
 
-    /// Counts the connections of a lane to the member `to`: 0 = none yet, plus one at each (re)connect. Connects if
+    /// Counts the connections of a channel to the member `to`: 0 = none yet, plus one at each (re)connect. Connects if
     /// necessary.
     #[must_use]
-    pub fn link_epoch(&self, to: u64, lane: Lane) -> watch::Receiver<u64> {
-        self.link_to_member(to, lane).epoch()
+    pub fn link_epoch(&self, to: u64, channel: Channel) -> watch::Receiver<u64> {
+        self.link_to_member(to, channel).epoch()
     }
 
-    /// Whether a connection of the lane to `to` is open now. Connects if necessary.
+    /// Whether a connection of the channel to `to` is open now. Connects if necessary.
     #[must_use]
-    pub fn is_connected(&self, to: u64, lane: Lane) -> bool {
-        self.link(to, lane).is_ok_and(|link| link.connection().is_some())
+    pub fn is_connected(&self, to: u64, channel: Channel) -> bool {
+        self.link(to, channel).is_ok_and(|link| link.connection().is_some())
     }
 
     /// Follows whether the machine of the member `to` refuses connections: no process of the node runs there. Connects if necessary.
     #[must_use]
     pub fn refused(&self, to: u64) -> watch::Receiver<bool> {
-        self.link_to_member(to, Lane::Control).refused()
+        self.link_to_member(to, Channel::Control).refused()
     }
 
     /// The round trip of a small message to `to`; `None` while it is unreachable. Connects if necessary.
     #[must_use]
     pub fn round_trip(&self, to: u64) -> Option<Duration> {
-        self.link(to, Lane::Control).ok()?.connection()?.round_trip()
+        self.link(to, Channel::Control).ok()?.connection()?.round_trip()
     }
 
-    /// The node `to` has received all that was sent on the open connection of `lane` before this time. On a fast link, that is
+    /// The node `to` has received all that was sent on the open connection of `channel` before this time. On a fast link, that is
     /// about a second ago.
     #[must_use]
-    pub fn received_until(&self, to: u64, lane: Lane) -> Option<Instant> {
-        self.link(to, lane).ok()?.connection()?.received_until()
+    pub fn received_until(&self, to: u64, channel: Channel) -> Option<Instant> {
+        self.link(to, channel).ok()?.connection()?.received_until()
     }
 
     /// Returns the id of the node of this cluster that listens at `address`, within `timeout`.
@@ -366,8 +374,8 @@ impl Peers {
             .map(|welcome| welcome.node_id)
     }
 
-    async fn connected(&self, to: u64, lane: Lane, deadline: Instant) -> Result<Arc<Connection>, PeerError> {
-        let link = self.link(to, lane)?;
+    async fn connected(&self, to: u64, channel: Channel, deadline: Instant) -> Result<Arc<Connection>, PeerError> {
+        let link = self.link(to, channel)?;
         match tokio::time::timeout_at(deadline, link.connected()).await {
             Ok(outcome) => outcome,
             Err(_) => Err(PeerError::Unreachable(
@@ -378,17 +386,17 @@ impl Peers {
 
     /// The link to a node with a known address. Creates nothing for other nodes: `to` may be an invalid id from a
     /// client.
-    fn link(&self, to: u64, lane: Lane) -> Result<Arc<Link>, PeerError> {
+    fn link(&self, to: u64, channel: Channel) -> Result<Arc<Link>, PeerError> {
         let mut nodes = self.0.nodes.lock();
         match nodes.get_mut(&to).filter(|node| node.address.borrow().is_some()) {
-            Some(node) => Ok(node.link(&self.0.context, to, lane)),
+            Some(node) => Ok(node.link(&self.0.context, to, channel)),
             None => Err(PeerError::Unreachable(format!("the address of node {to} is not known"))),
         }
     }
 
     /// The link to a member, whose address may be set later. `to` must not come from a client.
-    fn link_to_member(&self, to: u64, lane: Lane) -> Arc<Link> {
+    fn link_to_member(&self, to: u64, channel: Channel) -> Arc<Link> {
         let mut nodes = self.0.nodes.lock();
-        nodes.entry(to).or_default().link(&self.0.context, to, lane)
+        nodes.entry(to).or_default().link(&self.0.context, to, channel)
     }
 }

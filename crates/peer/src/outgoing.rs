@@ -22,7 +22,7 @@ use crate::handshake::{HandshakeError, HandshakeRefusal, Hello, Purpose, Welcome
 use crate::outbox::Outbox;
 use crate::round_trip::RoundTrip;
 use crate::stream::{PeerStream, StreamTable};
-use crate::{ClusterIdentity, Lane, PeerError, connection, handshake};
+use crate::{Channel, ClusterIdentity, PeerError, connection, handshake};
 
 /// Time limit for connecting and the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -56,7 +56,7 @@ impl LinkContext {
     }
 }
 
-/// The connection of one lane to one node, reopened when it breaks.
+/// The connection of one channel to one node, reopened when it breaks.
 pub(crate) struct Link {
     state: watch::Sender<State>,
     epoch: watch::Sender<u64>,
@@ -77,7 +77,7 @@ impl Link {
     pub(crate) fn start(
         context: &Arc<LinkContext>,
         to: u64,
-        lane: Lane,
+        channel: Channel,
         address: watch::Receiver<Option<String>>,
     ) -> Arc<Self> {
         let link = Arc::new(Self {
@@ -85,7 +85,7 @@ impl Link {
             epoch: watch::Sender::new(0),
             refused: watch::Sender::new(false),
         });
-        spawn(maintain(Arc::clone(context), Arc::clone(&link), to, lane, address));
+        spawn(maintain(Arc::clone(context), Arc::clone(&link), to, channel, address));
         link
     }
 
@@ -141,7 +141,7 @@ async fn maintain(
     context: Arc<LinkContext>,
     link: Arc<Link>,
     to: u64,
-    lane: Lane,
+    channel: Channel,
     mut address: watch::Receiver<Option<String>>,
 ) {
     let mut backoff = BACKOFF;
@@ -153,14 +153,14 @@ async fn maintain(
         };
         let attempt = async {
             let started = Instant::now();
-            let wait = match session(&context, &link, to, lane, &target).await {
+            let wait = match session(&context, &link, to, channel, &target).await {
                 Ok(end) => {
                     if started.elapsed() >= SETTLED_AFTER {
                         backoff.reset();
                         log.reset();
                     }
                     if let Some(more) = log.pass() {
-                        tracing::warn!(peer = to, ?lane, %end, more, "peer disconnected");
+                        tracing::warn!(peer = to, lane = ?channel, %end, more, "peer disconnected");
                     }
                     backoff.next_wait()
                 }
@@ -168,7 +168,7 @@ async fn maintain(
                     // A founder enters its cluster a moment after the first one.
                     let is_early = matches!(error, HandshakeError::Refused(HandshakeRefusal::NotFounded));
                     if !is_early && let Some(more) = log.pass() {
-                        tracing::warn!(peer = to, ?lane, address = target, %error, more, "peer unreachable");
+                        tracing::warn!(peer = to, lane = ?channel, address = target, %error, more, "peer unreachable");
                     }
                     link.failed(error.to_string());
                     link.refused.send_replace(is_refused(&error));
@@ -209,7 +209,7 @@ async fn session(
     context: &LinkContext,
     link: &Link,
     to: u64,
-    lane: Lane,
+    channel: Channel,
     address: &str,
 ) -> Result<connection::End, HandshakeError> {
     let hello = Hello {
@@ -217,12 +217,12 @@ async fn session(
         from: context.local,
         process_id: context.process_id,
         to,
-        purpose: Purpose::Lane(lane),
+        purpose: Purpose::Channel(channel),
     };
     let (mut stream, mut buffer, welcome) = connect(context, address, &hello).await?;
     context.processes.lock().insert(to, welcome.process_id);
-    let liveness = match lane {
-        Lane::Control => connection::probe(&mut stream, &mut buffer)
+    let liveness = match channel {
+        Channel::Control => connection::probe(&mut stream, &mut buffer)
             .await
             .map(|()| Liveness::PROBER)?,
         _ => Liveness::OPENER,
@@ -233,7 +233,7 @@ async fn session(
         connection: &connection,
     };
     link.up(Arc::clone(&connection));
-    tracing::debug!(peer = to, ?lane, address, "connected to a peer");
+    tracing::debug!(peer = to, lane = ?channel, address, "connected to a peer");
     let take = |frame| connection.on_frame(frame);
     let (outbox, round_trip) = (&connection.outbox, &connection.round_trip);
     Ok(connection::drive(stream, buffer, outbox, round_trip, liveness, take).await)

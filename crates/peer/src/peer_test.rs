@@ -38,7 +38,7 @@ struct Handler {
 }
 
 impl PeerHandler for Handler {
-    fn on_request(&self, _from: u64, _lane: Lane, kind: u8, body: Bytes) -> Response {
+    fn on_request(&self, _from: u64, _channel: Channel, kind: u8, body: Bytes) -> Response {
         self.requests.fetch_add(1, Ordering::Relaxed);
         match kind {
             ECHO => async move {
@@ -52,12 +52,12 @@ impl PeerHandler for Handler {
         }
     }
 
-    fn on_message(&self, from: u64, _lane: Lane, kind: u8, body: Bytes) {
+    fn on_message(&self, from: u64, _channel: Channel, kind: u8, body: Bytes) {
         let _ = self.messages.send((from, kind, body));
     }
 
     /// Echoes all messages.
-    fn on_stream(&self, _from: u64, _lane: Lane, _kind: u8, mut stream: PeerStream) {
+    fn on_stream(&self, _from: u64, _channel: Channel, _kind: u8, mut stream: PeerStream) {
         tokio::spawn(async move {
             while let Some(Ok(body)) = stream.receiver.recv().await {
                 if body == "fail" {
@@ -136,7 +136,7 @@ async fn pair() -> (Peers, Server) {
 }
 
 async fn ask(peers: &Peers, kind: u8, body: impl Into<Bytes>) -> Result<Bytes, PeerError> {
-    peers.request(2, Lane::Control, kind, body.into(), LONG).await
+    peers.request(2, Channel::Control, kind, body.into(), LONG).await
 }
 
 #[tokio::test]
@@ -172,11 +172,11 @@ async fn failures_reach_the_asker() {
         ask(&peers, ECHO, vec![0; PEER_FRAME_BYTES_MAX]).await,
         Err(PeerError::TooLarge(PEER_FRAME_BYTES_MAX))
     );
-    let unknown = peers.request(9, Lane::Control, ECHO, Bytes::new(), LONG).await;
+    let unknown = peers.request(9, Channel::Control, ECHO, Bytes::new(), LONG).await;
     assert!(matches!(unknown, Err(PeerError::Unreachable(_))), "{unknown:?}");
     let asked = server.requests();
     let late = peers
-        .request(2, Lane::Control, NEVER, Bytes::new(), Duration::from_millis(20))
+        .request(2, Channel::Control, NEVER, Bytes::new(), Duration::from_millis(20))
         .await;
     assert_eq!(late, Err(PeerError::Timeout));
     assert_eq!(ask(&peers, ECHO, "still there").await, Ok(Bytes::from("still there")));
@@ -199,10 +199,10 @@ async fn too_many_requests_in_hand_are_refused_and_a_lost_connection_fails_the_r
 #[tokio::test]
 async fn messages_arrive_in_order() {
     let (peers, mut server) = pair().await;
-    let mut epoch = peers.link_epoch(2, Lane::Origin);
+    let mut epoch = peers.link_epoch(2, Channel::Origin);
     epoch.wait_for(|epoch| *epoch == 1).await.unwrap();
     for number in 0..10_000_u32 {
-        assert!(peers.send(2, Lane::Origin, 5, Bytes::copy_from_slice(&number.to_be_bytes())));
+        assert!(peers.send(2, Channel::Origin, 5, Bytes::copy_from_slice(&number.to_be_bytes())));
     }
     for number in 0..10_000_u32 {
         let received = server.messages.recv().await.unwrap();
@@ -213,16 +213,16 @@ async fn messages_arrive_in_order() {
 #[tokio::test]
 async fn a_link_reconnects_and_counts() {
     let (peers, server) = pair().await;
-    let mut epoch = peers.link_epoch(2, Lane::Origin);
+    let mut epoch = peers.link_epoch(2, Channel::Origin);
     // An attempt that breaks at once counts too, and a watcher sees only the latest number.
     epoch.wait_for(|epoch| *epoch >= 1).await.unwrap();
-    assert!(peers.is_connected(2, Lane::Origin));
+    assert!(peers.is_connected(2, Channel::Origin));
     let address = server.address.clone();
     server.stop().await;
     let former = *epoch.borrow();
     let mut server = Server::start_at(2, &address).await;
     epoch.wait_for(|epoch| *epoch > former).await.unwrap();
-    assert!(peers.send(2, Lane::Origin, 5, Bytes::from("again")));
+    assert!(peers.send(2, Channel::Origin, 5, Bytes::from("again")));
     assert_eq!(server.messages.recv().await.unwrap().2, "again");
     // The same after the server has moved to another address.
     server.stop().await;
@@ -237,7 +237,7 @@ async fn a_link_reconnects_and_counts() {
 #[tokio::test]
 async fn streams_carry_messages_both_ways_until_either_side_ends_them() {
     let (peers, server) = pair().await;
-    let mut stream = peers.open_stream(2, Lane::Append, 1, LONG).await.unwrap();
+    let mut stream = peers.open_stream(2, Channel::Append, 1, LONG).await.unwrap();
     for number in 0..100_u8 {
         stream.sender.send(Bytes::from(vec![number; 100_000])).unwrap();
     }
@@ -247,7 +247,7 @@ async fn streams_carry_messages_both_ways_until_either_side_ends_them() {
     drop(stream.sender);
     assert_eq!(stream.receiver.recv().await, None);
 
-    let mut failing = peers.open_stream(2, Lane::Append, 1, LONG).await.unwrap();
+    let mut failing = peers.open_stream(2, Channel::Append, 1, LONG).await.unwrap();
     failing.sender.send(Bytes::from("fail")).unwrap();
     assert_eq!(
         failing.receiver.recv().await,
@@ -255,7 +255,7 @@ async fn streams_carry_messages_both_ways_until_either_side_ends_them() {
     );
     assert_eq!(failing.receiver.recv().await, None);
 
-    let mut broken = peers.open_stream(2, Lane::Append, 1, LONG).await.unwrap();
+    let mut broken = peers.open_stream(2, Channel::Append, 1, LONG).await.unwrap();
     server.stop().await;
     assert_eq!(broken.receiver.recv().await, Some(Err(PeerError::Disconnected)));
 }
@@ -271,7 +271,7 @@ async fn strangers_are_refused() {
         let stranger = peers(local, cluster, Tcp);
         stranger.set_address(to, server.address.clone());
         let error = stranger
-            .request(to, Lane::Control, ECHO, Bytes::new(), LONG)
+            .request(to, Channel::Control, ECHO, Bytes::new(), LONG)
             .await
             .unwrap_err();
         assert!(
@@ -291,7 +291,7 @@ async fn raw(server: &Server) -> TcpStream {
         cluster_id: CLUSTER,
         from: 1,
         to: 2,
-        purpose: Purpose::Lane(Lane::Control),
+        purpose: Purpose::Channel(Channel::Control),
         process_id: 0,
     };
     stream.write_all(&encode(&hello.encode())).await.unwrap();
@@ -352,7 +352,7 @@ async fn damaged_oversized_and_misplaced_frames_close_the_connection_and_reach_n
 }
 
 #[tokio::test]
-async fn a_newer_connection_of_a_lane_replaces_the_older() {
+async fn a_newer_connection_of_a_channel_replaces_the_older() {
     let server = Server::start(2).await;
     let mut older = raw(&server).await;
     let _newer = raw(&server).await;
@@ -364,10 +364,10 @@ async fn a_newer_connection_of_a_lane_replaces_the_older() {
 async fn an_unknown_node_leaves_nothing_behind() {
     let (peers, server) = pair().await;
     for unknown in 1_000..2_000 {
-        let asked = peers.request(unknown, Lane::Control, ECHO, Bytes::new(), LONG).await;
+        let asked = peers.request(unknown, Channel::Control, ECHO, Bytes::new(), LONG).await;
         assert!(matches!(asked, Err(PeerError::Unreachable(_))), "{asked:?}");
-        assert!(!peers.send(unknown, Lane::Origin, ECHO, Bytes::new()));
-        assert!(!peers.is_connected(unknown, Lane::Control));
+        assert!(!peers.send(unknown, Channel::Origin, ECHO, Bytes::new()));
+        assert!(!peers.is_connected(unknown, Channel::Control));
     }
     assert_eq!(peers.0.nodes.lock().len(), 1);
     server.stop().await;

@@ -8,12 +8,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::wire::{self, WireError};
-use crate::{Lane, PeerError, Peers};
+use crate::{Channel, PeerError, Peers};
 
 /// The encoded response to a request, or the reason for [`PeerError::Failed`].
 pub type Response = BoxFuture<'static, Result<Bytes, String>>;
 
-/// A kind of request on the control lane, with a body of type `Q` and a response of type `A`.
+/// A kind of request on the control channel, with a body of type `Q` and a response of type `A`.
 pub struct Request<Q, A> {
     kind: u8,
     body: Codec<Q>,
@@ -33,7 +33,7 @@ impl<Q, A: 'static> Request<Q, A> {
     /// Any of [`PeerError`].
     pub async fn send(self, peers: &Peers, to: u64, body: &Q, timeout: Duration) -> Result<A, PeerError> {
         let body = (self.body.encode)(body);
-        let response = peers.request(to, Lane::Control, self.kind, body, timeout).await?;
+        let response = peers.request(to, Channel::Control, self.kind, body, timeout).await?;
         (self.response.decode)(&response).map_err(PeerError::InvalidResponse)
     }
 

@@ -14,7 +14,7 @@ use banyan_core::limits::FOUND_BYTES_MAX;
 use banyan_core::party::PartyMember;
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
-use banyan_peer::{Codec, Lane, Peers, Request, kinds};
+use banyan_peer::{Channel, Codec, Peers, Request, kinds};
 use banyan_runtime::blocking;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -107,7 +107,7 @@ impl Deletes {
 
     async fn is_behind_elsewhere(&self) -> bool {
         let mut others: Vec<u64> = self.replica.members().iter().map(|member| member.node_id).collect();
-        others.retain(|id| *id != self.replica.node_id() && self.peers.is_connected(*id, Lane::Control));
+        others.retain(|id| *id != self.replica.node_id() && self.peers.is_connected(*id, Channel::Control));
         let answers = join_all(
             others
                 .into_iter()

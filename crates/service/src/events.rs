@@ -13,7 +13,7 @@ use banyan_core::security::{Directory, Mode};
 use banyan_core::state::Receiver;
 use banyan_core::topic::TopicName;
 use banyan_origin::message::{self, Envelope};
-use banyan_peer::{Lane, Peers, kinds};
+use banyan_peer::{Channel, Peers, kinds};
 use banyan_security::{Access, Refused};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -105,7 +105,7 @@ impl Events {
                 // Best effort: nodes that are not connected miss it.
                 let _ = self
                     .peers
-                    .send(member.node_id, Lane::Origin, kinds::EVENT, encoded.clone());
+                    .send(member.node_id, Channel::Origin, kinds::EVENT, encoded.clone());
             }
         }
         if self.replica.has_groups() {
@@ -133,7 +133,7 @@ impl Events {
             } else {
                 let body =
                     message::encode_shared_event(fence, subscription_id, &message::encode_event(event, envelope));
-                let _ = self.peers.send(node_id, Lane::Origin, kinds::SHARED_EVENT, body);
+                let _ = self.peers.send(node_id, Channel::Origin, kinds::SHARED_EVENT, body);
             }
         }
     }

@@ -11,7 +11,7 @@ use banyan_consensus::time::TimeReset;
 use banyan_core::command::MemberChange;
 use banyan_core::feature::{Need, RESETS_TIME};
 use banyan_core::limits::MEMBER_ADDRESS_BYTES_MAX;
-use banyan_peer::{Codec, Lane, PeerError, Peers, Request, kinds, wire};
+use banyan_peer::{Channel, Codec, PeerError, Peers, Request, kinds, wire};
 use banyan_runtime::random::Random;
 use banyan_settings::Address;
 use banyan_settings::join_token::{JoinToken, hash_of};
@@ -241,7 +241,7 @@ impl Members {
     fn join_addresses(&self) -> Vec<String> {
         let goals = self.replica.member_goals();
         let members = self.replica.members();
-        let is_here = |id| id == self.replica.node_id() || self.peers.is_connected(id, Lane::Control);
+        let is_here = |id| id == self.replica.node_id() || self.peers.is_connected(id, Channel::Control);
         let staying = members
             .iter()
             .filter(|member| member.voter && !goals.is_leaving(member.node_id) && is_here(member.node_id));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use banyan_core::party::Party;
 use banyan_core::topic::TopicFilter;
 use banyan_index::{Chunk, Query};
-use banyan_peer::{Codec, Lane, Request, Response, kinds};
+use banyan_peer::{Channel, Codec, Request, Response, kinds};
 use banyan_security::Access;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ impl Views {
         let peers = &self.parts.peers;
         let mut candidates = self.other_members();
         candidates.retain(|node_id| match source {
-            Source::Fresh(..) => peers.is_connected(*node_id, Lane::Control),
+            Source::Fresh(..) => peers.is_connected(*node_id, Channel::Control),
             Source::Kept(id) => id.node_id == *node_id,
         });
         let request = ChunkRequest {

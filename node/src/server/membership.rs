@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::Replica;
-use banyan_peer::{Lane, Peers};
+use banyan_peer::{Channel, Peers};
 use banyan_service::members::ADDRESS;
 use banyan_settings::Entry;
 use tokio::time::Instant;
@@ -85,7 +85,7 @@ async fn find_moved_members(peers: &Peers, entry: &Entry) {
     let searches = addresses.into_iter().map(async |address| {
         if let Ok(node) = peers.identify(&address, ANSWER_TIMEOUT).await
             && peers.address(node).is_some_and(|known| known != address)
-            && !peers.is_connected(node, Lane::Control)
+            && !peers.is_connected(node, Channel::Control)
         {
             tracing::info!(peer = node, address, "member found at a new address");
             peers.set_address(node, address);

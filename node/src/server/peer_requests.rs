@@ -2,7 +2,7 @@
 //!
 //! Each layer recognizes its own [kinds](banyan_peer::kinds):
 //!
-//! | layer | requests on lane `Control` | messages on lane `Origin` |
+//! | layer | requests on channel `Control` | messages on channel `Origin` |
 //! |---|---|---|
 //! | [`ReplicaRequests`] | Raft's, read index, opening of an origin | batch |
 //! | [`Origin`] | | rejection |
@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use banyan_consensus::peer_requests::ReplicaRequests;
 use banyan_origin::Origin;
-use banyan_peer::{DataLossCheck, Lane, PeerHandler, PeerStream, Peers, Response};
+use banyan_peer::{Channel, DataLossCheck, PeerHandler, PeerStream, Peers, Response};
 use banyan_service::events::Events;
 use banyan_service::peer_requests::ServiceRequests;
 use bytes::Bytes;
@@ -45,12 +45,12 @@ impl PeerHandler for PeerRequests {
         self.replica.is_removed(node)
     }
 
-    fn on_request(&self, from: u64, lane: Lane, kind: u8, body: Bytes) -> Response {
+    fn on_request(&self, from: u64, channel: Channel, kind: u8, body: Bytes) -> Response {
         let answer = self.service.on_request(from, kind, &body);
-        answer.unwrap_or_else(|| self.replica.on_request(from, lane, kind, &body))
+        answer.unwrap_or_else(|| self.replica.on_request(from, channel, kind, &body))
     }
 
-    fn on_message(&self, from: u64, _lane: Lane, kind: u8, body: Bytes) {
+    fn on_message(&self, from: u64, _channel: Channel, kind: u8, body: Bytes) {
         let is_handled = self.replica.on_message(from, kind, &body)
             || self.origin.on_message(kind)
             || self.events.on_message(from, kind, &body);
@@ -59,8 +59,8 @@ impl PeerHandler for PeerRequests {
         }
     }
 
-    fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream) {
-        self.replica.on_stream(from, lane, kind, stream);
+    fn on_stream(&self, from: u64, channel: Channel, kind: u8, stream: PeerStream) {
+        self.replica.on_stream(from, channel, kind, stream);
     }
 
     fn on_join(&self, from: u64, body: Bytes) -> Response {

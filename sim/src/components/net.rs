@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use banyan_peer::Lane;
+use banyan_peer::Channel;
 use banyan_runtime::net::{BoxStream, Listener, Net, Peer};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -133,10 +133,10 @@ impl Wire {
 }
 
 /// Whether `bytes` are the hello of a connection for snapshots: a frame with the magic number and, 30 bytes later, the
-/// lane (`crates/peer/src/handshake.rs`).
+/// channel (`crates/peer/src/handshake.rs`).
 fn opens_snapshots(bytes: &[u8]) -> bool {
     let hello = bytes.get(26..).unwrap_or_default();
-    hello.starts_with(b"BNYN") && hello.get(30) == Some(&(Lane::Snapshot as u8))
+    hello.starts_with(b"BNYN") && hello.get(30) == Some(&(Channel::Snapshot as u8))
 }
 
 /// The network of one host.

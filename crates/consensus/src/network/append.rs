@@ -6,7 +6,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use banyan_peer::{Lane, PeerStream, Peers, StreamReceiver};
+use banyan_peer::{Channel, PeerStream, Peers, StreamReceiver};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::Raft;
@@ -131,7 +131,7 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
         loop {
             ready!(self.stall.as_mut().poll(context));
             // A ping that was sent well after the request proves that the follower has had time for it.
-            if self.peers.received_until(self.follower, Lane::Append) >= Some(self.waiting_since + STALL_MAX / 2) {
+            if self.peers.received_until(self.follower, Channel::Append) >= Some(self.waiting_since + STALL_MAX / 2) {
                 return Poll::Ready(Err(network_error(&"the follower is stuck")));
             }
             self.stall.as_mut().reset(Instant::now() + ARRIVAL_INTERVAL);

@@ -1,8 +1,8 @@
 //! Raft's messages between nodes: requests of openraft to other nodes ([`NetworkFactory`]) and requests of other nodes
 //! to it ([`RaftServer`]).
 //!
-//! Votes and heartbeats are requests on the control lane, so that neither a long log nor a snapshot delays them. The
-//! log is streamed on a lane of its own (`append`), snapshots on another (`crate::snapshot`). A follower holds the log back
+//! Votes and heartbeats are requests on the control channel, so that neither a long log nor a snapshot delays them. The
+//! log is streamed on a channel of its own (`append`), snapshots on another (`crate::snapshot`). A follower holds the log back
 //! while it has too much to apply (`backlog`).
 //!
 //! A node may only send in its own name: a vote, log or snapshot in the name of another node than its sender is
@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_core::store::Store;
-use banyan_peer::{Lane, PeerError, PeerStream, Peers, Request, Response, kinds};
+use banyan_peer::{Channel, PeerError, PeerStream, Peers, Request, Response, kinds};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt};
@@ -112,7 +112,7 @@ pub struct RaftClient {
     log_hold: Arc<LogHold>,
     counts: Arc<ReplicaCounts>,
     target: NodeId,
-    /// Whether AppendEntries are streamed on their own lane, or are requests on the control lane.
+    /// Whether AppendEntries are streamed on their own channel, or are requests on the control channel.
     pipelined: bool,
 }
 
@@ -186,7 +186,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             let timeout = self.time_limit(&option);
             let opened = self
                 .peers
-                .open_stream(self.target, Lane::Append, kinds::APPEND_STREAM, timeout)
+                .open_stream(self.target, Channel::Append, kinds::APPEND_STREAM, timeout)
                 .await;
             let stream = opened.map_err(|error| self.error(RPCTypes::AppendEntries, timeout, &error))?;
             let responses =
@@ -228,7 +228,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         let send = async {
             let opened = self
                 .peers
-                .open_stream(self.target, Lane::Snapshot, kinds::SNAPSHOT_STREAM, timeout)
+                .open_stream(self.target, Channel::Snapshot, kinds::SNAPSHOT_STREAM, timeout)
                 .await;
             let stream = opened.map_err(|error| self.error(RPCTypes::InstallSnapshot, timeout, &error))?;
             let outbox = SnapshotOutbox::new(stream, self.target, &self.unfinished, &self.log_hold);
@@ -298,7 +298,7 @@ where
     }
 
     /// See [`PeerHandler::on_request`](banyan_peer::PeerHandler::on_request). A kind that is not Raft's is refused.
-    pub fn on_request(&self, from: u64, lane: Lane, kind: u8, body: &Bytes) -> Response {
+    pub fn on_request(&self, from: u64, channel: Channel, kind: u8, body: &Bytes) -> Response {
         let raft = self.raft.clone();
         match kind {
             kinds::VOTE => VOTE.answer(body, async move |request| {
@@ -332,13 +332,13 @@ where
                 })
             }
             _ => Box::pin(std::future::ready(Err(format!(
-                "unknown request 0x{kind:02x} on lane {lane:?}"
+                "unknown request 0x{kind:02x} on lane {channel:?}"
             )))),
         }
     }
 
     /// See [`PeerHandler::on_stream`](banyan_peer::PeerHandler::on_stream). A kind that is not Raft's is refused.
-    pub fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream) {
+    pub fn on_stream(&self, from: u64, channel: Channel, kind: u8, stream: PeerStream) {
         let raft = self.raft.clone();
         match kind {
             kinds::APPEND_STREAM => {
@@ -355,7 +355,7 @@ where
             }
             _ => stream
                 .sender
-                .fail(&format!("unknown stream 0x{kind:02x} on lane {lane:?}")),
+                .fail(&format!("unknown stream 0x{kind:02x} on lane {channel:?}")),
         }
     }
 }

@@ -221,14 +221,20 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
 struct RaftHandler(RaftServer<Machine>);
 
 impl PeerHandler for RaftHandler {
-    fn on_request(&self, from: u64, lane: Lane, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
-        self.0.on_request(from, lane, kind, &body)
+    fn on_request(
+        &self,
+        from: u64,
+        channel: Channel,
+        kind: u8,
+        body: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, String>> {
+        self.0.on_request(from, channel, kind, &body)
     }
 
-    fn on_message(&self, _from: u64, _lane: Lane, _kind: u8, _body: Bytes) {}
+    fn on_message(&self, _from: u64, _channel: Channel, _kind: u8, _body: Bytes) {}
 
-    fn on_stream(&self, from: u64, lane: Lane, kind: u8, stream: PeerStream) {
-        self.0.on_stream(from, lane, kind, stream);
+    fn on_stream(&self, from: u64, channel: Channel, kind: u8, stream: PeerStream) {
+        self.0.on_stream(from, channel, kind, stream);
     }
 }
 
@@ -516,17 +522,17 @@ impl PeerHandler for Holding {
     fn on_request(
         &self,
         _from: u64,
-        _lane: Lane,
+        _channel: Channel,
         _kind: u8,
         _body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         async { Err("unexpected request".to_owned()) }.boxed()
     }
 
-    fn on_message(&self, _from: u64, _lane: Lane, _kind: u8, _body: Bytes) {}
+    fn on_message(&self, _from: u64, _channel: Channel, _kind: u8, _body: Bytes) {}
 
-    fn on_stream(&self, _from: u64, lane: Lane, _kind: u8, mut stream: PeerStream) {
-        assert_eq!(lane, Lane::Append);
+    fn on_stream(&self, _from: u64, channel: Channel, _kind: u8, mut stream: PeerStream) {
+        assert_eq!(channel, Channel::Append);
         let (hold, conflict) = (self.hold, self.conflict);
         tokio::spawn(async move {
             let mut held = Vec::new();
@@ -624,15 +630,15 @@ async fn nobody_speaks_for_another_node_and_unknown_kinds_are_refused() {
         (kinds::PRE_VOTE, vote),
         (kinds::APPEND, append.clone()),
     ] {
-        let answer = impostor.request(2, Lane::Control, kind, body, LONG).await;
+        let answer = impostor.request(2, Channel::Control, kind, body, LONG).await;
         assert_eq!(answer, Err(PeerError::Failed("node 9 sends as node 1".into())));
     }
     assert!(matches!(
-        impostor.request(2, Lane::Control, 0x3f, append.clone(), LONG).await,
+        impostor.request(2, Channel::Control, 0x3f, append.clone(), LONG).await,
         Err(PeerError::Failed(_))
     ));
     let mut stream = impostor
-        .open_stream(2, Lane::Append, kinds::APPEND_STREAM, LONG)
+        .open_stream(2, Channel::Append, kinds::APPEND_STREAM, LONG)
         .await
         .unwrap();
     stream.sender.send(append).unwrap();
@@ -652,7 +658,7 @@ async fn a_snapshot_that_breaks_off_is_damaged_or_is_overtaken_leaves_no_trace()
     sender.set_address(2, node.address.clone());
     let open = async || {
         sender
-            .open_stream(2, Lane::Snapshot, kinds::SNAPSHOT_STREAM, LONG)
+            .open_stream(2, Channel::Snapshot, kinds::SNAPSHOT_STREAM, LONG)
             .await
             .unwrap()
     };
@@ -693,7 +699,7 @@ async fn a_snapshot_that_breaks_off_is_damaged_or_is_overtaken_leaves_no_trace()
 
 /// Sends `begin`, and returns the receiver's position.
 async fn begin_snapshot(sender: &Peers, begin: &Bytes) -> (PeerStream, Bytes) {
-    let stream = sender.open_stream(2, Lane::Snapshot, kinds::SNAPSHOT_STREAM, LONG);
+    let stream = sender.open_stream(2, Channel::Snapshot, kinds::SNAPSHOT_STREAM, LONG);
     let mut stream = stream.await.unwrap();
     stream.sender.send(begin.clone()).unwrap();
     let taken = stream.receiver.recv().await.unwrap().unwrap();
@@ -777,16 +783,16 @@ impl PeerHandler for Breaking {
     fn on_request(
         &self,
         _from: u64,
-        _lane: Lane,
+        _channel: Channel,
         _kind: u8,
         _body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         async { Err("unexpected request".to_owned()) }.boxed()
     }
 
-    fn on_message(&self, _from: u64, _lane: Lane, _kind: u8, _body: Bytes) {}
+    fn on_message(&self, _from: u64, _channel: Channel, _kind: u8, _body: Bytes) {}
 
-    fn on_stream(&self, _from: u64, _lane: Lane, _kind: u8, mut stream: PeerStream) {
+    fn on_stream(&self, _from: u64, _channel: Channel, _kind: u8, mut stream: PeerStream) {
         let attempts = Arc::clone(&self.0);
         tokio::spawn(async move {
             let held: Vec<u8> = attempts

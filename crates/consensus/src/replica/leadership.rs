@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_peer::Lane;
+use banyan_peer::Channel;
 use banyan_storage::fatal::{Fatal, FatalError};
 use openraft::Raft;
 use openraft::async_runtime::Instant as _;
@@ -85,7 +85,7 @@ impl Replica {
                     )
             }
             // Entries may still arrive, but neither reads nor writes reach the leader.
-            Some(leader) if !self.peers.is_connected(leader, Lane::Control) => false,
+            Some(leader) if !self.peers.is_connected(leader, Channel::Control) => false,
             Some(_) => {
                 // Every heartbeat and append of the leader renews it.
                 let heard = raft_state::read(&self.raft, openraft::RaftState::vote_last_modified);

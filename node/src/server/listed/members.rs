@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use banyan_consensus::replica::ClusterMember;
 use banyan_core::command::MemberChange;
-use banyan_peer::Lane;
+use banyan_peer::Channel;
 use banyan_service::Service;
 use banyan_service::members::{MemberRequest, MemberRequestError};
 use banyan_settings::node_list::NodeList;
@@ -50,7 +50,7 @@ impl ListedNode {
     fn matches(&self, nodes: &NodeList) -> bool {
         let members = self.layers.replica.members();
         let is_connected = |member: &ClusterMember| {
-            member.node_id == self.settings.node_id || self.layers.peers.is_connected(member.node_id, Lane::Control)
+            member.node_id == self.settings.node_id || self.layers.peers.is_connected(member.node_id, Channel::Control)
         };
         let addresses = members.iter().map(|member| &member.peer_address);
         NodeList::new(addresses).as_ref() == Ok(nodes)
