@@ -28,18 +28,18 @@ const GROWTH_MAX: usize = 8;
 pub struct Rows {
     /// What the client may read of the filter.
     readable: Readable,
-    source: Source,
+    source: RowSource,
     changes: ChangeScan,
     /// Reads that have returned only small rows.
     read_count: usize,
     read: VecDeque<Message>,
     /// The source before the last chunk, if that is one large row.
-    before_large: Option<Source>,
+    before_large: Option<RowSource>,
 }
 
 /// The source of the rows.
 #[derive(Clone)]
-enum Source {
+enum RowSource {
     Scan(Box<Scan>),
     /// The changes of the filter's topics after this position.
     Changes(TopicFilter, MessagePosition),
@@ -59,16 +59,16 @@ impl Rows {
         // `None` if the filter contains wildcards.
         let topic = TopicName::parse(filter.as_str()).ok();
         let source = match (from, topic) {
-            (ReplayFrom::Topics { after: None }, Some(topic)) => Source::Value(Some(topic)),
-            (ReplayFrom::Topics { after: None }, None) => Source::Scan(Box::new(
+            (ReplayFrom::Topics { after: None }, Some(topic)) => RowSource::Value(Some(topic)),
+            (ReplayFrom::Topics { after: None }, None) => RowSource::Scan(Box::new(
                 readable.narrow(snapshot.scan(selection(), Direction::Ascending)),
             )),
             (ReplayFrom::Topics { after: Some(last) }, _) => {
                 let scan = snapshot.resume_scan(selection(), Direction::Ascending, last);
-                Source::Scan(Box::new(readable.narrow(scan)))
+                RowSource::Scan(Box::new(readable.narrow(scan)))
             }
-            (ReplayFrom::Changes { after }, Some(topic)) => Source::Topic(topic, *after),
-            (ReplayFrom::Changes { after }, None) => Source::Changes(filter.clone(), *after),
+            (ReplayFrom::Changes { after }, Some(topic)) => RowSource::Topic(topic, *after),
+            (ReplayFrom::Changes { after }, None) => RowSource::Changes(filter.clone(), *after),
         };
         Self {
             readable,
@@ -83,7 +83,7 @@ impl Rows {
     /// Reads only what is `readable` from now on.
     pub fn narrow(&mut self, readable: Readable) {
         self.read.retain(|message| readable.contains(message.topic()));
-        if let Source::Scan(scan) = &mut self.source {
+        if let RowSource::Scan(scan) = &mut self.source {
             **scan = readable.narrow(Scan::clone(scan));
         }
         (self.readable, self.before_large) = (readable, None);
@@ -112,10 +112,10 @@ impl Rows {
     #[must_use]
     pub fn behind(&self, message: &Message) -> ReplayFrom {
         match self.source {
-            Source::Scan(_) | Source::Value(_) => ReplayFrom::Topics {
+            RowSource::Scan(_) | RowSource::Value(_) => ReplayFrom::Topics {
                 after: Some(message.topic().clone()),
             },
-            Source::Changes(..) | Source::Topic(..) | Source::Finished => ReplayFrom::Changes {
+            RowSource::Changes(..) | RowSource::Topic(..) | RowSource::Finished => ReplayFrom::Changes {
                 after: message.position().unwrap_or_default(),
             },
         }
@@ -142,7 +142,7 @@ impl Rows {
             Some(0) => self.before_large = Some(before),
             Some(count) => {
                 self.read.truncate(count);
-                if let Source::Changes(_, after) = &mut self.source {
+                if let RowSource::Changes(_, after) = &mut self.source {
                     *after = self.read.back().and_then(Message::position).unwrap_or(*after);
                 } else {
                     self.read.clear();
@@ -157,8 +157,8 @@ impl Rows {
     fn read_rows(&mut self, snapshot: &StateSnapshot, rows_max: usize, bytes_max: usize) -> Result<bool, StoreError> {
         let log_time_us = snapshot.log_time_us;
         match &mut self.source {
-            Source::Finished => Ok(false),
-            Source::Value(topic) => {
+            RowSource::Finished => Ok(false),
+            RowSource::Value(topic) => {
                 let Some(topic) = topic.take().filter(|topic| self.readable.contains(topic)) else {
                     return Ok(false);
                 };
@@ -167,15 +167,15 @@ impl Rows {
                     .extend(record.map(|record| Message::of_record(&topic, &record, log_time_us)));
                 Ok(true)
             }
-            Source::Topic(topic, after) => {
+            RowSource::Topic(topic, after) => {
                 let is_new = |message: &Message| message.position() > Some(*after);
                 if self.readable.contains(topic) {
                     self.read.extend(latest_change(snapshot, topic)?.filter(is_new));
                 }
-                self.source = Source::Finished;
+                self.source = RowSource::Finished;
                 Ok(true)
             }
-            Source::Scan(scan) => {
+            RowSource::Scan(scan) => {
                 let mut found = Vec::with_capacity(CHUNK_ROWS);
                 let more = blocking::read(scan.may_block(), || scan.next_chunk(rows_max, bytes_max, &mut found))?;
                 let messages = found
@@ -184,7 +184,7 @@ impl Rows {
                 self.read.extend(messages);
                 Ok(more || !self.read.is_empty())
             }
-            Source::Changes(filter, after) => {
+            RowSource::Changes(filter, after) => {
                 let filters = self.readable.among().unwrap_or(std::slice::from_ref(filter));
                 let read = || self.changes.read(snapshot, filters, *after, rows_max, bytes_max);
                 let MatchingChanges {

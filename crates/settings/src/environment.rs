@@ -3,7 +3,7 @@
 use crate::error::Problem;
 use crate::keys;
 use crate::nearest::nearest;
-use crate::value::{Source, Values};
+use crate::value::{ValueSource, Values};
 
 const PREFIX: &str = "BANYAN_";
 
@@ -30,7 +30,7 @@ pub(crate) fn read(
             continue;
         }
         match keys::KEYS.iter().find(|key| key.variable() == variable) {
-            Some(key) => problems.extend(values.put_text(key, &text, Source::Environment).err()),
+            Some(key) => problems.extend(values.put_text(key, &text, ValueSource::Environment).err()),
             None => problems.push(unknown(variable)),
         }
     }

@@ -4,7 +4,7 @@ use clap::{Arg, ArgAction, ArgMatches};
 
 use crate::error::Problem;
 use crate::keys::{KEYS, Key, Kind};
-use crate::value::{Source, Values};
+use crate::value::{ValueSource, Values};
 
 /// One flag per setting. Values are read as text and validated in [`crate::load`] like those of all other sources.
 #[must_use]
@@ -43,6 +43,6 @@ pub(crate) fn read(matches: &ArgMatches, values: &mut Values, problems: &mut Vec
             continue; // not given
         };
         let text = texts.map(String::as_str).collect::<Vec<_>>().join(",");
-        problems.extend(values.put_text(key, &text, Source::Flag).err());
+        problems.extend(values.put_text(key, &text, ValueSource::Flag).err());
     }
 }

@@ -57,7 +57,7 @@ use self::node_list::ListSettings;
 pub use self::page_origin::PageOrigin;
 pub use self::remotes::Remotes;
 pub use self::value::parse_bytes;
-use self::value::{Source, Value, Values};
+use self::value::{Value, ValueSource, Values};
 
 /// A kind of listener for clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,7 +173,7 @@ impl Settings {
         values.put(
             &keys::DATA_DIR,
             Value::Text(data_dir.to_string_lossy().into_owned()),
-            Source::Default,
+            ValueSource::Default,
         );
         let mut settings = validate::validate(&values)
             .expect("the defaults are valid")
@@ -217,7 +217,7 @@ pub fn check_file(path: &Path) -> Result<Draft, SettingsError> {
     let mut problems = Vec::new();
     let mut values = Values::default();
     file::read(path, &mut values, &mut problems);
-    values.put_if_absent(&keys::DATA_DIR, Value::Text("data".to_owned()), Source::Default);
+    values.put_if_absent(&keys::DATA_DIR, Value::Text("data".to_owned()), ValueSource::Default);
     validated(values, problems)
 }
 
@@ -227,7 +227,7 @@ fn validated(mut values: Values, mut problems: Vec<Problem>) -> Result<Draft, Se
         return validate::validate(&values);
     }
     // A value that could not be read must not also be reported as missing.
-    values.put_if_absent(&keys::DATA_DIR, Value::Text("data".to_owned()), Source::Default);
+    values.put_if_absent(&keys::DATA_DIR, Value::Text("data".to_owned()), ValueSource::Default);
     problems.extend(
         validate::validate(&values)
             .err()

@@ -1,7 +1,7 @@
 //! Defaults that follow the memory of the machine or container.
 
 use crate::keys::{self, Kind, MIB};
-use crate::value::{Source, Value, Values};
+use crate::value::{Value, ValueSource, Values};
 
 /// The defaults need this much memory.
 const FULL_BYTES: u64 = 1024 * MIB;
@@ -24,7 +24,7 @@ pub(crate) fn size_defaults(memory_bytes: u64, values: &mut Values) {
             (&keys::CHECKPOINT_BYTES, CHECKPOINT_BYTES_MAX),
         ] {
             let bytes = (memory_bytes / LARGE_SHARE).min(bytes_max) / MIB * MIB;
-            values.put_if_absent(key, Value::Number(bytes), Source::Default);
+            values.put_if_absent(key, Value::Number(bytes), ValueSource::Default);
         }
     }
     let spare_bytes = memory_bytes.clamp(FIXED_BYTES, FULL_BYTES) - FIXED_BYTES;
@@ -38,7 +38,7 @@ pub(crate) fn size_defaults(memory_bytes: u64, values: &mut Values) {
         } = key.kind
         {
             let bytes = default * spare_bytes / (FULL_BYTES - FIXED_BYTES);
-            values.put_if_absent(key, Value::Number(bytes.max(SIZE_BYTES_MIN)), Source::Default);
+            values.put_if_absent(key, Value::Number(bytes.max(SIZE_BYTES_MIN)), ValueSource::Default);
         }
     }
 }
@@ -59,7 +59,11 @@ mod tests {
             (1 << 30, 128),
         ] {
             let mut values = Values::default();
-            values.put(&keys::BLOCK_CACHE_BYTES, Value::Number(100 * MIB), Source::Environment);
+            values.put(
+                &keys::BLOCK_CACHE_BYTES,
+                Value::Number(100 * MIB),
+                ValueSource::Environment,
+            );
             size_defaults(memory_mib * MIB, &mut values);
             assert_eq!(values.number(&keys::CHECKPOINT_BYTES).unwrap() / MIB, expected_mib);
             assert_eq!(values.number(&keys::BLOCK_CACHE_BYTES), Some(100 * MIB));

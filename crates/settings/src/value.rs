@@ -7,7 +7,7 @@ use crate::keys::{Key, Kind};
 
 /// The source of a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum ValueSource {
     /// `path:line` in the settings file.
     File { place: String },
     /// An environment variable.
@@ -18,7 +18,7 @@ pub(crate) enum Source {
     Default,
 }
 
-impl Source {
+impl ValueSource {
     /// The location of `key` in this source, for error messages.
     pub(crate) fn place(&self, key: &Key) -> String {
         match self {
@@ -42,19 +42,19 @@ pub(crate) enum Value {
 /// The configured values by key. A later `put` replaces an earlier one, so sources are read in the order of increasing
 /// precedence.
 #[derive(Debug, Default)]
-pub(crate) struct Values(BTreeMap<&'static str, (Value, Source)>);
+pub(crate) struct Values(BTreeMap<&'static str, (Value, ValueSource)>);
 
 impl Values {
-    pub(crate) fn put(&mut self, key: &'static Key, value: Value, source: Source) {
+    pub(crate) fn put(&mut self, key: &'static Key, value: Value, source: ValueSource) {
         self.0.insert(key.name, (value, source));
     }
 
-    pub(crate) fn put_if_absent(&mut self, key: &'static Key, value: Value, source: Source) {
+    pub(crate) fn put_if_absent(&mut self, key: &'static Key, value: Value, source: ValueSource) {
         self.0.entry(key.name).or_insert((value, source));
     }
 
     /// Parses `text`, from a flag or an environment variable, and stores it for `key`.
-    pub(crate) fn put_text(&mut self, key: &'static Key, text: &str, source: Source) -> Result<(), Problem> {
+    pub(crate) fn put_text(&mut self, key: &'static Key, text: &str, source: ValueSource) -> Result<(), Problem> {
         match parse_text(key, text) {
             Ok(value) => {
                 self.put(key, value, source);
@@ -75,7 +75,7 @@ impl Values {
     pub(crate) fn place(&self, key: &Key) -> String {
         self.0
             .get(key.name)
-            .map_or(&Source::Default, |(_, source)| source)
+            .map_or(&ValueSource::Default, |(_, source)| source)
             .place(key)
     }
 

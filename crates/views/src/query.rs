@@ -16,7 +16,7 @@ use banyan_security::{Access, Permissions};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::remote::Source;
+use crate::remote::SnapshotChoice;
 use crate::{ViewError, Views, opaque};
 
 /// A page takes no further item once it has this many bytes.
@@ -345,7 +345,7 @@ impl Reading {
             let is_built = views.active(name)?.handle.revision().is_some();
             if !is_built
                 && let Some((id, read)) = views
-                    .request_chunk(Source::Fresh(name.clone(), revision), query, items_max)
+                    .request_chunk(SnapshotChoice::Fresh(name.clone(), revision), query, items_max)
                     .await
             {
                 self.cursor.id = id;
@@ -356,7 +356,7 @@ impl Reading {
         }
         let Some(snapshot) = self.snapshot.clone() else {
             let answer = views
-                .request_chunk(Source::Kept(self.cursor.id), query, items_max)
+                .request_chunk(SnapshotChoice::Kept(self.cursor.id), query, items_max)
                 .await;
             return answer.map(|(_, read)| read).ok_or(ViewError::Expired);
         };

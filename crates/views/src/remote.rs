@@ -20,7 +20,7 @@ const CHUNK: Request<ChunkRequest, ChunkAnswer> = Request::new(kinds::CHUNK, Cod
 
 /// The snapshot to read.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Source {
+pub(crate) enum SnapshotChoice {
     /// One of this view, with at least this revision.
     Fresh(String, u64),
     Kept(SnapshotId),
@@ -28,7 +28,7 @@ pub(crate) enum Source {
 
 #[derive(Serialize, Deserialize)]
 struct ChunkRequest {
-    source: Source,
+    source: SnapshotChoice,
     query: Query,
     items_max: usize,
 }
@@ -44,15 +44,15 @@ impl Views {
     /// Reads from the first member that has `source`.
     pub(crate) async fn request_chunk(
         &self,
-        source: Source,
+        source: SnapshotChoice,
         query: &Query,
         items_max: usize,
     ) -> Option<(SnapshotId, (TopicFilter, Chunk))> {
         let peers = &self.parts.peers;
         let mut candidates = self.other_members();
         candidates.retain(|node_id| match source {
-            Source::Fresh(..) => peers.is_connected(*node_id, Channel::Control),
-            Source::Kept(id) => id.node_id == *node_id,
+            SnapshotChoice::Fresh(..) => peers.is_connected(*node_id, Channel::Control),
+            SnapshotChoice::Kept(id) => id.node_id == *node_id,
         });
         let request = ChunkRequest {
             source,
@@ -86,11 +86,11 @@ impl Views {
         }: ChunkRequest,
     ) -> Result<ChunkAnswer, ViewError> {
         let (id, snapshot) = match source {
-            Source::Kept(id) => (id, self.leases.get(id.key()).ok_or(ViewError::Expired)?),
-            Source::Fresh(name, _) if self.active(&name)?.handle.revision().is_none() => {
+            SnapshotChoice::Kept(id) => (id, self.leases.get(id.key()).ok_or(ViewError::Expired)?),
+            SnapshotChoice::Fresh(name, _) if self.active(&name)?.handle.revision().is_none() => {
                 return Err(ViewError::Building(None));
             }
-            Source::Fresh(name, revision) => self.choose(&Access::free(), &name, revision).await?,
+            SnapshotChoice::Fresh(name, revision) => self.choose(&Access::free(), &name, revision).await?,
         };
         // The member may end its page anywhere in the chunk. The clients of other members count as one party.
         self.leases.keep(id.key(), Arc::clone(&snapshot), Party::Anonymous(0));

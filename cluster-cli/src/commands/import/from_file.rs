@@ -13,7 +13,7 @@ use super::json_rows::JsonRows;
 use super::lines::Lines;
 use super::revisions::Revisions;
 use super::snapshot::Snapshot;
-use super::source::{Item, Position, Source};
+use super::source::{FormatReader, Item, Position};
 use super::summary::Summary;
 use super::table::Table;
 use super::tree::Tree;
@@ -91,7 +91,7 @@ pub(super) fn import(
 }
 
 /// Selects the reader for the format of `input`.
-fn open(input: Input, options: &Import, summary: &mut Summary) -> Result<Box<dyn Source>, CliError> {
+fn open(input: Input, options: &Import, summary: &mut Summary) -> Result<Box<dyn FormatReader>, CliError> {
     if input.is_snapshot {
         if options.filter.is_none() || options.names_format() {
             let text = "the source is a snapshot: select the values to copy from it with --filter alone, or make a new cluster of all of it \
@@ -119,7 +119,7 @@ fn open(input: Input, options: &Import, summary: &mut Summary) -> Result<Box<dyn
 
 /// Writes the values after the position `done`. Returns the evidence of missing lines, if any.
 fn copy(
-    source: &mut dyn Source,
+    source: &mut dyn FormatReader,
     size: Option<u64>,
     done: u64,
     checkpoint: &mut Option<Checkpoint>,

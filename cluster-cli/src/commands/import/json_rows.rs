@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 
 use super::input::Input;
 use super::lines::Lines;
-use super::source::{Item, Place, Position, Source};
+use super::source::{FormatReader, Item, Place, Position};
 use super::table::{TableOptions, Template, topic_part};
 use super::value::Value;
 use crate::commands::json_members::JsonMembers;
@@ -160,7 +160,7 @@ impl JsonRows {
     }
 }
 
-impl Source for JsonRows {
+impl FormatReader for JsonRows {
     fn next(&mut self) -> Result<Option<Item>, CliError> {
         Ok(self
             .rows

@@ -4,7 +4,7 @@ use std::io::{BufRead, Read};
 
 use super::input::{BYTE_ORDER_MARK, Input, TEXT_BYTES_MAX};
 use super::line;
-use super::source::{Item, Position, Source};
+use super::source::{FormatReader, Item, Position};
 use super::stream::Stream;
 use crate::error::CliError;
 
@@ -49,7 +49,7 @@ impl Lines {
     }
 }
 
-impl Source for Lines {
+impl FormatReader for Lines {
     fn next(&mut self) -> Result<Option<Item>, CliError> {
         while let Some(text) = self.next_text()? {
             if !text.is_empty() {

@@ -8,7 +8,7 @@ use banyan_core::keyspace::record::TopicRecord;
 use banyan_core::keyspace::topic::topic_of_key;
 use bytes::Bytes;
 
-use super::source::{Item, Place, Position, Source};
+use super::source::{FormatReader, Item, Place, Position};
 use super::value::Value;
 use crate::error::CliError;
 
@@ -46,7 +46,7 @@ fn value_of(key: &Bytes, row: Bytes) -> Result<Value, String> {
     })
 }
 
-impl Source for Snapshot {
+impl FormatReader for Snapshot {
     fn next(&mut self) -> Result<Option<Item>, CliError> {
         loop {
             for (key, row) in &mut self.section {

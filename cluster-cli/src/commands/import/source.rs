@@ -57,7 +57,7 @@ impl fmt::Display for Place {
 }
 
 /// Reads one format.
-pub(super) trait Source {
+pub(super) trait FormatReader {
     /// `None` at the end.
     fn next(&mut self) -> Result<Option<Item>, CliError>;
 
@@ -78,7 +78,7 @@ pub(super) trait Source {
 
 /// One line for each item, or the error that ends the source.
 #[cfg(test)]
-pub(super) fn transcript(source: Result<impl Source, CliError>) -> String {
+pub(super) fn transcript(source: Result<impl FormatReader, CliError>) -> String {
     let lines = source.and_then(|mut source| {
         let items = std::iter::from_fn(|| source.next().transpose()).collect::<Result<Vec<_>, _>>()?;
         Ok(Vec::from_iter(items.into_iter().map(|item| match item {

@@ -8,7 +8,7 @@ use clap::Args;
 use serde::de::IgnoredAny;
 
 use super::input::TEXT_BYTES_MAX;
-use super::source::{Item, Position, Source};
+use super::source::{FormatReader, Item, Position};
 use super::stream::Scan;
 use super::value::Value;
 use crate::commands::export::OWN_VALUE_KEY;
@@ -176,7 +176,7 @@ impl<R: BufRead> Tree<R> {
     }
 }
 
-impl<R: BufRead> Source for Tree<R> {
+impl<R: BufRead> FormatReader for Tree<R> {
     fn next(&mut self) -> Result<Option<Item>, CliError> {
         while let Some(Branch { end, count, .. }) = self.path.pop() {
             let is_object = end == b'}';

@@ -15,7 +15,7 @@ use super::{Delivery, Item, LATEST_BYTES_MAX, Outbox, Queue, Workload};
 /// The state of the assigned messages of one outbox.
 #[derive(Debug, Default)]
 pub(super) struct Assigned {
-    source: Source,
+    source: NextAssigned,
     /// The messages that precede all items, and wait for another [`Workload`].
     pub(super) aside: VecDeque<Delivery>,
     /// Size of the assigned messages among the items and in `aside`.
@@ -28,14 +28,14 @@ pub(super) struct Assigned {
 
 /// The origin of the next assigned messages.
 #[derive(Debug)]
-enum Source {
+enum NextAssigned {
     /// The connection has yet to read them from the state. Contains those that apply has assigned meanwhile, with their log index.
     State(Vec<(u64, Delivery)>),
     /// Apply adds those of the entries after this log index.
     ApplyAfter(u64),
 }
 
-impl Default for Source {
+impl Default for NextAssigned {
     fn default() -> Self {
         Self::State(Vec::new())
     }
@@ -59,7 +59,7 @@ impl Assigned {
     }
 
     const fn awaits_state(&self) -> bool {
-        matches!(self.source, Source::State(_))
+        matches!(self.source, NextAssigned::State(_))
     }
 }
 
@@ -108,9 +108,11 @@ impl Outbox {
         let mut queue = self.queue.lock();
         let mut is_dropped = false;
         match &mut queue.assigned.source {
-            Source::State(meanwhile) => meanwhile.push((log_index, delivery)),
-            Source::ApplyAfter(read) if log_index > *read => is_dropped = queue.push_assigned(delivery, self.bytes_max),
-            Source::ApplyAfter(_) => {}
+            NextAssigned::State(meanwhile) => meanwhile.push((log_index, delivery)),
+            NextAssigned::ApplyAfter(read) if log_index > *read => {
+                is_dropped = queue.push_assigned(delivery, self.bytes_max)
+            }
+            NextAssigned::ApplyAfter(_) => {}
         }
         drop(queue);
         self.wake();
@@ -123,7 +125,7 @@ impl Outbox {
         let mut queue = self.queue.lock();
         let needed_refill = queue.needs_refill();
         if !queue.assigned.awaits_state() {
-            queue.assigned.source = Source::default();
+            queue.assigned.source = NextAssigned::default();
         }
         queue.withdraw(Delivery::is_assigned);
         self.wake_backlog(&queue, needed_refill);
@@ -180,10 +182,10 @@ impl Outbox {
     /// the first of them.
     pub fn begin_assigned(&self, deliveries: Vec<Delivery>, has_more: bool, log_index: u64) {
         let mut queue = self.queue.lock();
-        let former = std::mem::replace(&mut queue.assigned.source, Source::ApplyAfter(log_index));
+        let former = std::mem::replace(&mut queue.assigned.source, NextAssigned::ApplyAfter(log_index));
         queue.assigned.has_left = has_more;
         deliveries.into_iter().for_each(|delivery| queue.push(delivery));
-        if let Source::State(meanwhile) = former {
+        if let NextAssigned::State(meanwhile) = former {
             for (_, delivery) in meanwhile.into_iter().filter(|(index, _)| *index > log_index) {
                 queue.push_assigned(delivery, self.bytes_max);
             }

@@ -45,11 +45,11 @@ pub(super) struct Progress {
 #[derive(Clone)]
 struct Round {
     goal: u64,
-    source: Source,
+    source: TopicSource,
 }
 
 #[derive(Clone)]
-enum Source {
+enum TopicSource {
     /// The changes after a position, in the snapshot of the goal: in later snapshots, busy topics have moved beyond it.
     Changes(Box<StateSnapshot>, MessagePosition),
     /// The records and then the tombstones, after a topic.
@@ -147,8 +147,8 @@ impl OpenSubtree {
         let position = MessagePosition::end_of(through);
         let has_few_changes = snapshot.revision.saturating_sub(through) <= totals.live_count + totals.deleted_count;
         let source = match through >= database.revision && (has_few_changes || self.topics.after(position).is_some()) {
-            true => Source::Changes(Box::new(snapshot.clone()), position),
-            false => Source::Rows(KeyKind::Topic, self.root.clone()),
+            true => TopicSource::Changes(Box::new(snapshot.clone()), position),
+            false => TopicSource::Rows(KeyKind::Topic, self.root.clone()),
         };
         Ok(Round {
             goal: snapshot.revision,
@@ -157,9 +157,13 @@ impl OpenSubtree {
     }
 
     /// The next topics of `source`, and its rest.
-    fn read(&self, source: Source, snapshot: &StateSnapshot) -> Result<(Vec<TopicName>, Option<Source>), StoreError> {
+    fn read(
+        &self,
+        source: TopicSource,
+        snapshot: &StateSnapshot,
+    ) -> Result<(Vec<TopicName>, Option<TopicSource>), StoreError> {
         match source {
-            Source::Changes(snapshot, after) => {
+            TopicSource::Changes(snapshot, after) => {
                 let after = self
                     .topics
                     .after(after)
@@ -167,16 +171,18 @@ impl OpenSubtree {
                 let changes =
                     snapshot.changes_of(std::slice::from_ref(&self.filter), after, STEP_TOPICS, STEP_BYTES)?;
                 let topics = changes.rows.into_iter().map(|row| row.topic).collect();
-                Ok((topics, changes.next.map(|next| Source::Changes(snapshot, next))))
+                Ok((topics, changes.next.map(|next| TopicSource::Changes(snapshot, next))))
             }
-            Source::Rows(kind, after) => {
+            TopicSource::Rows(kind, after) => {
                 let topics = snapshot.topics_beneath(kind, &self.root, &after).take(STEP_TOPICS);
                 let mut topics: Vec<_> = topics.collect::<Result<_, _>>()?;
-                let rest = topics.get(STEP_TOPICS - 1).map(|last| Source::Rows(kind, last.clone()));
+                let rest = topics
+                    .get(STEP_TOPICS - 1)
+                    .map(|last| TopicSource::Rows(kind, last.clone()));
                 if rest.is_some() || kind == KeyKind::Tombstone {
                     return Ok((topics, rest));
                 }
-                let (deleted, rest) = self.read(Source::Rows(KeyKind::Tombstone, self.root.clone()), snapshot)?;
+                let (deleted, rest) = self.read(TopicSource::Rows(KeyKind::Tombstone, self.root.clone()), snapshot)?;
                 topics.extend(deleted);
                 Ok((topics, rest))
             }

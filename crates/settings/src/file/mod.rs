@@ -12,7 +12,7 @@ use toml::de::{DeTable, DeValue};
 use crate::error::Problem;
 use crate::keys::{Key, Kind};
 use crate::nearest::nearest;
-use crate::value::{Source, Value, Values};
+use crate::value::{Value, ValueSource, Values};
 use crate::{keys, value};
 
 /// Reads the file into `values` and adds its errors to `problems`.
@@ -59,7 +59,7 @@ fn read_toml(file: &str, text: &str, values: &mut Values, problems: &mut Vec<Pro
             continue;
         };
         match read_value(key, value.get_ref()) {
-            Ok(value) => values.put(key, value, Source::File { place }),
+            Ok(value) => values.put(key, value, ValueSource::File { place }),
             Err(message) => problems.push(Problem { place, message }),
         }
     }

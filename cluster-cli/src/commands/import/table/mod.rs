@@ -35,7 +35,7 @@ pub(crate) use self::options::parse_encoding;
 use self::rows::Rows;
 use self::survey::Survey;
 pub(super) use self::template::{Template, topic_part};
-use super::source::{Item, Place, Position, Source};
+use super::source::{FormatReader, Item, Place, Position};
 use super::summary::ColumnSummary;
 use super::text_rows::TextRow;
 use crate::cell::number::is_rounded;
@@ -196,7 +196,7 @@ fn rows_below(header: &Header, mut file: File) -> Result<Rows<BufReader<File>>, 
     Ok(rows)
 }
 
-impl Source for Table {
+impl FormatReader for Table {
     fn next(&mut self) -> Result<Option<Item>, CliError> {
         while self.rows.read(&mut self.row)? && self.header.is_decoration(&self.row) {}
         if self.row.is_empty() {
