@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
-use crate::queue::{Order, Place, Queue};
+use crate::queue::{Order, Queue, QueueKey};
 
 /// Reservations up to this size are always granted: they are less than the buffers of their connection. Bytes.
 pub const TINY_BYTES_MAX: usize = 4 * 1024;
@@ -58,7 +58,7 @@ pub struct Reservation {
 pub struct Waiting {
     budget: Budget,
     queue: usize,
-    place: Option<Place>,
+    place: Option<QueueKey>,
     granted: oneshot::Receiver<Reservation>,
 }
 

@@ -17,11 +17,11 @@ pub(crate) enum Order {
 }
 
 /// The party of an entry, and the number of its arrival.
-pub(crate) type Place = (Party, u64);
+pub(crate) type QueueKey = (Party, u64);
 
 #[derive(Debug)]
 pub(crate) struct Queue<T> {
-    pub(crate) entries: BTreeMap<Place, T>,
+    pub(crate) entries: BTreeMap<QueueKey, T>,
     /// The party that was served last.
     served: Option<Party>,
     /// Changes after each round of all parties.

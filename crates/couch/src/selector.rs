@@ -100,7 +100,7 @@ impl Selector {
 
     /// Whether `document` passes; `None` if it is too costly to examine.
     pub(crate) fn decide(&self, document: &Value) -> Option<bool> {
-        let place = Place {
+        let place = TestContext {
             found: Found::Value(document),
             is_negated: false,
             is_inner: false,
@@ -246,7 +246,7 @@ pub(crate) fn path_of(field: &str) -> Result<Vec<String>, Invalid> {
 
 /// Where in document and selector a test applies.
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct TestContext<'a> {
     found: Found<'a>,
     /// Beneath an odd number of negations.
     is_negated: bool,
@@ -299,7 +299,7 @@ impl Test {
         }
     }
 
-    fn holds(&self, place: Place<'_>, comparer: &mut Comparer) -> bool {
+    fn holds(&self, place: TestContext<'_>, comparer: &mut Comparer) -> bool {
         match (self, place.found) {
             _ if !comparer.spend(1) => false,
             (Self::And(tests) | Self::Or(tests), _) => {
@@ -312,12 +312,12 @@ impl Test {
             (Self::Not(test), _) if place.is_inner => !test.holds(place, comparer),
             (Self::Not(test), _) => {
                 let is_negated = !place.is_negated;
-                test.holds(Place { is_negated, ..place }, comparer)
+                test.holds(TestContext { is_negated, ..place }, comparer)
             }
             (Self::Field(path, test), found) => {
                 let found = path.iter().fold(found, |found, name| found.child(name, comparer));
                 let is_id = path == &["_id"];
-                test.holds(Place { found, is_id, ..place }, comparer)
+                test.holds(TestContext { found, is_id, ..place }, comparer)
             }
             (Self::Exists(exists), Found::Value(_)) => *exists != place.is_negated,
             (Self::Exists(exists), Found::Absent) => *exists == place.is_negated,
@@ -329,7 +329,7 @@ impl Test {
     }
 
     fn holds_for_part(&self, value: &Value, comparer: &mut Comparer) -> bool {
-        let place = Place {
+        let place = TestContext {
             found: Found::Value(value),
             is_negated: false,
             is_inner: true,

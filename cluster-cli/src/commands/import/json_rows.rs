@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 
 use super::input::Input;
 use super::lines::Lines;
-use super::source::{FormatReader, Item, Place, Position};
+use super::source::{FormatReader, Item, ItemLocation, Position};
 use super::table::{TableOptions, Template, topic_part};
 use super::value::Value;
 use crate::commands::json_members::JsonMembers;
@@ -175,8 +175,8 @@ impl FormatReader for JsonRows {
         }
     }
 
-    fn place(&self) -> Place {
-        Place::Row(self.rows.count)
+    fn place(&self) -> ItemLocation {
+        ItemLocation::Row(self.rows.count)
     }
 
     fn unit(&self) -> &'static str {

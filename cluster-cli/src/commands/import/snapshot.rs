@@ -8,7 +8,7 @@ use banyan_core::keyspace::record::TopicRecord;
 use banyan_core::keyspace::topic::topic_of_key;
 use bytes::Bytes;
 
-use super::source::{FormatReader, Item, Place, Position};
+use super::source::{FormatReader, Item, ItemLocation, Position};
 use super::value::Value;
 use crate::error::CliError;
 
@@ -70,8 +70,8 @@ impl FormatReader for Snapshot {
         }
     }
 
-    fn place(&self) -> Place {
-        Place::Row(self.row_count)
+    fn place(&self) -> ItemLocation {
+        ItemLocation::Row(self.row_count)
     }
 
     fn unit(&self) -> &'static str {

@@ -42,12 +42,12 @@ pub(super) struct Position {
 
 /// The place of an item, for messages.
 #[derive(Clone, Copy)]
-pub(super) enum Place {
+pub(super) enum ItemLocation {
     Line(u64),
     Row(u64),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for ItemLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line(number) => write!(f, "line {number}"),
@@ -63,8 +63,8 @@ pub(super) trait FormatReader {
 
     fn position(&self) -> Position;
 
-    fn place(&self) -> Place {
-        Place::Line(self.position().number)
+    fn place(&self) -> ItemLocation {
+        ItemLocation::Line(self.position().number)
     }
 
     /// The noun for [`Position::count`].

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Import;
 use super::revisions::Revisions;
-use super::source::Place;
+use super::source::ItemLocation;
 use super::summary::Summary;
 use super::target::{Target, publish_call};
 use super::value::{Condition, Value};
@@ -37,7 +37,7 @@ const REPORT_CHARACTERS: usize = 500;
 /// A value that waits for its result.
 struct Pending {
     /// `None` for a broker.
-    place: Option<Place>,
+    place: Option<ItemLocation>,
     value: Value,
     condition: Condition,
 }
@@ -84,7 +84,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Adds a value. It is written by the next [`Self::flush`] at the latest.
-    pub(super) fn add(&mut self, place: Option<Place>, mut value: Value) -> Result<(), CliError> {
+    pub(super) fn add(&mut self, place: Option<ItemLocation>, mut value: Value) -> Result<(), CliError> {
         let now_us = SystemClock.now_us();
         if self
             .options
@@ -156,7 +156,7 @@ impl<'a> Writer<'a> {
     }
 
     /// A template that lacks a column gives many rows the same topic.
-    fn warn_if_repeated(&mut self, place: Option<Place>, value: &Value) {
+    fn warn_if_repeated(&mut self, place: Option<ItemLocation>, value: &Value) {
         let (Some(place), Some(seen), None) = (place, &mut self.seen, value.timestamp_us) else {
             return;
         };
@@ -297,7 +297,7 @@ impl Pending {
     }
 }
 
-fn reject_value(summary: &mut Summary, place: Option<Place>, topic: &TopicName, reason: &str) {
+fn reject_value(summary: &mut Summary, place: Option<ItemLocation>, topic: &TopicName, reason: &str) {
     match place {
         Some(place) => reject(summary, &format_args!("{place}: {topic}"), reason),
         None => reject(summary, topic, reason),

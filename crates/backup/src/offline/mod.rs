@@ -15,9 +15,9 @@
 //! no longer exist.
 
 pub mod accounts;
+mod data_directory;
 pub mod new_dir;
 mod owner;
-mod place;
 pub mod recover;
 pub mod restore;
 mod switch;
@@ -35,7 +35,7 @@ use banyan_storage::StoreOpenError;
 use banyan_storage::data_dir::DataDirError;
 use banyan_storage::log::LogError;
 
-pub use self::place::Shortage;
+pub use self::data_directory::Shortage;
 use crate::BackupError;
 
 /// Why the operation failed. No existing data is lost.

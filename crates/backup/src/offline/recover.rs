@@ -23,8 +23,8 @@ use banyan_storage::lsm::LsmStore;
 use banyan_storage::verdict::Verdict;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::data_directory::{DataDirectory, bytes_in};
 use super::new_dir::{Founding, NewDir};
-use super::place::{Place, bytes_in};
 use super::restore::OnProgress;
 use super::switch::{self, FORMER, Step};
 use super::{CACHE_BYTES, OfflineError, Shortage};
@@ -89,7 +89,7 @@ pub struct Recovery {
     snapshot: StateSnapshot,
     // Must be dropped last, after everything that uses the directory.
     data_dir: DataDir,
-    place: Place,
+    place: DataDirectory,
 }
 
 /// Completes a recovery of `path` that was interrupted while it moved files; a dry run only checks the directory. Returns the
@@ -98,7 +98,7 @@ pub struct Recovery {
 /// # Errors
 /// See [`OfflineError`].
 pub fn resume(path: &Path, dry_run: bool) -> Result<Option<PathBuf>, OfflineError> {
-    let _place = Place::of_node(path)?;
+    let _place = DataDirectory::of_node(path)?;
     let _lock = data_dir::lock(path)?;
     match Step::read(path)? {
         Some(Step::MovingOut(former) | Step::MovingIn(former)) if dry_run => Ok(Some(path.join(former))),
@@ -113,7 +113,7 @@ impl Recovery {
     /// # Errors
     /// `path` is not a data directory or cannot be written, the node is running, or its data is damaged.
     pub fn open(path: &Path) -> Result<Self, OfflineError> {
-        let place = Place::of_node(path)?;
+        let place = DataDirectory::of_node(path)?;
         let data_dir = DataDir::open(path, None)?;
         let node_id = data_dir
             .node_id()

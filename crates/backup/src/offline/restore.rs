@@ -13,8 +13,8 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::accounts::{Accounts, Review};
+use super::data_directory::DataDirectory;
 use super::new_dir::{Founding, NewDir};
-use super::place::Place;
 use super::switch::Restoring;
 use super::{OfflineError, Shortage};
 use crate::{BackupError, BackupReader, Header};
@@ -74,7 +74,7 @@ impl Restore<'_> {
         // Opened first: the owner of the directory may not be able to read root's backup.
         let file = File::open(self.file).map_err(OfflineError::io(self.file))?;
         let metadata = file.metadata().map_err(OfflineError::io(self.file))?;
-        let place = Place::empty(self.data_dir, &metadata)?;
+        let place = DataDirectory::empty(self.data_dir, &metadata)?;
         let mut reader = BackupReader::open(unpack(file).map_err(OfflineError::io(self.file))?.reader)?;
         let restoring = (!self.dry_run)
             .then(|| Restoring::begin(&place, &metadata))

@@ -20,8 +20,8 @@ use banyan_storage::data_dir::{PARTS, RECOVERING, RESTORING};
 use banyan_storage::disk::FileLock;
 
 use super::OfflineError;
+use super::data_directory::{DataDirectory, contents};
 use super::new_dir::{FILES, UNFINISHED, remove, sync_dir};
-use super::place::{Place, contents};
 
 pub(super) const NODE_ID: &str = "node-id";
 /// Beginning of the name of the directory with the data before a recovery.
@@ -85,7 +85,7 @@ pub(super) struct Restoring<'a> {
 }
 
 impl<'a> Restoring<'a> {
-    pub(super) fn begin(place: &'a Place, snapshot: &fs::Metadata) -> Result<Self, OfflineError> {
+    pub(super) fn begin(place: &'a DataDirectory, snapshot: &fs::Metadata) -> Result<Self, OfflineError> {
         let path = place.path.as_path();
         let is_created = !path.exists();
         if is_created {

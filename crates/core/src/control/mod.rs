@@ -132,22 +132,22 @@ impl Control {
         matches!(self, Self::IfRevision | Self::IfAbsent | Self::IfPresent)
     }
 
-    const fn places(self) -> &'static [Place] {
+    const fn places(self) -> &'static [PropertyCarrier] {
         match self {
-            Self::Annotate | Self::OwnProperties | Self::Cursors | Self::Failures => &[Place::Connect],
-            Self::Timestamp | Self::IfRevision | Self::IfAbsent | Self::IfPresent => &[Place::Write],
-            Self::WriteId | Self::Sequence => &[Place::Write, Place::Event],
+            Self::Annotate | Self::OwnProperties | Self::Cursors | Self::Failures => &[PropertyCarrier::Connect],
+            Self::Timestamp | Self::IfRevision | Self::IfAbsent | Self::IfPresent => &[PropertyCarrier::Write],
+            Self::WriteId | Self::Sequence => &[PropertyCarrier::Write, PropertyCarrier::Event],
             Self::Since | Self::Marker | Self::Consistency | Self::Deliver | Self::Where | Self::Query => {
-                &[Place::Subscribe]
+                &[PropertyCarrier::Subscribe]
             }
         }
     }
 
     const fn place_text(self) -> &'static str {
         match self.places() {
-            [Place::Connect] => "CONNECT",
-            [Place::Subscribe] => "SUBSCRIBE",
-            [Place::Write] => "a PUBLISH with retain",
+            [PropertyCarrier::Connect] => "CONNECT",
+            [PropertyCarrier::Subscribe] => "SUBSCRIBE",
+            [PropertyCarrier::Write] => "a PUBLISH with retain",
             _ => "a PUBLISH",
         }
     }
@@ -155,7 +155,7 @@ impl Control {
 
 /// The request that contains a user property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum PropertyCarrier {
     /// CONNECT itself.
     Connect,
     /// The will of a CONNECT.
@@ -214,7 +214,7 @@ impl ControlNames {
 ///
 /// # Errors
 /// [`ControlError::Misplaced`], [`ControlError::Misspelt`].
-pub fn check_name(name: &str, place: Place) -> Result<(), ControlError> {
+pub fn check_name(name: &str, place: PropertyCarrier) -> Result<(), ControlError> {
     let bare_prefix = PREFIX.trim_end_matches('-');
     let Some((_, rest)) = name
         .split_at_checked(bare_prefix.len())
@@ -226,7 +226,9 @@ pub fn check_name(name: &str, place: Place) -> Result<(), ControlError> {
         Some(control) if control.places().contains(&place) => Ok(()),
         Some(control) => Err(ControlError::Misplaced(control)),
         // A program may pass a message on with the properties that it has received.
-        None if place != Place::Connect && (CURSOR_PROPERTIES.contains(&name) || name == USER_PROPERTY) => Ok(()),
+        None if place != PropertyCarrier::Connect && (CURSOR_PROPERTIES.contains(&name) || name == USER_PROPERTY) => {
+            Ok(())
+        }
         None => spelling::meant(rest, Control::all().map(Control::name))
             .map_or(Ok(()), |meant| Err(ControlError::Misspelt(name.to_owned(), meant))),
     }
@@ -236,7 +238,7 @@ pub fn check_name(name: &str, place: Place) -> Result<(), ControlError> {
 ///
 /// # Errors
 /// The first error of [`check_name`].
-pub fn check_names(metadata: &Metadata, place: Place) -> Result<(), ControlError> {
+pub fn check_names(metadata: &Metadata, place: PropertyCarrier) -> Result<(), ControlError> {
     metadata
         .user_properties()
         .try_for_each(|(name, _)| check_name(name, place))

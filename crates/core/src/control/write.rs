@@ -1,6 +1,6 @@
 //! The timestamp and the condition in the user properties of a write.
 
-use super::{Control, ControlError, ControlNames, Place, check_name, parse_whole};
+use super::{Control, ControlError, ControlNames, PropertyCarrier, check_name, parse_whole};
 use crate::command::Condition;
 use crate::metadata::Metadata;
 use crate::timestamp::{TimestampError, parse_timestamp_us};
@@ -28,7 +28,7 @@ pub fn of_write(metadata: &Metadata, names: ControlNames) -> Result<WritePropert
     };
     let mut removes = false;
     for (name, value) in metadata.user_properties() {
-        check_name(name, Place::Write)?;
+        check_name(name, PropertyCarrier::Write)?;
         let Some(control) = names.meaning(name) else { continue };
         removes |= is_removed(name);
         let flag = |condition| match value {

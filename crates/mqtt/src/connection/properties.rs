@@ -1,6 +1,6 @@
 //! The [control properties](banyan_core::control) of CONNECT and SUBSCRIBE, and the names of annotations.
 
-use banyan_core::control::{Control, ControlError, ControlNames, Place, check_name, parse_whole};
+use banyan_core::control::{Control, ControlError, ControlNames, PropertyCarrier, check_name, parse_whole};
 use banyan_core::metadata::Metadata;
 use banyan_core::timestamp::parse_timestamp_us;
 use thiserror::Error;
@@ -62,7 +62,7 @@ pub(super) fn own_of(metadata: &Metadata, names: ControlNames) -> Vec<(String, S
 /// Refuses control properties of CONNECT that would be ignored although their names begin with `banyan-`.
 pub(super) fn check_connect(user_properties: &UserProperties) -> Result<(), String> {
     for (name, value) in texts(user_properties) {
-        check_name(name, Place::Connect).map_err(|error| error.to_string())?;
+        check_name(name, PropertyCarrier::Connect).map_err(|error| error.to_string())?;
         if let Some(control @ ("annotate" | "own-properties" | "cursors" | "failures")) = name.strip_prefix("banyan-")
             && !matches!(value, "on" | "off")
         {
@@ -103,7 +103,7 @@ pub(super) fn of_subscribe(
 ) -> Result<SubscribeProperties, SubscribePropertiesError> {
     let mut properties = SubscribeProperties::default();
     for (name, value) in texts(user_properties) {
-        check_name(name, Place::Subscribe)?;
+        check_name(name, PropertyCarrier::Subscribe)?;
         let Some(control) = names.meaning(name) else { continue };
         match (control, value) {
             (Control::Since, revision) => {

@@ -2,7 +2,7 @@
 
 use banyan_core::command::{Command, Delete, Event, Operation, Put, Sender};
 use banyan_core::control;
-use banyan_core::control::{ControlError, ControlNames, Place, WriteProperties};
+use banyan_core::control::{ControlError, ControlNames, PropertyCarrier, WriteProperties};
 use banyan_core::topic::{OrdinaryRoots, Reserved, TopicName, TopicNameError};
 use bytes::Bytes;
 
@@ -250,7 +250,7 @@ impl Connection {
         if publish.retain {
             write(topic, publish, publisher, self.settings.control_names)
         } else {
-            control::check_names(&publish.metadata, Place::Event)?;
+            control::check_names(&publish.metadata, PropertyCarrier::Event)?;
             Ok(event(topic, publish, publisher))
         }
     }

@@ -3,7 +3,7 @@
 //! A will is written without conditions, with the time of its publication as timestamp, so `timestamp` and `if-…` belong to
 //! its publisher. A `write-id` is removed: a will is published once anyway.
 
-use banyan_core::control::Place;
+use banyan_core::control::PropertyCarrier;
 use banyan_core::topic::TopicName;
 use banyan_core::{command, control};
 use bytes::Bytes;
@@ -27,7 +27,7 @@ pub(super) fn check(will: &Will, settings: &ConnectionSettings) -> Result<comman
         let detail = "payload format indicator 1, but the payload of the will is not UTF-8";
         return Err(Refusal::new(ReasonCode::PayloadFormatInvalid, detail));
     }
-    control::check_names(&will.metadata, Place::Will).map_err(|error| {
+    control::check_names(&will.metadata, PropertyCarrier::Will).map_err(|error| {
         Refusal::new(
             ReasonCode::ImplementationSpecificError,
             format!("invalid will: {error}"),

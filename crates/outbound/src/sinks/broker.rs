@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use banyan_api::link::MqttVersion;
 use banyan_api::url::BrokerUrl;
-use banyan_core::control::{self, Control, ControlNames, Place, SEQUENCE};
+use banyan_core::control::{self, Control, ControlNames, PropertyCarrier, SEQUENCE};
 use banyan_core::metadata::Metadata;
 use banyan_core::timestamp::format_timestamp_us;
 use banyan_core::topic::TopicName;
@@ -306,7 +306,7 @@ impl Broker {
                 Some(Control::Timestamp) => name != Control::Timestamp.name(),
                 Some(control) => control.is_condition() || matches!(control, Control::WriteId | Control::Sequence),
                 None => false,
-            } || control::check_name(name, Place::Event).is_err();
+            } || control::check_name(name, PropertyCarrier::Event).is_err();
             let number = item
                 .key
                 .filter(|key| Some(*key) > self.refused_through)

@@ -28,7 +28,7 @@ use banyan_core::state::{Horizon, Past};
 use banyan_core::topic::TopicName;
 
 pub use self::moment::Moment;
-pub use self::page::{PageError, Place, Selection, Values};
+pub use self::page::{PageError, PageStart, Selection, Values};
 pub use self::revert::{Comparison, Target};
 use crate::record::{self, Shown};
 

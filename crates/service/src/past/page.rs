@@ -56,7 +56,7 @@ impl Selection {
 }
 
 /// The first version of a page. Without a stamp, it is the first of the topic.
-pub type Place = (TopicName, Option<Stamp>);
+pub type PageStart = (TopicName, Option<Stamp>);
 
 /// Why a page cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -107,10 +107,10 @@ impl Values {
     /// Also returns the next place, from which the caller makes the cursor.
     pub fn page(
         &self,
-        place: Option<Place>,
+        place: Option<PageStart>,
         rows_max: usize,
         bytes_max: usize,
-    ) -> Result<(PastPage, Option<Place>), PageError> {
+    ) -> Result<(PastPage, Option<PageStart>), PageError> {
         let mut draft = Draft {
             rows_max,
             bytes_left: bytes_max.max(1),
@@ -128,7 +128,7 @@ impl Values {
         Ok((page, next))
     }
 
-    fn fill(&self, draft: &mut Draft, place: Option<Place>) -> Result<Option<Place>, PageError> {
+    fn fill(&self, draft: &mut Draft, place: Option<PageStart>) -> Result<Option<PageStart>, PageError> {
         let (filter, direction) = (
             keyspace::Selection::Filter(self.selection.filter.clone()),
             self.selection.direction,

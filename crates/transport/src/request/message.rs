@@ -4,7 +4,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::publish::{Properties, Publish};
 use banyan_api::record::{Payload, decode_base64};
 use banyan_core::command::{Condition, Delete, Event, Operation, Put};
-use banyan_core::control::{self, ControlError, ControlNames, Place, WriteProperties, both_conditions};
+use banyan_core::control::{self, ControlError, ControlNames, PropertyCarrier, WriteProperties, both_conditions};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::timestamp::{Author, parse_json_time_us};
 use banyan_core::topic::{Reserved, TopicName};
@@ -157,7 +157,7 @@ fn of_event(
     let metadata = metadata(&message.properties)?;
     if names.is_some() {
         control::refuse_sequence(&metadata)?;
-        control::check_names(&metadata, Place::Event)?;
+        control::check_names(&metadata, PropertyCarrier::Event)?;
     }
     Ok(plain(metadata))
 }

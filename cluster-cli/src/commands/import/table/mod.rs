@@ -35,7 +35,7 @@ pub(crate) use self::options::parse_encoding;
 use self::rows::Rows;
 use self::survey::Survey;
 pub(super) use self::template::{Template, topic_part};
-use super::source::{FormatReader, Item, Place, Position};
+use super::source::{FormatReader, Item, ItemLocation, Position};
 use super::summary::ColumnSummary;
 use super::text_rows::TextRow;
 use crate::cell::number::is_rounded;
@@ -219,8 +219,8 @@ impl FormatReader for Table {
         }
     }
 
-    fn place(&self) -> Place {
-        Place::Row(self.rows.number)
+    fn place(&self) -> ItemLocation {
+        ItemLocation::Row(self.rows.number)
     }
 
     fn unit(&self) -> &'static str {

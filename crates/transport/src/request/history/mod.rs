@@ -11,7 +11,7 @@ use banyan_core::security::Action;
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
 use banyan_service::lists::ListError;
-use banyan_service::past::{Place, Values};
+use banyan_service::past::{PageStart, Values};
 
 use self::parameters::{Parameters, SELECTING};
 use super::failure::Failure;
@@ -37,7 +37,7 @@ pub(crate) struct Pages {
     requester: Requester,
     parameters: Parameters,
     values: Arc<Values>,
-    pub(crate) place: Option<Place>,
+    pub(crate) place: Option<PageStart>,
 }
 
 pub(crate) fn parameter_names() -> Vec<&'static str> {
@@ -110,7 +110,11 @@ impl Pages {
     }
 
     /// Reads the page at the present place.
-    pub(crate) async fn read(&self, rows_max: usize, bytes_max: usize) -> Result<(PastPage, Option<Place>), Failure> {
+    pub(crate) async fn read(
+        &self,
+        rows_max: usize,
+        bytes_max: usize,
+    ) -> Result<(PastPage, Option<PageStart>), Failure> {
         let (values, place) = (Arc::clone(&self.values), self.place.clone());
         let (mut page, next) = blocking::run_in_background(move || values.page(place, rows_max, bytes_max)).await?;
         page.next = next.as_ref().map(|place| self.parameters.cursor(page.revision, place));

@@ -8,7 +8,7 @@ use banyan_core::position::MessagePosition;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Path;
 use banyan_service::lists::ListError;
-use banyan_service::past::{Place, Selection};
+use banyan_service::past::{PageStart, Selection};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -48,7 +48,7 @@ impl Parameters {
     pub(super) async fn parse(
         query: &Query,
         requester: &Requester,
-    ) -> Result<(Self, Selection, Option<Place>), Failure> {
+    ) -> Result<(Self, Selection, Option<PageStart>), Failure> {
         let given: Map<_, _> = SELECTING
             .iter()
             .filter_map(|name| Some(((*name).to_owned(), query.get(name)?.into())))
@@ -138,7 +138,7 @@ impl Parameters {
     }
 
     /// The cursor of the page that begins at this place.
-    pub(super) fn cursor(&self, until: u64, (topic, stamp): &Place) -> String {
+    pub(super) fn cursor(&self, until: u64, (topic, stamp): &PageStart) -> String {
         let cursor = Cursor {
             parameters: self.0.clone(),
             until,

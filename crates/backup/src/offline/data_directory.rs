@@ -24,14 +24,14 @@ pub struct Shortage {
 }
 
 /// A data directory that this thread may write, or create.
-pub(super) struct Place {
+pub(super) struct DataDirectory {
     pub(super) path: PathBuf,
     /// `path`, or its nearest ancestor that exists.
     existing: PathBuf,
     _as_owner: AsOwner,
 }
 
-impl Place {
+impl DataDirectory {
     /// The place of a restore from the file `snapshot`: it is missing or empty.
     pub(super) fn empty(path: &Path, snapshot: &Metadata) -> Result<Self, OfflineError> {
         let (existing, metadata) = nearest_directory(path)?;
