@@ -9,7 +9,7 @@ use banyan_consensus::time::CLOCKS_APART_MAX_US;
 use banyan_peer::{Channel, PeerError};
 use banyan_runtime::clock::format_rough;
 use banyan_storage::fatal::FatalError;
-use banyan_storage::verdict::Verdict;
+use banyan_storage::verdict::DirectoryVerdict;
 use tokio::time::Instant;
 
 use crate::board::Settled;
@@ -260,7 +260,7 @@ impl StatusExchange {
             self.alarms.0.settings.data_dir.clone(),
             reason.clone(),
         );
-        let marked = banyan_runtime::blocking::run(move || Verdict::Diverged.write(&*disk, &dir, &text)).await;
+        let marked = banyan_runtime::blocking::run(move || DirectoryVerdict::Diverged.write(&*disk, &dir, &text)).await;
         if let Err(error) = marked {
             tracing::error!(%error, "could not mark the data directory; do not start a node on it again");
         }

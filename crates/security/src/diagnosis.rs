@@ -3,7 +3,7 @@
 
 use banyan_core::security::{Directory, is_name};
 
-use crate::jwt::{Cause, Verdict};
+use crate::jwt::{Cause, TokenCheck};
 use crate::login_service::Addressee;
 use crate::proof::Proved;
 use crate::token::check_token;
@@ -29,7 +29,7 @@ impl Diagnosis {
         let credentials = &login.credentials;
         let mut user = claimed_user(login, directory);
         let has_password = user.as_ref().and_then(|name| directory.user(name)?.password.as_ref());
-        let verdict = credentials.jwt().map(|text| Verdict::of(text, directory, now_us));
+        let verdict = credentials.jwt().map(|text| TokenCheck::of(text, directory, now_us));
         // An imported password may begin like a JWT.
         let verdict = verdict.filter(|verdict| has_password.is_none() || verdict.result != Err(Cause::Malformed));
         let reason = if let Some(text) = credentials.token() {

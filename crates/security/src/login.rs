@@ -20,7 +20,7 @@ use crate::access::{Access, Principal};
 use crate::attempts::Attempts;
 use crate::client_validities::ClientValidities;
 use crate::diagnosis::Diagnosis;
-use crate::jwt::{Cause, Verdict};
+use crate::jwt::{Cause, TokenCheck};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::login_service::{Addressee, LoginServices};
 use crate::password::{Passwords, Presented};
@@ -196,7 +196,8 @@ impl Authenticator {
     }
 
     async fn renew_keys_for(&self, jwt: &str) -> Result<(), String> {
-        let outdated = |directory: &Directory| Verdict::of(jwt, directory, self.rules.log_time_us()).outdated_issuer();
+        let outdated =
+            |directory: &Directory| TokenCheck::of(jwt, directory, self.rules.log_time_us()).outdated_issuer();
         let mut changes = self.rules.follow();
         let Some(issuer) = outdated(&self.rules.directory()) else {
             return Ok(());
@@ -214,7 +215,7 @@ impl Authenticator {
         self.cluster.catch_up().await;
         let renewed = self.renew_keys_for(text).await;
         let directory = self.rules.directory();
-        let mut checked = Verdict::of(text, &directory, self.rules.log_time_us()).explain(&directory);
+        let mut checked = TokenCheck::of(text, &directory, self.rules.log_time_us()).explain(&directory);
         checked
             .warnings
             .extend(renewed.err().map(|error| format!("Cannot fetch the keys: {error}.")));
@@ -446,7 +447,7 @@ impl Authenticator {
             return Proof::Settled(self.user_of_token(text, directory).map(Proved::by_token));
         }
         if let Some(text) = credentials.jwt() {
-            let verdict = Verdict::of(text, directory, self.rules.log_time_us());
+            let verdict = TokenCheck::of(text, directory, self.rules.log_time_us());
             let has_unsplit_roles = verdict.has_unsplit_roles();
             match verdict.result {
                 // An imported password may begin like a token.

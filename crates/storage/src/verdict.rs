@@ -7,14 +7,14 @@ use crate::disk::Disk;
 
 /// A verdict on a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum DirectoryVerdict {
     /// Its state has diverged: no node starts on it again.
     Diverged,
     /// A read has met damage: a node starts on it only after it has read all of it without an error.
     Damaged,
 }
 
-impl Verdict {
+impl DirectoryVerdict {
     /// The name of its file.
     #[must_use]
     pub const fn file(self) -> &'static str {
@@ -59,12 +59,12 @@ mod tests {
         let disk = MemoryDisk::new();
         let dir = Path::new("/data");
         disk.create_dir_all(dir).unwrap();
-        Verdict::Diverged.write(&disk, dir, "it differs").unwrap();
+        DirectoryVerdict::Diverged.write(&disk, dir, "it differs").unwrap();
         disk.crash(&mut |_| 0);
         assert_eq!(
-            Verdict::Diverged.read(&disk, dir).unwrap().as_deref(),
+            DirectoryVerdict::Diverged.read(&disk, dir).unwrap().as_deref(),
             Some("it differs")
         );
-        assert_eq!(Verdict::Damaged.read(&disk, dir).unwrap(), None);
+        assert_eq!(DirectoryVerdict::Damaged.read(&disk, dir).unwrap(), None);
     }
 }

@@ -7,7 +7,7 @@ use banyan_service::components::Components;
 use banyan_settings::{Entry, Settings};
 use banyan_storage::disk::Disk;
 use banyan_storage::fatal::{Fatal, FatalError};
-use banyan_storage::verdict::Verdict;
+use banyan_storage::verdict::DirectoryVerdict;
 
 use super::founding::{Founder, Founding, Record};
 use super::listed::ListedNode;
@@ -105,7 +105,7 @@ pub(super) fn removed(settings: &Settings) -> RunError {
 
 /// Refuses to start on a data directory whose state has diverged.
 pub(super) fn refuse_diverged(settings: &Settings, disk: &dyn Disk) -> Result<(), RunError> {
-    let mark = Verdict::Diverged.read(disk, &settings.data_dir);
+    let mark = DirectoryVerdict::Diverged.read(disk, &settings.data_dir);
     match mark.map_err(|error| files::unreadable(&settings.data_dir, &error))? {
         None => Ok(()),
         Some(reason) => Err(RunError::DataDirectory(format!(

@@ -53,7 +53,7 @@ use banyan_service::peer_requests::ServiceRequests;
 use banyan_service::{Layers, Service, expiry};
 use banyan_settings::Settings;
 use banyan_storage::fatal::{Fatal, FatalError};
-use banyan_storage::verdict::Verdict;
+use banyan_storage::verdict::DirectoryVerdict;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -462,7 +462,7 @@ impl Server {
             components,
             ..
         } = &self.layers;
-        let written = Verdict::Damaged.write(&*components.disk, &self.settings.data_dir, reason);
+        let written = DirectoryVerdict::Damaged.write(&*components.disk, &self.settings.data_dir, reason);
         alarms.announce_damage(replica, peers, reason).await;
         match (&self.listed, written) {
             (Some(_), Ok(())) => Ok(Ending::Restart),

@@ -20,7 +20,7 @@ use banyan_storage::data_dir::{DataDir, DataDirError};
 use banyan_storage::disk::SystemDisk;
 use banyan_storage::log::{EntryId, EntryKind, Log, LogEntry, LogSettings};
 use banyan_storage::lsm::LsmStore;
-use banyan_storage::verdict::Verdict;
+use banyan_storage::verdict::DirectoryVerdict;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::data_directory::{DataDirectory, bytes_in};
@@ -147,7 +147,7 @@ impl Recovery {
             committed_index: committed_index.max(checkpoint_index),
             last,
             last_time_us: snapshot.log_time_us,
-            diverged: Verdict::Diverged
+            diverged: DirectoryVerdict::Diverged
                 .read(&SystemDisk, path)
                 .map_err(OfflineError::io(path))?,
         };

@@ -9,7 +9,7 @@ use banyan_runtime::blocking;
 use banyan_runtime::tasks::Tasks;
 use banyan_storage::disk::Disk;
 use banyan_storage::fatal::{Fatal, FatalError};
-use banyan_storage::verdict::Verdict;
+use banyan_storage::verdict::DirectoryVerdict;
 
 use super::state_machine::SharedState;
 use crate::log_store::LogHandle;
@@ -32,9 +32,9 @@ pub(crate) async fn verify_at_start(
         fatal.stop(FatalError::Damaged(reason.to_owned()));
     }));
     let fatal = shared.fatal.clone();
-    let verdict_path = data_dir.join(Verdict::Damaged.file());
+    let verdict_path = data_dir.join(DirectoryVerdict::Damaged.file());
     let unusable = |error| FatalError::Storage(format!("{}: {error}", verdict_path.display()));
-    let Some(reason) = Verdict::Damaged.read(&**disk, data_dir).map_err(unusable)? else {
+    let Some(reason) = DirectoryVerdict::Damaged.read(&**disk, data_dir).map_err(unusable)? else {
         tasks.spawn_finite(blocking::run_in_background(move || verify_digest(&state, &fatal)));
         return Ok(());
     };

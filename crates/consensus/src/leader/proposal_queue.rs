@@ -182,7 +182,7 @@ struct Expected {
 
 /// How to handle a batch.
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum BatchAction {
     Take,
     Drop,
     Reject,
@@ -190,7 +190,7 @@ enum Verdict {
 
 impl Term {
     /// `applied` returns the position of the origin in this node's state: (incarnation, next sequence).
-    fn judge(&mut self, id: BatchId, applied: impl Fn() -> Option<(u64, u64)>) -> Verdict {
+    fn judge(&mut self, id: BatchId, applied: impl Fn() -> Option<(u64, u64)>) -> BatchAction {
         let expected = self.expected.entry(id.node_id).or_insert_with(|| {
             let (incarnation, sequence) = applied().unwrap_or((0, 0));
             Expected {
@@ -209,7 +209,7 @@ impl Term {
             };
         }
         if id.incarnation < expected.incarnation || id.sequence < expected.sequence {
-            return Verdict::Drop;
+            return BatchAction::Drop;
         }
         if id.sequence > expected.sequence
             && let Some((incarnation, sequence)) = applied()
@@ -219,20 +219,20 @@ impl Term {
             expected.sequence = expected.sequence.max(sequence);
         }
         if id.sequence < expected.sequence {
-            return Verdict::Drop;
+            return BatchAction::Drop;
         }
         if id.sequence > expected.sequence {
             let verdict = if expected.rejected {
-                Verdict::Drop
+                BatchAction::Drop
             } else {
-                Verdict::Reject
+                BatchAction::Reject
             };
             expected.rejected = true;
-            return if planted(Bug::Gap) { Verdict::Take } else { verdict };
+            return if planted(Bug::Gap) { BatchAction::Take } else { verdict };
         }
         expected.sequence += 1;
         expected.rejected = false;
-        Verdict::Take
+        BatchAction::Take
     }
 }
 
@@ -325,12 +325,12 @@ impl ProposalQueue {
                         }
                     };
                     match term.judge(id, applied) {
-                        Verdict::Take => {
+                        BatchAction::Take => {
                             entry.push_batch(batch);
                             asking.origins.push(from);
                         }
-                        Verdict::Drop => {}
-                        Verdict::Reject => reject(from),
+                        BatchAction::Drop => {}
+                        BatchAction::Reject => reject(from),
                     }
                 }
                 Submission::ResetTime { written } => self.reset_time(written).await,
@@ -532,13 +532,17 @@ mod tests {
     async fn batches_are_taken_in_sequence_and_a_gap_is_rejected_once() {
         let mut term = term();
         let applied = || Some((1, 5));
-        assert_eq!(term.judge(id(1, 4), applied), Verdict::Drop, "applied before");
-        assert_eq!(term.judge(id(1, 5), applied), Verdict::Take);
-        assert_eq!(term.judge(id(1, 5), applied), Verdict::Drop, "already in the log");
-        assert_eq!(term.judge(id(1, 7), applied), Verdict::Reject);
-        assert_eq!(term.judge(id(1, 8), applied), Verdict::Drop, "the origin is resending");
-        assert_eq!(term.judge(id(1, 6), applied), Verdict::Take);
-        assert_eq!(term.judge(id(1, 7), applied), Verdict::Take);
+        assert_eq!(term.judge(id(1, 4), applied), BatchAction::Drop, "applied before");
+        assert_eq!(term.judge(id(1, 5), applied), BatchAction::Take);
+        assert_eq!(term.judge(id(1, 5), applied), BatchAction::Drop, "already in the log");
+        assert_eq!(term.judge(id(1, 7), applied), BatchAction::Reject);
+        assert_eq!(
+            term.judge(id(1, 8), applied),
+            BatchAction::Drop,
+            "the origin is resending"
+        );
+        assert_eq!(term.judge(id(1, 6), applied), BatchAction::Take);
+        assert_eq!(term.judge(id(1, 7), applied), BatchAction::Take);
     }
 
     #[tokio::test(start_paused = true)]
@@ -546,19 +550,19 @@ mod tests {
         let mut term = term();
         assert_eq!(
             term.judge(id(1, 9), || Some((1, 5))),
-            Verdict::Reject,
+            BatchAction::Reject,
             "5 to 8 came through an earlier leader"
         );
-        assert_eq!(term.judge(id(1, 9), || Some((1, 7))), Verdict::Drop);
-        assert_eq!(term.judge(id(1, 9), || Some((1, 9))), Verdict::Take);
+        assert_eq!(term.judge(id(1, 9), || Some((1, 7))), BatchAction::Drop);
+        assert_eq!(term.judge(id(1, 9), || Some((1, 9))), BatchAction::Take);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_new_incarnation_starts_over_and_ends_the_former() {
         let mut term = term();
         let applied = || Some((1, 5));
-        assert_eq!(term.judge(id(1, 5), applied), Verdict::Take);
-        assert_eq!(term.judge(id(2, FIRST_SEQUENCE), applied), Verdict::Take);
-        assert_eq!(term.judge(id(1, 6), applied), Verdict::Drop);
+        assert_eq!(term.judge(id(1, 5), applied), BatchAction::Take);
+        assert_eq!(term.judge(id(2, FIRST_SEQUENCE), applied), BatchAction::Take);
+        assert_eq!(term.judge(id(1, 6), applied), BatchAction::Drop);
     }
 }

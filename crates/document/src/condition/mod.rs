@@ -29,7 +29,7 @@ use crate::{Document, Fields, SyntaxError};
 
 /// The result of a condition for one document.
 #[derive(Clone, Copy)]
-pub(crate) struct Verdict {
+pub(crate) struct ConditionResult {
     pub is_met: bool,
     /// Whether a comparison has met another type.
     pub has_mismatch: bool,
@@ -116,14 +116,18 @@ impl Condition {
     }
 
     /// `query` is as in [`Scope`].
-    pub(crate) fn evaluate(&self, document: &Document<'_>, query: Option<(&Times, &Parameters, u64)>) -> Verdict {
+    pub(crate) fn evaluate(
+        &self,
+        document: &Document<'_>,
+        query: Option<(&Times, &Parameters, u64)>,
+    ) -> ConditionResult {
         let scope = Scope {
             document,
             query,
             has_mismatch: Cell::new(false),
             review_at_us: Cell::new(None),
         };
-        Verdict {
+        ConditionResult {
             is_met: self.parsed.expression.is_met(&scope),
             has_mismatch: scope.has_mismatch.get(),
             review_at_us: scope.review_at_us.get(),

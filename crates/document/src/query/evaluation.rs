@@ -13,7 +13,7 @@ use banyan_core::keyspace::topic::put_topic_key;
 use super::firsts::Firsts;
 use super::groups::Group;
 use super::{Field, Goal, Query, TooLarge, raw};
-use crate::condition::Verdict;
+use crate::condition::ConditionResult;
 use crate::document::alone_if_large;
 use crate::{Folded, Members, Object, Value, key};
 
@@ -37,7 +37,7 @@ pub(super) struct Row {
 
 /// The part that one object has in a result.
 struct Share {
-    verdict: Verdict,
+    verdict: ConditionResult,
     /// The key of its group. Or its rank: whether it lacks the value, the key of that, and the key of its root.
     key: Vec<u8>,
     /// Its number for the totals.
@@ -260,7 +260,7 @@ impl Evaluation {
         let (query, document) = (&*self.query, folded.document());
         let verdict = match &query.condition {
             Some(condition) => condition.evaluate(&document, Some((&folded.times, &query.parameters, now_us))),
-            None => Verdict {
+            None => ConditionResult {
                 is_met: true,
                 has_mismatch: false,
                 review_at_us: None,

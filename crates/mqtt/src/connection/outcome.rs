@@ -23,7 +23,7 @@ use crate::reason::ReasonCode;
 
 /// The answer to a PUBLISH or PUBREL.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum PublishResult {
     /// Code 0x00.
     Done {
         /// For the annotation `revision`: that of this write, or of the current value.
@@ -39,7 +39,7 @@ pub(super) enum Verdict {
     Fenced,
 }
 
-impl From<ProposeResult> for Verdict {
+impl From<ProposeResult> for PublishResult {
     fn from(result: ProposeResult) -> Self {
         let outcome = match result {
             ProposeResult::Outcome(outcome) => outcome,
@@ -131,13 +131,13 @@ impl From<ProposeResult> for Verdict {
 mod tests {
     use super::*;
 
-    fn verdict(outcome: Outcome) -> Verdict {
+    fn verdict(outcome: Outcome) -> PublishResult {
         ProposeResult::Outcome(outcome).into()
     }
 
     #[test]
     fn successes() {
-        let done = |revision| Verdict::Done {
+        let done = |revision| PublishResult::Done {
             revision: Some(revision),
             superseded: None,
         };
@@ -153,14 +153,14 @@ mod tests {
         assert_eq!(verdict(Outcome::Published { revision: 7 }), done(7));
         assert_eq!(
             verdict(Outcome::NotFound),
-            Verdict::Done {
+            PublishResult::Done {
                 revision: None,
                 superseded: None
             }
         );
         assert_eq!(
             verdict(Outcome::Superseded { winner: 8 }),
-            Verdict::Done {
+            PublishResult::Done {
                 revision: Some(8),
                 superseded: Some(8)
             }
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn refusals_say_what_the_contract_says() {
-        let refused = |detail: &str| Verdict::Refused(ReasonCode::ImplementationSpecificError, detail.to_owned());
+        let refused = |detail: &str| PublishResult::Refused(ReasonCode::ImplementationSpecificError, detail.to_owned());
         assert_eq!(
             verdict(Outcome::ConditionFailed { current: 12 }),
             refused("condition-failed: current revision 12")
@@ -180,8 +180,8 @@ mod tests {
         );
         let full = ProposeResult::Full("no room".to_owned());
         assert_eq!(
-            Verdict::from(full),
-            Verdict::Refused(ReasonCode::QuotaExceeded, "no room".to_owned())
+            PublishResult::from(full),
+            PublishResult::Refused(ReasonCode::QuotaExceeded, "no room".to_owned())
         );
         let ahead = refused("timestamp-ahead: 6.500000 s ahead of the cluster's clock");
         assert_eq!(verdict(Outcome::TimestampAhead { ahead_us: 6_500_000 }), ahead);
@@ -194,7 +194,7 @@ mod tests {
             ProposeResult::Unavailable("no leader".to_owned()),
             ProposeResult::Unknown("no answer in time".to_owned()),
         ] {
-            assert!(matches!(Verdict::from(result), Verdict::Unavailable(_)));
+            assert!(matches!(PublishResult::from(result), PublishResult::Unavailable(_)));
         }
     }
 }

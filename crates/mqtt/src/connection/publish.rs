@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::acks::Answer;
 use super::effect::{Effect, ProposeResult, Token};
 use super::inbound::Stage;
-use super::outcome::Verdict;
+use super::outcome::PublishResult;
 use super::refused::RefusedMessages;
 use super::{Connection, properties};
 use crate::packet::{Ack, Packet, ProtocolVersion, Publish, QoS, UserProperties};
@@ -139,31 +139,32 @@ impl Connection {
         let Some(answer) = self.acks.waiting(token) else {
             return;
         };
-        let ack = match (Verdict::from(result), answer) {
-            (Verdict::Fenced, _) => {
+        let ack = match (PublishResult::from(result), answer) {
+            (PublishResult::Fenced, _) => {
                 // Another connection has taken over the session [MQTT-3.1.4-3].
                 return self.disconnect(ReasonCode::SessionTakenOver, "", out);
             }
             // Sends no acknowledgement, neither for this operation nor for those that wait behind it.
-            (Verdict::Unavailable(detail), Answer::PubAck(_) | Answer::PubRec(_) | Answer::PubComp(_)) => {
+            (PublishResult::Unavailable(detail), Answer::PubAck(_) | Answer::PubRec(_) | Answer::PubComp(_)) => {
                 return self.disconnect(ReasonCode::ServerBusy, &detail, out);
             }
             // 3.1.1 has no negative acknowledgement. Without any, the client keeps the message and sends it again.
-            (Verdict::Refused(reason @ ReasonCode::QuotaExceeded, detail), Answer::PubAck(_) | Answer::PubRec(_))
-                if self.client.version == ProtocolVersion::V3 =>
-            {
+            (
+                PublishResult::Refused(reason @ ReasonCode::QuotaExceeded, detail),
+                Answer::PubAck(_) | Answer::PubRec(_),
+            ) if self.client.version == ProtocolVersion::V3 => {
                 self.counters.publishes_refused += 1;
                 return self.disconnect(reason, &detail, out);
             }
-            (Verdict::Refused(..) | Verdict::Unavailable(_), Answer::None) => {
+            (PublishResult::Refused(..) | PublishResult::Unavailable(_), Answer::None) => {
                 self.counters.qos0_failed += 1;
                 Ack::default()
             }
-            (Verdict::Done { superseded, .. }, Answer::None) => {
+            (PublishResult::Done { superseded, .. }, Answer::None) => {
                 self.counters.publishes_superseded += u64::from(superseded.is_some());
                 Ack::default()
             }
-            (Verdict::Done { revision, superseded }, Answer::PubAck(packet_id) | Answer::PubRec(packet_id)) => {
+            (PublishResult::Done { revision, superseded }, Answer::PubAck(packet_id) | Answer::PubRec(packet_id)) => {
                 self.counters.publishes_superseded += u64::from(superseded.is_some());
                 if let Answer::PubRec(packet_id) = answer {
                     let replicated = self.session.replicated;
@@ -171,14 +172,14 @@ impl Connection {
                 }
                 self.success(packet_id, revision, superseded)
             }
-            (Verdict::Refused(reason, detail), Answer::PubAck(packet_id) | Answer::PubRec(packet_id)) => {
+            (PublishResult::Refused(reason, detail), Answer::PubAck(packet_id) | Answer::PubRec(packet_id)) => {
                 self.counters.publishes_refused += 1;
                 if let Answer::PubRec(packet_id) = answer {
                     self.inbound.advance(packet_id, self.stage_of_refusal());
                 }
                 self.refusal(packet_id, reason, detail)
             }
-            (Verdict::Done { .. } | Verdict::Refused(..), Answer::PubComp(packet_id)) => {
+            (PublishResult::Done { .. } | PublishResult::Refused(..), Answer::PubComp(packet_id)) => {
                 self.inbound.remove(packet_id);
                 self.success(packet_id, None, None)
             }

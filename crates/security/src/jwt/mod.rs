@@ -60,7 +60,7 @@ pub(crate) enum Cause {
 }
 
 /// The result of checking a token.
-pub(crate) struct Verdict<'a> {
+pub(crate) struct TokenCheck<'a> {
     /// The issuer with which it has passed the most checks, and its name.
     pub(crate) issuer: Option<(&'a Arc<str>, &'a Arc<Issuer>)>,
     pub(crate) result: Result<Credential, Cause>,
@@ -92,14 +92,14 @@ pub fn is_jwt(text: &str) -> bool {
 /// The user for whom a token vouches at `now_us`. `None`: it is malformed, expired, or not signed by a known issuer.
 #[must_use]
 pub fn verify(text: &str, directory: &Directory, now_us: u64) -> Option<Credential> {
-    Verdict::of(text, directory, now_us).result.ok()
+    TokenCheck::of(text, directory, now_us).result.ok()
 }
 
 pub(crate) fn is_subject(issuer: &str, subject: &str) -> bool {
     !subject.is_empty() && is_user_name(&format!("{issuer}:{subject}"))
 }
 
-impl<'a> Verdict<'a> {
+impl<'a> TokenCheck<'a> {
     /// Whether the token lacks a role only because a claim is not split at its spaces.
     pub(crate) fn has_unsplit_roles(&self) -> bool {
         let read = self.token.as_ref().zip(self.issuer);

@@ -9,7 +9,7 @@ use banyan_runtime::secrets;
 
 use super::answers::Key;
 use crate::Login;
-use crate::jwt::{Cause, Verdict, is_subject};
+use crate::jwt::{Cause, TokenCheck, is_subject};
 use crate::password_cache::Fingerprint;
 
 /// A login, with the issuer whose service decides about it.
@@ -45,7 +45,7 @@ impl<'a> Addressee<'a> {
         let client_id = login.client_id.as_deref().unwrap_or_default();
         let is_of_issuer = |text| {
             !matches!(
-                Verdict::of(text, directory, 0).result,
+                TokenCheck::of(text, directory, 0).result,
                 Err(Cause::Malformed | Cause::Issuer(_))
             )
         };

@@ -9,14 +9,14 @@ use banyan_consensus::apply::checkpoint_mark;
 use banyan_storage::data_dir::PARTS;
 use banyan_storage::disk::Disk;
 use banyan_storage::os_error::remedy;
-use banyan_storage::verdict::Verdict;
+use banyan_storage::verdict::DirectoryVerdict;
 
 use crate::server::founding::Record;
 use crate::server::{RunError, files};
 
 /// Other files stay: they may be the operator's, such as certificates.
 const FILES: [&str; 6] = [
-    Verdict::Damaged.file(),
+    DirectoryVerdict::Damaged.file(),
     checkpoint_mark::FILE,
     files::NODE_ID,
     files::CLUSTER_ID,

@@ -8,7 +8,7 @@ use banyan_service::components::Components;
 use banyan_service::members::quorum;
 use banyan_settings::node_list::ListSettings;
 use banyan_settings::{Entry, Settings};
-use banyan_storage::verdict::Verdict;
+use banyan_storage::verdict::DirectoryVerdict;
 use tokio::time::Instant;
 
 use super::aside::directories;
@@ -41,7 +41,7 @@ pub async fn repair(settings: &Settings, components: &Components, error: RunErro
         "replacing this damaged node automatically, since the other members have a quorum"
     );
     let (disk, data_dir) = (&*components.disk, &settings.data_dir);
-    let written = Verdict::Damaged.write(disk, data_dir, &error.to_string());
+    let written = DirectoryVerdict::Damaged.write(disk, data_dir, &error.to_string());
     written
         .map_err(|cause| RunError::DataDirectory(format!("{error}. Its data directory cannot be written: {cause}")))?;
     enter::mark_removed(settings, disk).map(|()| Ending::Restart)
@@ -56,7 +56,7 @@ async fn check_possible(
     let (disk, data_dir) = (&*components.disk, &settings.data_dir);
     let kept = directories(data_dir).take_while(|aside| disk.read(&aside.join(files::REMOVED)).is_ok());
     if kept
-        .filter(|aside| matches!(Verdict::Damaged.read(disk, aside), Ok(Some(_))))
+        .filter(|aside| matches!(DirectoryVerdict::Damaged.read(disk, aside), Ok(Some(_))))
         .count()
         >= DAMAGED_COPIES_MAX
     {

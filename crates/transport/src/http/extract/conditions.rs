@@ -103,7 +103,7 @@ impl<'a> EntityTags<'a> {
 
 /// The result of evaluating the conditions of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum ReadDecision {
     /// Send the record.
     Send,
     /// The client has the current version: 304.
@@ -114,7 +114,7 @@ pub(crate) enum Verdict {
 ///
 /// # Errors
 /// `If-Match` does not match, or a header is invalid.
-pub(crate) fn judge_read(headers: &HeaderMap, revision: u64, form: Form) -> Result<Verdict, Failure> {
+pub(crate) fn judge_read(headers: &HeaderMap, revision: u64, form: Form) -> Result<ReadDecision, Failure> {
     let current = opaque_tag(revision, form);
     // §13.1.1: the strong comparison.
     if let Some(tags) = EntityTags::of(headers, &IF_MATCH)?
@@ -124,8 +124,8 @@ pub(crate) fn judge_read(headers: &HeaderMap, revision: u64, form: Form) -> Resu
     }
     // §13.1.2: the weak comparison, which ignores W/.
     match EntityTags::of(headers, &IF_NONE_MATCH)? {
-        Some(tags) if tags.contains(|tag| tag.opaque == current) => Ok(Verdict::NotModified),
-        _ => Ok(Verdict::Send),
+        Some(tags) if tags.contains(|tag| tag.opaque == current) => Ok(ReadDecision::NotModified),
+        _ => Ok(ReadDecision::Send),
     }
 }
 
@@ -283,18 +283,18 @@ mod tests {
     fn reads_compare_the_tag_of_their_view() {
         let judge = |name, text: &str, form| judge_read(&with(name, text), 7, form).ok();
         for (tags, form, verdict) in [
-            ("\"6\", W/\"7\"", Form::Payload, Verdict::NotModified),
-            ("\"7\",", Form::Payload, Verdict::NotModified),
-            ("\"7\"", Form::Record, Verdict::Send),
-            ("\"7.record\"", Form::Record, Verdict::NotModified),
-            ("*", Form::Payload, Verdict::NotModified),
+            ("\"6\", W/\"7\"", Form::Payload, ReadDecision::NotModified),
+            ("\"7\",", Form::Payload, ReadDecision::NotModified),
+            ("\"7\"", Form::Record, ReadDecision::Send),
+            ("\"7.record\"", Form::Record, ReadDecision::NotModified),
+            ("*", Form::Payload, ReadDecision::NotModified),
         ] {
             assert_eq!(judge(IF_NONE_MATCH, tags, form), Some(verdict), "{tags}");
         }
         for (tags, form, verdict) in [
-            ("\"6\", \"7\"", Form::Payload, Some(Verdict::Send)),
-            ("*", Form::Payload, Some(Verdict::Send)),
-            ("\"7.record\"", Form::Record, Some(Verdict::Send)),
+            ("\"6\", \"7\"", Form::Payload, Some(ReadDecision::Send)),
+            ("*", Form::Payload, Some(ReadDecision::Send)),
+            ("\"7.record\"", Form::Record, Some(ReadDecision::Send)),
             ("\"6\"", Form::Payload, None),
             ("W/\"7\"", Form::Payload, None),
             ("\"7\"", Form::Record, None),
@@ -303,7 +303,10 @@ mod tests {
         }
         let mut both = with(IF_MATCH, "\"7\"");
         both.insert(IF_NONE_MATCH, HeaderValue::from_static("\"7\""));
-        assert_eq!(judge_read(&both, 7, Form::Payload).unwrap(), Verdict::NotModified);
-        assert_eq!(judge_read(&HeaderMap::new(), 7, Form::Payload).unwrap(), Verdict::Send);
+        assert_eq!(judge_read(&both, 7, Form::Payload).unwrap(), ReadDecision::NotModified);
+        assert_eq!(
+            judge_read(&HeaderMap::new(), 7, Form::Payload).unwrap(),
+            ReadDecision::Send
+        );
     }
 }

@@ -19,7 +19,7 @@ use banyan_runtime::blocking;
 use super::moment;
 use super::node_topics;
 use crate::http::access::Caller;
-use crate::http::extract::conditions::{Form, Verdict};
+use crate::http::extract::conditions::{Form, ReadDecision};
 use crate::http::extract::headers::Described;
 use crate::http::extract::target::RequestTarget;
 use crate::http::extract::{body, conditions, consistency, headers};
@@ -96,8 +96,8 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
     // `rev` and `conflicts` change without the revision.
     let shows_document = may_show_document && read.snapshot.databases().holding(topic).is_some();
     let mut response = match conditions::judge_read(request, record.revision(), form)? {
-        Verdict::NotModified if !shows_document => StatusCode::NOT_MODIFIED.into_response(),
-        Verdict::NotModified | Verdict::Send => match form {
+        ReadDecision::NotModified if !shows_document => StatusCode::NOT_MODIFIED.into_response(),
+        ReadDecision::NotModified | ReadDecision::Send => match form {
             Form::Payload => {
                 let mut response = Response::new(Body::from(record.payload()));
                 headers::describe_payload(&record.metadata(), http.service.control_names(), response.headers_mut());
