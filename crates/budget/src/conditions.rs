@@ -9,18 +9,18 @@ use banyan_document::{Condition, SyntaxError};
 use banyan_runtime::blocking;
 use parking_lot::Mutex;
 
-use crate::Turns;
+use crate::FairSemaphore;
 
 /// Memory of all compiled conditions, bytes. One takes up to 2 MiB.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Up to this size, conditions that no client uses are kept for the next request, bytes.
 const UNUSED_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Longest wait for a turn. Ordinary expressions compile in less than a millisecond.
+/// Longest wait for a permit. Ordinary expressions compile in less than a millisecond.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The conditions with regular expressions that clients of this node use.
 pub struct Conditions {
-    turns: Turns,
+    semaphore: FairSemaphore,
     compiled: Arc<Mutex<Compiled>>,
 }
 
@@ -44,7 +44,7 @@ pub enum ConditionError {
 impl Default for Conditions {
     fn default() -> Self {
         Self {
-            turns: Turns::new(1),
+            semaphore: FairSemaphore::new(1),
             compiled: Arc::default(),
         }
     }
@@ -72,15 +72,15 @@ impl Conditions {
         if let Some(condition) = known() {
             return Ok(condition);
         }
-        let turn = tokio::time::timeout(WAIT_MAX, self.turns.take(client)).await;
-        let turn = turn.map_err(|_| ConditionError::Busy)?;
+        let permit = tokio::time::timeout(WAIT_MAX, self.semaphore.take(client)).await;
+        let permit = permit.map_err(|_| ConditionError::Busy)?;
         if let Some(condition) = known() {
             return Ok(condition);
         }
         let (text, compiled) = (text.to_owned(), Arc::clone(&self.compiled));
         blocking::run(move || {
             // Held by the thread, which continues if the client disconnects.
-            let _turn = turn;
+            let _permit = permit;
             let condition = Condition::parse_of_query(&text).map_err(ConditionError::Invalid)?;
             compiled.lock().insert(text, condition)
         })

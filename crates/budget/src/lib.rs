@@ -7,8 +7,8 @@
 //! |---|---|
 //! | `bytes` | a [`Budget`] of bytes |
 //! | `queue` | the order in which waiting clients are served |
-//! | `slots` | [`Slots`] for streams |
-//! | `turns` | [`Turns`] for work that takes long or needs much memory |
+//! | `permit_pool` | a [`PermitPool`] for streams, which do not wait |
+//! | `semaphore` | a [`FairSemaphore`] for work that takes long or needs much memory |
 //! | `leases` | [`Leases`] on the snapshots that cursors read |
 //! | `pace` | detects stalled clients |
 //! | `conditions` | compiled regular expressions of `where` |
@@ -17,9 +17,9 @@ mod bytes;
 mod conditions;
 mod leases;
 mod pace;
+mod permit_pool;
 mod queue;
-mod slots;
-mod turns;
+mod semaphore;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -32,10 +32,10 @@ pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Wait
 pub use self::conditions::{ConditionError, Conditions};
 pub use self::leases::Leases;
 pub use self::pace::TransferPace;
-pub use self::slots::{Slot, Slots};
-pub use self::turns::{Busy, Turn, Turns};
+pub use self::permit_pool::{PermitPool, PoolPermit};
+pub use self::semaphore::{Busy, FairSemaphore, Permit};
 
-/// Longest time for which a request waits for memory or for a turn.
+/// Longest time for which a request waits for memory or for a permit.
 pub const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Size of each [`Budget`] of bytes.
@@ -50,38 +50,38 @@ pub struct Budgets {
     /// Parsed request bodies that are needed until their response or feed ends.
     pub parameters: Budget,
     /// For reading and encoding a page, until [`output`](Self::output) counts it.
-    pub pages: Turns,
+    pub pages: FairSemaphore,
     /// The same for feeds and subscriptions, so that they do not wait for long searches.
-    pub feeds: Turns,
+    pub feeds: FairSemaphore,
     /// For queries of objects that take longer than a page, and hold their results meanwhile.
-    pub queries: Slots,
-    /// The memory of live results, one slot for each byte.
-    pub results: Slots,
+    pub queries: PermitPool,
+    /// The memory of live results, one permit for each byte.
+    pub results: PermitPool,
     /// The same for the changed objects that live queries share. They count for the query that has read them.
-    pub steps: Slots,
+    pub steps: PermitPool,
     /// For the incremental refresh of a live result.
-    pub refresh: Turns,
+    pub refresh: FairSemaphore,
     /// Parses `where`.
     pub conditions: Conditions,
-    reads: Turns,
+    reads: FairSemaphore,
     stalled_log: LogLimit,
 }
 
 impl Default for Budgets {
     fn default() -> Self {
-        let turns = (2 * processors::count()).clamp(4, 16);
+        let permits = (2 * processors::count()).clamp(4, 16);
         Self {
             input: Budget::new(BYTES_MAX),
             output: Budget::new(BYTES_MAX),
             parameters: Budget::new(BYTES_MAX),
-            pages: Turns::new(turns),
-            feeds: Turns::new(turns),
-            queries: Slots::new(2 * turns),
-            results: Slots::new(BYTES_MAX / 2),
-            steps: Slots::new(BYTES_MAX / 2),
-            refresh: Turns::new(turns),
+            pages: FairSemaphore::new(permits),
+            feeds: FairSemaphore::new(permits),
+            queries: PermitPool::new(2 * permits),
+            results: PermitPool::new(BYTES_MAX / 2),
+            steps: PermitPool::new(BYTES_MAX / 2),
+            refresh: FairSemaphore::new(permits),
             conditions: Conditions::default(),
-            reads: Turns::new(1),
+            reads: FairSemaphore::new(1),
             stalled_log: LogLimit::default(),
         }
     }
@@ -92,7 +92,7 @@ impl Budgets {
     /// thousand of them in a row would delay consensus by seconds.
     pub async fn space_out_read(&self, client: &impl PartyMember) {
         if self.output.is_contended() {
-            let _turn = self.reads.take(client).await;
+            let _permit = self.reads.take(client).await;
             tokio::task::yield_now().await;
         }
     }

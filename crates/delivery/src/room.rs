@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::Driver;
 
-/// Testing a larger message against a condition is blocking work, and takes a turn. Bytes.
+/// Testing a larger message against a condition is blocking work, and takes a permit. Bytes.
 const TESTED_INLINE_BYTES_MAX: usize = 2 * 1024;
 
 pub(crate) struct Room {
@@ -23,7 +23,7 @@ pub(crate) struct Room {
     held: Reservation,
     /// Room for the next message, after waiting for it.
     granted: Option<Reservation>,
-    turn: Option<Reservation>,
+    permit: Option<Reservation>,
     waiting: Option<(Awaited, Waiting)>,
     /// Set while more than a few bytes of messages wait for the client.
     pace: Option<TransferPace>,
@@ -32,7 +32,7 @@ pub(crate) struct Room {
 #[derive(Clone, Copy)]
 enum Awaited {
     Bytes,
-    Turn,
+    Permit,
 }
 
 impl Room {
@@ -42,7 +42,7 @@ impl Room {
             queued: queued.clone(),
             held: budgets.output.count(0),
             granted: None,
-            turn: None,
+            permit: None,
             waiting: None,
             pace: None,
         }
@@ -62,12 +62,13 @@ impl Room {
     pub(crate) fn admit(&mut self, bytes: usize, tested_for: Option<&Arc<Access>>) -> bool {
         if let Some(client) = tested_for
             && bytes > TESTED_INLINE_BYTES_MAX
-            && self.turn.is_none()
+            && self.permit.is_none()
         {
-            self.turn = self.budgets.feeds.try_take();
-            if self.turn.is_none() {
-                let turns = &self.budgets.feeds;
-                self.waiting.get_or_insert_with(|| (Awaited::Turn, turns.take(client)));
+            self.permit = self.budgets.feeds.try_take();
+            if self.permit.is_none() {
+                let permits = &self.budgets.feeds;
+                self.waiting
+                    .get_or_insert_with(|| (Awaited::Permit, permits.take(client)));
                 return false;
             }
         }
@@ -100,7 +101,7 @@ impl Driver {
         let reservation = ready!(Pin::new(waiting).poll(cx));
         match awaited {
             Awaited::Bytes => room.granted = Some(reservation),
-            Awaited::Turn => room.turn = Some(reservation),
+            Awaited::Permit => room.permit = Some(reservation),
         }
         room.waiting = None;
         Poll::Ready(())
@@ -113,7 +114,7 @@ impl Driver {
         let owes_acknowledgements = is_window_full && (self.outbox.bytes() > 0 || !self.views.is_empty());
         let room = &mut self.room;
         room.held.resize(if bytes > TINY_BYTES_MAX { bytes } else { 0 });
-        room.turn = None;
+        room.permit = None;
         if room.waiting.is_none() {
             room.granted = None;
         }

@@ -69,7 +69,7 @@ pub struct Connections {
     peers: Peers,
     broker: Arc<Broker>,
     /// One search of this node's connections at a time.
-    turn: Arc<Semaphore>,
+    permit: Arc<Semaphore>,
 }
 
 impl Connections {
@@ -78,7 +78,7 @@ impl Connections {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
             broker: Arc::clone(&layers.broker),
-            turn: Arc::new(Semaphore::new(1)),
+            permit: Arc::new(Semaphore::new(1)),
         }
     }
 
@@ -118,11 +118,11 @@ impl Connections {
     }
 
     pub(crate) async fn find_here(&self, search: Search) -> Vec<Found> {
-        let turn = Arc::clone(&self.turn).acquire_owned().await;
+        let permit = Arc::clone(&self.permit).acquire_owned().await;
         let (broker, now) = (Arc::clone(&self.broker), Instant::now());
         blocking::run(move || {
             // The work continues if its request is cancelled.
-            let _turn = turn;
+            let _permit = permit;
             let by_fence = |fence: &u64| broker.connection(*fence);
             let outboxes = match &search {
                 Search::One(fence) => Vec::from_iter(by_fence(fence)),

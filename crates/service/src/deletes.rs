@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_budget::{Turn, Turns};
+use banyan_budget::{FairSemaphore, Permit};
 use banyan_consensus::replica::Replica;
 use banyan_core::command::{DeleteFilter, Found};
 use banyan_core::limits::FOUND_BYTES_MAX;
@@ -24,7 +24,7 @@ use crate::layers::Layers;
 
 pub(crate) const STORAGE_BEHIND: Request<(), bool> = Request::new(kinds::STORAGE_BEHIND, Codec::EMPTY, Codec::JSON);
 
-/// A delete of up to this many topics needs no turn.
+/// A delete of up to this many topics needs no permit.
 const SMALL_TOPICS_MAX: u32 = 256;
 /// The longest wait for storage to catch up, and the interval at which that is checked.
 const STORAGE_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ const SEARCHES_MAX: usize = 4;
 pub struct Deletes {
     replica: Arc<Replica>,
     peers: Peers,
-    turn: Turns,
+    semaphore: FairSemaphore,
     /// The latest search of filters that had more topics, oldest first. A repetition continues it.
     searches: Mutex<VecDeque<(TopicFilter, Box<Found>)>>,
 }
@@ -48,7 +48,7 @@ pub struct PreparedDelete {
     /// The command.
     pub delete: DeleteFilter,
     /// To be held until the command has its outcome.
-    pub turn: Option<Turn>,
+    pub permit: Option<Permit>,
 }
 
 impl Deletes {
@@ -56,7 +56,7 @@ impl Deletes {
         Self {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
-            turn: Turns::in_order(1),
+            semaphore: FairSemaphore::in_order(1),
             searches: Mutex::default(),
         }
     }
@@ -88,17 +88,17 @@ impl Deletes {
         {
             delete.found = small.found;
             self.keep_search(&delete);
-            return Ok(Some(PreparedDelete { delete, turn: None }));
+            return Ok(Some(PreparedDelete { delete, permit: None }));
         }
         let deadline = Instant::now() + STORAGE_WAIT_MAX;
-        let turn = Some(self.turn.take(client).await);
+        let permit = Some(self.semaphore.take(client).await);
         while Instant::now() < deadline && (self.is_behind_here() || self.is_behind_elsewhere().await) {
             tokio::time::sleep(STORAGE_INTERVAL).await;
         }
         delete.found = self.earlier_search(&delete.filter);
         let delete = self.search(delete, kept_max).await?;
         delete.iter().for_each(|delete| self.keep_search(delete));
-        Ok(delete.map(|delete| PreparedDelete { delete, turn }))
+        Ok(delete.map(|delete| PreparedDelete { delete, permit }))
     }
 
     pub(crate) fn is_behind_here(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_budget::{Slot, Turn};
+use banyan_budget::{Permit, PoolPermit};
 use banyan_core::security::is_covered;
 use banyan_index::{FeedCursor, FeedItem, FollowError, Followed, Follower, IndexSnapshot};
 use banyan_runtime::blocking;
@@ -66,8 +66,8 @@ pub struct FeedBatch {
     pub cursor: FeedCursor,
     /// Whether more may follow at once; otherwise the copy is exact at the revision of the cursor.
     pub more: bool,
-    /// The turn in which the items were read. It limits the batches that wait to be rendered: drop it before waiting for the client.
-    pub turn: Option<Turn>,
+    /// The permit with which the items were read. It limits the batches that wait to be rendered: drop it before waiting for the client.
+    pub permit: Option<Permit>,
     name: String,
     rights: u32,
 }
@@ -96,7 +96,7 @@ pub struct ViewFeed {
     follower: Option<Follower>,
     /// Also shows the worker that its index is followed.
     snapshots: Option<watch::Receiver<Option<Arc<IndexSnapshot>>>>,
-    _slot: Slot,
+    _stream_permit: PoolPermit,
 }
 
 impl Views {
@@ -129,7 +129,7 @@ impl Views {
         since: Since,
     ) -> Result<ViewFeed, ViewError> {
         Ok(ViewFeed {
-            _slot: self.followers.try_take(access).ok_or(ViewError::TooManyFollowers)?,
+            _stream_permit: self.followers.try_take(access).ok_or(ViewError::TooManyFollowers)?,
             views: Arc::clone(self),
             access: Arc::clone(access),
             name,
@@ -225,20 +225,20 @@ impl ViewFeed {
             .take()
             .unwrap_or_else(|| Follower::new(self.followed.clone(), cursor));
         let (mut items, mut more) = (Vec::new(), !follower.skip_to(&snapshot));
-        let mut turn = None;
+        let mut permit = None;
         while more && items.is_empty() {
-            drop(turn);
-            turn = Some(self.views.feed_turns.take(&self.access).await);
+            drop(permit);
+            permit = Some(self.views.feed_permits.take(&self.access).await);
             let (readable, topics, read) = (self.readable(&snapshot)?, self.topics.clone(), Arc::clone(&snapshot));
-            // The thread holds the turn, since it continues if the client disconnects.
+            // The thread holds the permit, since it continues if the client disconnects.
             let reading = blocking::run_in_background(move || {
                 let visible =
                     |topic: &_| readable.contains(topic) && topics.as_ref().is_none_or(|topics| topics.contains(topic));
                 follower
                     .read(&read, &visible, topics_max, &mut items)
-                    .map(|more| (follower, items, more, turn))
+                    .map(|more| (follower, items, more, permit))
             });
-            (follower, items, more, turn) = reading.await.map_err(|error| match error {
+            (follower, items, more, permit) = reading.await.map_err(|error| match error {
                 FollowError::TooOld => ViewError::TooOld,
                 FollowError::TooManyGroups => ViewError::TooManyGroups,
                 FollowError::Store(error) => self.views.on_damage(active.handle.id, error),
@@ -254,7 +254,7 @@ impl ViewFeed {
             items,
             cursor,
             more,
-            turn,
+            permit,
             name: self.name.clone(),
             rights,
         })

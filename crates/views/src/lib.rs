@@ -39,7 +39,7 @@ use std::time::Duration;
 
 use banyan_alarms::Alarms;
 use banyan_budget::Leases;
-use banyan_budget::{Slots, Turns};
+use banyan_budget::{FairSemaphore, PermitPool};
 use banyan_consensus::Replica;
 use banyan_core::command::{ChangeView, Condition, Operation, ViewChange};
 use banyan_core::state::StateSnapshot;
@@ -101,10 +101,10 @@ pub struct Views {
     recent_state: Mutex<Option<(Instant, StateSnapshot)>>,
     space: watch::Sender<Space>,
     pace: IndexPace,
-    query_turns: Turns,
-    feed_turns: Turns,
+    query_permits: FairSemaphore,
+    feed_permits: FairSemaphore,
     trials: Arc<Semaphore>,
-    followers: Slots,
+    followers: PermitPool,
     stop: CancellationToken,
 }
 
@@ -120,10 +120,10 @@ impl Views {
             recent_state: Mutex::default(),
             space: watch::Sender::new(Space::Enough),
             pace: IndexPace::new(cores),
-            query_turns: Turns::in_order(2 * cores),
-            feed_turns: Turns::in_order(cores),
+            query_permits: FairSemaphore::in_order(2 * cores),
+            feed_permits: FairSemaphore::in_order(cores),
             trials: Arc::new(Semaphore::new(TRIALS_MAX)),
-            followers: Slots::new(FOLLOWERS_MAX),
+            followers: PermitPool::new(FOLLOWERS_MAX),
             stop: CancellationToken::new(),
         })
     }

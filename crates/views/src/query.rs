@@ -138,10 +138,10 @@ impl Views {
         client: &impl PartyMember,
         read: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ViewError> {
-        let turn = self.query_turns.take(client).await;
+        let permit = self.query_permits.take(client).await;
         let read = blocking::run(move || {
             // Held by the thread, which continues if the client disconnects.
-            let _turn = turn;
+            let _permit = permit;
             read()
         });
         read.await.map_err(|error| self.on_damage(id.definition, error))

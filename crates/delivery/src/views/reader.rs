@@ -26,7 +26,7 @@ const RESET_TOPIC: &str = "$SYS/reset";
 /// Most topics in one page of rows.
 const PAGE_TOPICS_MAX: usize = 256;
 /// Interval of attempts while the node has too many followers.
-const SLOT_INTERVAL: Duration = Duration::from_secs(1);
+const PERMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval of attempts after an error that may last until the view is defined again.
 const ERROR_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -120,7 +120,7 @@ impl FeedReader {
             );
             match views.follow(self.outbox.access(), name, self.start.revision_min, followed, since) {
                 Ok(feed) => return feed,
-                Err(_) => tokio::time::sleep(SLOT_INTERVAL).await,
+                Err(_) => tokio::time::sleep(PERMIT_INTERVAL).await,
             }
         }
     }
@@ -138,7 +138,7 @@ impl FeedReader {
                 items,
                 cursor,
                 more,
-                turn,
+                permit,
                 ..
             } = match feed.next(PAGE_TOPICS_MAX).await {
                 Ok(batch) => batch,
@@ -170,7 +170,7 @@ impl FeedReader {
             let bytes = messages.iter().map(ViewMessage::bytes).sum();
             let reserve = |budget: &Budget| budget.try_reserve_with(bytes, granted);
             let reservation = budget.as_ref().and_then(reserve);
-            drop(turn);
+            drop(permit);
             if let (Some(budget), None) = (&budget, &reservation) {
                 drop(messages);
                 feed.return_to(position);

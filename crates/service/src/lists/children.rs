@@ -84,7 +84,7 @@ impl List {
         parent: Option<&str>,
         children_max: usize,
         beneath_max: usize,
-        turn: &mut Reservation,
+        permit: &mut Reservation,
     ) -> Result<Children, ListError> {
         let levels = levels_below(parent);
         let mut items: Vec<Child> = Vec::new();
@@ -96,8 +96,8 @@ impl List {
         let chunk_rows = children_max.clamp(CHUNK_ROWS.0, CHUNK_ROWS.1).max(branch_rows);
         let (mut rows, mut bytes) = (0, 0);
         loop {
-            let turn = items.is_empty().then_some(&mut *turn);
-            let page = self.next(chunk_rows, PAGE_BYTES_MAX, turn).await?;
+            let permit = items.is_empty().then_some(&mut *permit);
+            let page = self.next(chunk_rows, PAGE_BYTES_MAX, permit).await?;
             rows += page.rows.len();
             for row in page.rows {
                 if parent == Some(row.0.as_str()) {

@@ -304,7 +304,7 @@ impl List {
     }
 
     /// Returns the next rows: at most `rows_max`, and about `bytes_max` bytes. While the scan selects nothing, other pages get the
-    /// caller's `turn` in between; a caller that holds rows passes `None`.
+    /// caller's `permit` in between; a caller that holds rows passes `None`.
     ///
     /// # Errors
     /// See [`ListError`].
@@ -312,7 +312,7 @@ impl List {
         &mut self,
         rows_max: usize,
         bytes_max: usize,
-        mut turn: Option<&mut Reservation>,
+        mut permit: Option<&mut Reservation>,
     ) -> Result<Page, ListError> {
         loop {
             let page = match &mut self.pages {
@@ -325,9 +325,9 @@ impl List {
             if !page.is_fruitless() {
                 return Ok(page);
             }
-            if let Some(turn) = turn.as_deref_mut() {
-                turn.resize(0);
-                *turn = self.lists.broker.budgets().pages.take(&self.access).await;
+            if let Some(permit) = permit.as_deref_mut() {
+                permit.resize(0);
+                *permit = self.lists.broker.budgets().pages.take(&self.access).await;
             }
         }
     }
@@ -397,7 +397,7 @@ impl List {
         let mut count = 0;
         loop {
             let rows_max = usize::try_from(count_max - count).unwrap_or(usize::MAX);
-            let turn = &mut self.lists.broker.budgets().pages.take(&self.access).await;
+            let permit = &mut self.lists.broker.budgets().pages.take(&self.access).await;
             // The last row is read as a page, which shows exactly whether there are more.
             if let Pages::Local(pages) = &mut self.pages
                 && count > 0
@@ -412,7 +412,7 @@ impl List {
                 }
             }
             let page = self
-                .next(rows_max.min(COUNT_CHUNK_ROWS), PAGE_BYTES_MAX, Some(turn))
+                .next(rows_max.min(COUNT_CHUNK_ROWS), PAGE_BYTES_MAX, Some(permit))
                 .await?;
             count += page.rows.len() as u64;
             if !page.more || count >= count_max {

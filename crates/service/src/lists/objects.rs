@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_api::object::ObjectPage;
-use banyan_budget::{Busy, Slot, Turn};
+use banyan_budget::{Busy, Permit, PoolPermit};
 use banyan_core::keyspace::Selection;
 use banyan_core::limits::TOPIC_BYTES_MAX;
 use banyan_core::store::Direction;
@@ -22,7 +22,7 @@ use super::{Cursor, List, ListError, Listing, Needs, ObjectRows, Page, row_bytes
 const TIME_MAX: Duration = Duration::from_secs(30);
 /// Topics that are read at a time, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (2_048, 256 * 1024);
-/// Chunks that a query reads within one turn of a page. A longer query needs a slot, and takes a turn for each further chunk.
+/// Chunks that a query reads with the permit of one page. A longer query needs a permit for queries, and one for pages for each further chunk.
 const SHORT_CHUNKS: usize = 8;
 /// A list of at most this size is evaluated in the task of its request, bytes.
 const INLINE_BYTES_MAX: usize = 4 * 1024;
@@ -33,7 +33,7 @@ pub enum QueryError {
     /// Its topics cannot be read.
     #[error(transparent)]
     List(#[from] ListError),
-    /// Other queries take all turns or slots.
+    /// Other queries take all permits.
     #[error(transparent)]
     Busy(#[from] Busy),
     /// Other live results take all memory.
@@ -158,13 +158,13 @@ impl List {
         })
     }
 
-    /// Adds the objects to `evaluation`. If that becomes full, also returns a topic of its last object. `slot` is that of a long query,
+    /// Adds the objects to `evaluation`. If that becomes full, also returns a topic of its last object. `query_permit` is that of a long query,
     /// if the caller has one already.
     pub(crate) async fn evaluate(
         &mut self,
         roots: &Roots,
         evaluation: Evaluation,
-        slot: Option<Slot>,
+        query_permit: Option<PoolPermit>,
     ) -> Result<(Evaluation, Option<TopicName>), QueryError> {
         let folder = Folder {
             needs: Needs::of(&evaluation),
@@ -175,36 +175,38 @@ impl List {
             continues_after: None,
         };
         self.lists.query_scans.fetch_add(1, Ordering::Relaxed);
-        let folded = tokio::time::timeout(TIME_MAX, self.fold(folder, slot)).await;
+        let folded = tokio::time::timeout(TIME_MAX, self.fold(folder, query_permit)).await;
         let folder = folded.map_err(|_| QueryError::Time)??;
         Ok((folder.evaluation, folder.continues_after))
     }
 
-    async fn fold(&mut self, mut folder: Folder, slot: Option<Slot>) -> Result<Folder, QueryError> {
+    async fn fold(&mut self, mut folder: Folder, query_permit: Option<PoolPermit>) -> Result<Folder, QueryError> {
         let broker = Arc::clone(&self.lists.broker);
         let budgets = broker.budgets();
-        let mut turn = budgets.pages.take_soon(&self.access).await?;
+        let mut permit = budgets.pages.take_soon(&self.access).await?;
         for chunk_count in 0..SHORT_CHUNKS {
-            let chunk = self.next_chunk((chunk_count == 0).then_some(&mut turn)).await?;
+            let chunk = self.next_chunk((chunk_count == 0).then_some(&mut permit)).await?;
             let has_more = chunk.more;
             if chunk_count == 0 && !has_more && chunk.rows.iter().map(row_bytes).sum::<usize>() <= INLINE_BYTES_MAX {
                 folder.take(chunk)?;
             } else {
-                // The thread holds the turn, because it continues if the client disconnects.
-                (folder, turn) =
-                    blocking::run_in_background(move || folder.take(chunk).map(|()| (folder, turn))).await?;
+                // The thread holds the permit, because it continues if the client disconnects.
+                (folder, permit) =
+                    blocking::run_in_background(move || folder.take(chunk).map(|()| (folder, permit))).await?;
             }
             if !has_more || folder.continues_after.is_some() {
                 return Ok(folder);
             }
         }
-        let _slot = slot.or_else(|| budgets.queries.try_take(&self.access)).ok_or(Busy)?;
-        drop(turn);
+        let _query_permit = query_permit
+            .or_else(|| budgets.queries.try_take(&self.access))
+            .ok_or(Busy)?;
+        drop(permit);
         let mut next = Some(self.next_chunk(None).await?);
         while let Some(chunk) = next.filter(|_| folder.continues_after.is_none()) {
-            let (turn, has_more) = (budgets.pages.take(&self.access).await, chunk.more);
+            let (permit, has_more) = (budgets.pages.take(&self.access).await, chunk.more);
             let folding = blocking::run_in_background(move || {
-                let _turn = turn;
+                let _permit = permit;
                 folder.take(chunk).map(|()| folder)
             });
             // Reading takes about as long as folding, so they overlap.
@@ -220,8 +222,8 @@ impl List {
         Ok(folder)
     }
 
-    async fn next_chunk(&mut self, turn: Option<&mut Turn>) -> Result<Page, QueryError> {
-        let chunk = self.next(CHUNK.0, CHUNK.1, turn).await?;
+    async fn next_chunk(&mut self, permit: Option<&mut Permit>) -> Result<Page, QueryError> {
+        let chunk = self.next(CHUNK.0, CHUNK.1, permit).await?;
         self.lists
             .query_rows
             .fetch_add(chunk.rows.len() as u64, Ordering::Relaxed);

@@ -81,16 +81,16 @@ impl List {
     ///
     /// # Errors
     /// See [`ListError`].
-    pub async fn find_page(&mut self, rows_max: usize, turn: &mut Reservation) -> Result<Found, ListError> {
+    pub async fn find_page(&mut self, rows_max: usize, permit: &mut Reservation) -> Result<Found, ListError> {
         if !self.is_search() {
-            return self.examine(rows_max, PAGE_BYTES_MAX, rows_max, Some(turn)).await;
+            return self.examine(rows_max, PAGE_BYTES_MAX, rows_max, Some(permit)).await;
         }
         let (mut page, mut bytes) = (Found::default(), 0);
         loop {
             let chunk_rows = CHUNK_ROWS.min(SCANNED_ROWS_MAX - page.scanned);
-            let turn = page.rows.is_empty().then_some(&mut *turn);
+            let permit = page.rows.is_empty().then_some(&mut *permit);
             let chunk = self
-                .examine(chunk_rows, CHUNK_BYTES, rows_max - page.rows.len(), turn)
+                .examine(chunk_rows, CHUNK_BYTES, rows_max - page.rows.len(), permit)
                 .await?;
             bytes += chunk.rows.iter().map(row_bytes).sum::<usize>();
             page.rows.extend(chunk.rows);
@@ -109,8 +109,8 @@ impl List {
     ///
     /// # Errors
     /// See [`ListError`].
-    pub async fn find_chunk(&mut self, rows_max: usize, turn: &mut Reservation) -> Result<Found, ListError> {
-        self.examine(CHUNK_ROWS, CHUNK_BYTES, rows_max, Some(turn)).await
+    pub async fn find_chunk(&mut self, rows_max: usize, permit: &mut Reservation) -> Result<Found, ListError> {
+        self.examine(CHUNK_ROWS, CHUNK_BYTES, rows_max, Some(permit)).await
     }
 
     /// Reads rows as [`next`](Self::next) does, and examines them until `matches_max` match.
@@ -119,9 +119,9 @@ impl List {
         rows_max: usize,
         bytes_max: usize,
         matches_max: usize,
-        turn: Option<&mut Reservation>,
+        permit: Option<&mut Reservation>,
     ) -> Result<Found, ListError> {
-        let page = self.next(rows_max, bytes_max, turn).await?;
+        let page = self.next(rows_max, bytes_max, permit).await?;
         let scanned_bytes = page.rows.iter().map(row_bytes).sum();
         let mut found = Found {
             scanned_bytes,

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use banyan_budget::Slot;
+use banyan_budget::PoolPermit;
 use banyan_core::keyspace::{Selection, TopicRecord, topic_key};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeScan, StateSnapshot};
@@ -149,7 +149,7 @@ impl ChangedReader {
     }
 
     /// All objects that have changed, if each is small and `memory` can grow to hold them. An error is left to [`read`](Self::read).
-    pub fn read_all(&mut self, mut memory: Slot) -> Option<(Vec<Changed>, Slot)> {
+    pub fn read_all(&mut self, mut memory: PoolPermit) -> Option<(Vec<Changed>, PoolPermit)> {
         let (mut all, mut objects, mut object_bytes) = (self.clone(), Vec::new(), 0);
         all.roots.clear();
         let (mut is_shareable, mut turns) = (true, 0..SHARED_TURNS_MAX);

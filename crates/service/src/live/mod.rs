@@ -13,7 +13,7 @@
 //! | `snapshots` | the snapshots and steps that queries share |
 //! | `changed` | the objects that have changed between two snapshots |
 //! | `refresh` | the incremental refresh from one snapshot to the next |
-//! | this one | [`LiveQuery`]: waiting, turns, rights and memory |
+//! | this one | [`LiveQuery`]: waiting, permits, rights and memory |
 
 mod changed;
 mod refresh;
@@ -24,7 +24,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use banyan_api::object::ObjectUpdate;
-use banyan_budget::{Busy, Slot};
+use banyan_budget::{Busy, PoolPermit};
 use banyan_document::Condition;
 use banyan_document::query::{ClientCopy, Evaluation, Query};
 use banyan_runtime::blocking;
@@ -46,8 +46,8 @@ const TICK: Duration = Duration::from_secs(1);
 const STALL_MAX: Duration = Duration::from_secs(5);
 /// A query pauses between two scans for as long as the first has taken, up to this time.
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(2);
-/// Interval of attempts while other queries take all slots for long scans.
-const SLOT_INTERVAL: Duration = Duration::from_millis(100);
+/// Interval of attempts while other queries take all permits for long scans.
+const PERMIT_INTERVAL: Duration = Duration::from_millis(100);
 /// The memory that counts for a query without a result, bytes.
 const BASE_BYTES: usize = 16 * 1024;
 /// The most memory for one byte of a parameter or a rule: a path such as `$.a.a.a` has a name for every two.
@@ -93,7 +93,7 @@ pub struct LiveQuery {
     copy: ClientCopy,
     scan_at: Instant,
     /// Its share of the memory of results, and the part of that which the question takes.
-    memory: Slot,
+    memory: PoolPermit,
     question_bytes: usize,
     _counted: Counted,
 }
@@ -189,17 +189,17 @@ impl LiveQuery {
         fits.then_some(()).ok_or(QueryError::Full)
     }
 
-    /// Evaluates all objects. Waits while other queries take the slots for that.
+    /// Evaluates all objects. Waits while other queries take the permits for that.
     async fn scan(&mut self) -> Result<Current, QueryError> {
         tokio::time::sleep_until(self.scan_at).await;
-        let mut slot = None;
+        let mut query_permit = None;
         loop {
-            match self.scan_once(slot.take()).await {
+            match self.scan_once(query_permit.take()).await {
                 Err(QueryError::List(ListError::RulesChanged)) => {}
                 Err(QueryError::Busy(_)) => {
-                    while slot.is_none() {
-                        tokio::time::sleep(SLOT_INTERVAL).await;
-                        slot = self.service.budgets().queries.try_take(&self.access);
+                    while query_permit.is_none() {
+                        tokio::time::sleep(PERMIT_INTERVAL).await;
+                        query_permit = self.service.budgets().queries.try_take(&self.access);
                     }
                 }
                 // An earlier scan was in time, so the node is busy. The client shows its result as stale, and begins again.
@@ -209,7 +209,7 @@ impl LiveQuery {
         }
     }
 
-    async fn scan_once(&mut self, slot: Option<Slot>) -> Result<Current, QueryError> {
+    async fn scan_once(&mut self, query_permit: Option<PoolPermit>) -> Result<Current, QueryError> {
         if let Permissions::Ended(ended) = self.access.permissions() {
             return Err(QueryError::Refused(ended.into()));
         }
@@ -227,7 +227,7 @@ impl LiveQuery {
             Evaluation::live(Arc::clone(&self.query), snapshot.now_us),
             Instant::now(),
         );
-        let (evaluation, _) = list.evaluate(&self.roots, evaluation, slot).await?;
+        let (evaluation, _) = list.evaluate(&self.roots, evaluation, query_permit).await?;
         self.scan_at = Instant::now() + begun.elapsed().min(SCAN_PAUSE_MAX);
         let scope = Arc::new(Scope::new(self.roots.clone(), (readable, watch), &evaluation));
         Ok(Current {
@@ -246,12 +246,12 @@ impl LiveQuery {
             return Ok(None);
         };
         while refresh.has_work() {
-            let turn = service.budgets().refresh.take(&self.access).await;
+            let permit = service.budgets().refresh.take(&self.access).await;
             let memory = service.budgets().steps.try_take(&self.access);
             let row_count;
-            // The thread holds the turn, because it continues if the client disconnects.
+            // The thread holds the permit, because it continues if the client disconnects.
             (row_count, refresh, ()) =
-                blocking::run_in_background(move || (refresh.work(memory), refresh, drop(turn))).await;
+                blocking::run_in_background(move || (refresh.work(memory), refresh, drop(permit))).await;
             service.lists().query_rows.fetch_add(row_count?, Ordering::Relaxed);
             let (result_bytes, changed_bytes) = refresh.bytes();
             // Within a refresh the result is not yet that of a revision. A scan shows whether the true one fits.

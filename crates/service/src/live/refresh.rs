@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use banyan_budget::Slot;
+use banyan_budget::PoolPermit;
 use banyan_core::position::MessagePosition;
 use banyan_document::query::Evaluation;
 
@@ -88,7 +88,7 @@ impl Refresh {
 
     /// Does the work of one turn, and blocks. A step that it reads for all queries counts as `memory`. Returns the number of topics that
     /// it has read.
-    pub fn work(&mut self, memory: Option<Slot>) -> Result<u64, QueryError> {
+    pub fn work(&mut self, memory: Option<PoolPermit>) -> Result<u64, QueryError> {
         let (evaluation, now_us, shared) = (&mut self.current.evaluation, self.now_us, self.shared.take());
         match shared
             .as_ref()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use banyan_budget::Slot;
+use banyan_budget::PoolPermit;
 use banyan_core::state::StateSnapshot;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -39,7 +39,7 @@ pub(super) struct TimedSnapshot {
 #[derive(Default)]
 pub(super) struct SharedStep {
     /// By root, with their memory; `None` if they are too many or too large to be kept.
-    objects: OnceLock<Option<(Vec<Changed>, Slot)>>,
+    objects: OnceLock<Option<(Vec<Changed>, PoolPermit)>>,
 }
 
 impl RecentSnapshots {
@@ -121,7 +121,7 @@ impl TimedSnapshot {
 
 impl SharedStep {
     /// Blocks while another query reads them.
-    pub fn get_or_read(&self, read: impl FnOnce() -> Option<(Vec<Changed>, Slot)>) -> Option<&[Changed]> {
+    pub fn get_or_read(&self, read: impl FnOnce() -> Option<(Vec<Changed>, PoolPermit)>) -> Option<&[Changed]> {
         self.objects.get_or_init(read).as_ref().map(|(objects, _)| &objects[..])
     }
 }

@@ -61,7 +61,7 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use axum::Router;
-use banyan_budget::{Slots, Turns};
+use banyan_budget::{FairSemaphore, PermitPool};
 use banyan_core::limits;
 use banyan_outbound::ServeCouch;
 use banyan_outbound::sinks::Permitted;
@@ -145,12 +145,12 @@ struct Http(Arc<Shared>);
 struct Shared {
     service: Service,
     settings: Arc<HttpSettings>,
-    list_streams: Slots,
-    document_streams: Slots,
-    uploads: Turns,
+    list_streams: PermitPool,
+    document_streams: PermitPool,
+    uploads: FairSemaphore,
     snapshots: Arc<Semaphore>,
-    feeds: Slots,
-    message_streams: Slots,
+    feeds: PermitPool,
+    message_streams: PermitPool,
     /// Held while a sign-in counts and adds tokens.
     sign_in: Arc<tokio::sync::Mutex<RecentSignIns>>,
     /// Logs the first request of a trusted proxy that does not identify its client.
@@ -171,12 +171,12 @@ impl Http {
     fn new(service: Service, settings: HttpSettings, shutdown: CancellationToken) -> Self {
         Self(Arc::new(Shared {
             service,
-            list_streams: Slots::new(settings.list_streams_max),
-            document_streams: Slots::new(settings.list_streams_max),
-            uploads: Turns::in_order(UPLOADS_MAX),
+            list_streams: PermitPool::new(settings.list_streams_max),
+            document_streams: PermitPool::new(settings.list_streams_max),
+            uploads: FairSemaphore::in_order(UPLOADS_MAX),
             snapshots: Arc::new(Semaphore::new(settings.snapshots_max)),
-            feeds: Slots::new(settings.feeds_max),
-            message_streams: Slots::new(settings.message_streams_max),
+            feeds: PermitPool::new(settings.feeds_max),
+            message_streams: PermitPool::new(settings.message_streams_max),
             settings: Arc::new(settings),
             sign_in: Arc::default(),
             unknown_client_warning: Once::new(),

@@ -71,9 +71,9 @@ impl Task {
         {
             self.end_transaction(token, ended);
         } else if let Some(waiting) = &mut self.session_requests.waiting_progress
-            && let Poll::Ready(turn) = waiting.turn.poll_unpin(cx)
+            && let Poll::Ready(permit) = waiting.permit.poll_unpin(cx)
         {
-            self.release_progress(Some(turn));
+            self.release_progress(Some(permit));
         } else if self.large_packet.poll_granted(cx).is_pending() && self.poll_queries(cx).is_pending() {
             return self
                 .driver

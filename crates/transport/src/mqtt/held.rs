@@ -1,4 +1,4 @@
-//! CONNECTs that wait for a leader, for the check of a password, for the rate of their user, or for their [turn](super::turns).
+//! CONNECTs that wait for a leader, for the check of a password, for the rate of their user, or for a [permit](super::permits).
 //!
 //! Common clients treat a refusing CONNACK as final, whatever its code. So a node that cannot register a client at the
 //! moment holds its CONNECT for as long as an election may take, and closes the connection without a CONNACK if there
@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_budget::{Turn, Turns};
+use banyan_budget::{FairSemaphore, Permit};
 use banyan_mqtt::connection::effect::Authenticated;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_security::{Access, Admitted, Diagnosis, Login};
@@ -32,7 +32,7 @@ pub(super) type Held = BoxFuture<'static, Decided>;
 /// The end of a wait.
 pub(super) enum Decided {
     /// The client is let in, and its CONNECT may be proposed.
-    Admitted(Box<Authenticated>, Arc<Access>, Turn),
+    Admitted(Box<Authenticated>, Arc<Access>, Permit),
     Refused(Box<Diagnosis>),
     /// Its user is far over its rate.
     TooFast(Arc<Access>),
@@ -68,17 +68,17 @@ impl fmt::Debug for HeldConnects {
 }
 
 impl HeldConnects {
-    /// Holds a CONNECT until `service` is ready and has checked `login`, and one of `turns` is free. The check does not count towards
+    /// Holds a CONNECT until `service` is ready and has checked `login`, and one of `permits` is free. The check does not count towards
     /// [`HOLD_MAX`]. `None` if the memory limit is reached.
     pub(super) fn hold(
         &self,
         service: &Service,
-        turns: &Turns,
+        permits: &FairSemaphore,
         authenticated: Box<Authenticated>,
         login: Login,
     ) -> Option<Held> {
         let room = self.room_for(authenticated.content_bytes() + login.credentials.content_bytes())?;
-        let (service, turns, began) = (service.clone(), turns.clone(), Instant::now());
+        let (service, permits, began) = (service.clone(), permits.clone(), Instant::now());
         Some(Box::pin(async move {
             let _room = room;
             if let Err(reason) = service.readiness().wait(HOLD_MAX).await {
@@ -96,8 +96,8 @@ impl HeldConnects {
                 Some(Duration::ZERO) => {}
                 Some(wait) => tokio::time::sleep(wait).await,
             }
-            match timeout(left, turns.take(&access)).await {
-                Ok(turn) => Decided::Admitted(authenticated, access, turn),
+            match timeout(left, permits.take(&access)).await {
+                Ok(permit) => Decided::Admitted(authenticated, access, permit),
                 Err(_) => Decided::Unavailable("more clients connect than connects_pending_max permits".to_owned()),
             }
         }))

@@ -11,7 +11,7 @@
 //! | `session_requests` | the requests that are not answered yet |
 //! | `ending` | the cause of its end |
 //! | `held` | CONNECTs that wait for a leader |
-//! | `turns` | bounds on the commands of sessions that are under way |
+//! | `permits` | bounds on the commands of sessions that are under way |
 //! | `subscribe` | SUBSCRIBE and UNSUBSCRIBE |
 //! | `queries` | subscriptions to `$query/…` |
 //! | `transaction` | requests to `$db/txn` and `$db/history`, and their answers |
@@ -27,6 +27,7 @@ mod ending;
 mod events;
 mod held;
 mod large_packets;
+mod permits;
 mod queries;
 mod refusals;
 mod requests;
@@ -34,13 +35,12 @@ mod session_requests;
 mod subscribe;
 mod task;
 mod transaction;
-mod turns;
 mod write_id;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_budget::{Budget, Turns};
+use banyan_budget::{Budget, FairSemaphore};
 use banyan_core::limits;
 use banyan_mqtt::connection::settings::ConnectionSettings;
 use banyan_mqtt::reason::ReasonCode;
@@ -55,8 +55,8 @@ use tokio_util::task::TaskTracker;
 
 use self::admission::{Admission, AdmissionLimits, Refused};
 use self::held::HeldConnects;
+use self::permits::PROGRESS_PENDING_MAX;
 use self::refusals::RefusalLog;
-use self::turns::PROGRESS_PENDING_MAX;
 
 /// Size of the messages that may wait for all connections together, unless one may have more than a quarter of it. Bytes.
 const QUEUED_BYTES_MIN: usize = 128 * 1024 * 1024;
@@ -70,10 +70,10 @@ pub struct MqttSettings {
     admission: Admission,
     /// CONNECTs of all listeners that wait for a leader.
     held: HeldConnects,
-    /// Turns for the CONNECTs of all listeners that are being committed.
-    connect_turns: Turns,
-    /// Turns for the `Progress` commands of all connections.
-    progress_turns: Turns,
+    /// Permits for the CONNECTs of all listeners that are being committed.
+    connect_permits: FairSemaphore,
+    /// Permits for the `Progress` commands of all connections.
+    progress_permits: FairSemaphore,
     /// Log lines about refusals on all listeners.
     refusals: Arc<RefusalLog>,
     /// The transport of the listener, which selects the address that clients are redirected to.
@@ -128,8 +128,8 @@ impl MqttSettings {
                 connection_rate_per_address_max: settings.connection_rate_per_address_max,
             }),
             held: HeldConnects::default(),
-            connect_turns: Turns::in_order(settings.connects_pending_max),
-            progress_turns: Turns::in_order(PROGRESS_PENDING_MAX),
+            connect_permits: FairSemaphore::in_order(settings.connects_pending_max),
+            progress_permits: FairSemaphore::in_order(PROGRESS_PENDING_MAX),
             refusals: Arc::default(),
             transport: ClientTransport::Mqtt,
             will_grace_s: settings.drain_will_delay_s,

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use banyan_budget::Turn;
+use banyan_budget::Permit;
 use banyan_core::cause::Cause;
 use banyan_core::command::{Command, Connect, Event, Operation, Redirect, Sender};
 use banyan_core::feature::DELAYS_WILLS;
@@ -165,12 +165,12 @@ impl Task {
             return Ok(());
         };
         match (request, reply) {
-            (SessionRequest::Connect(connecting, authenticated, _turn), reply) => {
+            (SessionRequest::Connect(connecting, authenticated, _permit), reply) => {
                 return self.connected(connecting, &authenticated, reply);
             }
             (_, Ok(Outcome::Fenced)) => self.end(ReasonCode::SessionTakenOver, ""),
             (_, Ok(Outcome::TooLate)) => self.end(ReasonCode::ServerBusy, "not committed in time; connect again"),
-            (SessionRequest::Progress(_turn), Ok(_)) => {
+            (SessionRequest::Progress(_permit), Ok(_)) => {
                 if let Some(driver) = self.driver.get_mut() {
                     driver.committed(&mut self.connection, &mut self.effects, &mut self.write.bytes);
                 }
@@ -213,7 +213,7 @@ impl Task {
         let login = self.login(&mut authenticated);
         let ready = self.service.readiness().check();
         if ready.is_ok()
-            && let Some(turn) = self.settings.connect_turns.try_take()
+            && let Some(permit) = self.settings.connect_permits.try_take()
             && let Some(admitted) = self.service.authenticator().admit_now(&login)
             && admitted
                 .as_ref()
@@ -221,14 +221,14 @@ impl Task {
                 .is_none_or(|access| access.charge_connect(Duration::ZERO).is_some())
         {
             return self.decided(match admitted {
-                Ok(access) => Decided::Admitted(authenticated, access, turn),
+                Ok(access) => Decided::Admitted(authenticated, access, permit),
                 Err(diagnosis) => Decided::Refused(diagnosis),
             });
         }
         self.held = self
             .settings
             .held
-            .hold(&self.service, &self.settings.connect_turns, authenticated, login);
+            .hold(&self.service, &self.settings.connect_permits, authenticated, login);
         if self.held.is_none() {
             let reason = ready.err().unwrap_or_else(|| "too many clients wait".to_owned());
             self.close_without_connack(&reason);
@@ -254,9 +254,9 @@ impl Task {
     pub(super) fn decided(&mut self, decided: Decided) {
         self.held = None;
         match decided {
-            Decided::Admitted(authenticated, access, turn) => {
+            Decided::Admitted(authenticated, access, permit) => {
                 self.access = access;
-                self.register(authenticated, turn);
+                self.register(authenticated, permit);
             }
             Decided::Unavailable(reason) => self.close_without_connack(&reason),
             Decided::Renewed(admitted) => self.renewed(admitted),
@@ -316,7 +316,7 @@ impl Task {
         self.connection.on_registered(result, now_ms, &mut self.effects);
     }
 
-    fn register(&mut self, mut authenticated: Box<Authenticated>, turn: Turn) {
+    fn register(&mut self, mut authenticated: Box<Authenticated>, permit: Permit) {
         let credential = self.access.credential();
         if let Some(tenant) = credential.as_ref().and_then(|credential| credential.tenant.clone()) {
             self.connection.set_tenant(tenant);
@@ -339,7 +339,7 @@ impl Task {
             (Err(refused), _) => return self.refuse(ReasonCode::NotAuthorized, format!("the will: {refused}")),
         }
         let connecting = self.service.clients().connecting(authenticated.client_id.clone());
-        self.request(operation, SessionRequest::Connect(connecting, authenticated, turn));
+        self.request(operation, SessionRequest::Connect(connecting, authenticated, permit));
     }
 
     /// Closes without a CONNACK, so that the client reconnects.

@@ -1,6 +1,6 @@
 //! The commands of a session that a connection has proposed, or is about to.
 
-use banyan_budget::{Turn, Waiting};
+use banyan_budget::{Permit, Waiting};
 use banyan_core::command::Progress;
 use banyan_core::small_map::SmallMap;
 use banyan_mqtt::connection::effect::{Authenticated, SubscribeRequest, Token};
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 /// A pending request of this connection.
 pub(super) enum SessionRequest {
-    Connect(Connecting, Box<Authenticated>, Turn),
+    Connect(Connecting, Box<Authenticated>, Permit),
     /// With the time at which it was received.
     Subscribe(SubscribeRequest, Instant),
     /// After rights have grown.
@@ -17,14 +17,14 @@ pub(super) enum SessionRequest {
     Unsubscribe(Token),
     /// Removes shared subscriptions that the client may not have any more.
     Lost,
-    Progress(Option<Turn>),
+    Progress(Option<Permit>),
     Redirect,
 }
 
-/// A `Progress` that waits for its turn.
+/// A `Progress` that waits for a permit.
 pub(super) struct WaitingProgress {
     pub(super) progress: Progress,
-    pub(super) turn: Waiting,
+    pub(super) permit: Waiting,
 }
 
 /// The unanswered requests of one connection, except the messages that its client has published.
@@ -34,7 +34,7 @@ pub(super) struct SessionRequests {
     proposed: SmallMap<u64, SessionRequest>,
     /// The number of the next request. Invariant: greater than all in `proposed`.
     next_number: u64,
-    /// The `Progress` that follows them once it has a [turn](super::turns).
+    /// The `Progress` that follows them once it has a [permit](super::permits).
     pub(super) waiting_progress: Option<Box<WaitingProgress>>,
 }
 
@@ -56,7 +56,7 @@ impl SessionRequests {
         self.proposed.len()
     }
 
-    /// Whether no request is proposed or waits for a turn.
+    /// Whether no request is proposed or waits for a permit.
     pub(super) fn is_empty(&self) -> bool {
         self.proposed.is_empty() && self.waiting_progress.is_none()
     }

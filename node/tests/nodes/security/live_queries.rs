@@ -358,8 +358,11 @@ fn a_result_that_outgrows_a_limit_ends_with_the_reason() {
 
     let results = &node.service().budgets().results;
     let _taken = Vec::from_iter((0..40).filter_map(|party| {
-        let mut slot = results.try_take(&Party::User(party))?;
-        (0..27).rev().any(|power| slot.try_resize(1 << power)).then_some(slot)
+        let mut permit = results.try_take(&Party::User(party))?;
+        (0..27)
+            .rev()
+            .any(|power| permit.try_resize(1 << power))
+            .then_some(permit)
     }));
     let refused = get(
         &node,

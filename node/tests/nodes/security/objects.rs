@@ -319,7 +319,7 @@ fn mistakes_and_limits_are_explained() {
 }
 
 #[test]
-fn long_queries_need_a_slot_and_short_ones_do_not() {
+fn long_queries_need_a_permit_and_short_ones_do_not() {
     let (node, token) = fleet();
     publish(
         &node,
@@ -329,11 +329,11 @@ fn long_queries_need_a_slot_and_short_ones_do_not() {
     add_user(&node, "bob", &["allow read many/#"]);
     let bobs = token_of(&node, "bob");
     assert_eq!(body(&count(By::Token(&bobs), "many/+"))["count"], 3_000);
-    let slots = &node.service().budgets().queries;
+    let pool = &node.service().budgets().queries;
     let parties = (0..100)
         .flat_map(|party| [party; 40])
         .map(banyan_core::party::Party::User);
-    let taken = Vec::from_iter(parties.filter_map(|party| slots.try_take(&party)));
+    let taken = Vec::from_iter(parties.filter_map(|party| pool.try_take(&party)));
     assert!(
         count(By::Token(&bobs), "many/+")
             .problem(429)

@@ -94,12 +94,12 @@ impl Activity {
         self.0.inner.lock().is_http1 = true;
     }
 
-    /// Registers a request, which holds `slot` until its response is sent.
-    pub(crate) fn begin(&self, slot: Option<OwnedSemaphorePermit>) -> OpenRequest {
+    /// Registers a request, which holds `stream_permit` until its response is sent.
+    pub(crate) fn begin(&self, stream_permit: Option<OwnedSemaphorePermit>) -> OpenRequest {
         self.0.inner.lock().requests += 1;
         OpenRequest {
             activity: self.clone(),
-            _slot: slot,
+            _stream_permit: stream_permit,
         }
     }
 
@@ -125,7 +125,7 @@ impl Activity {
 /// A request whose response is not sent completely.
 pub(crate) struct OpenRequest {
     activity: Activity,
-    _slot: Option<OwnedSemaphorePermit>,
+    _stream_permit: Option<OwnedSemaphorePermit>,
 }
 
 impl OpenRequest {

@@ -74,7 +74,7 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
             "This node has too many open feeds. Use another node.",
         )
     };
-    let slot = http.feeds.try_take(&http.access).ok_or_else(too_many)?;
+    let stream_permit = http.feeds.try_take(&http.access).ok_or_else(too_many)?;
     let memory = http
         .service
         .budgets()
@@ -90,7 +90,7 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
         JSON
     };
     let response = output::respond(http, content_type, async move |mut out| {
-        (out.slot, out.parameters) = (Some(slot), Some(memory));
+        (out.stream_permit, out.parameters) = (Some(stream_permit), Some(memory));
         feed.run(&mut out).await.map(|()| out)
     });
     response.await

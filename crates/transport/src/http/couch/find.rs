@@ -28,9 +28,9 @@ struct Scan {
 
 pub(super) async fn post(scope: Scope, call: Call) -> Answer {
     let (request, memory) = call.json::<FindRequest>(&scope.http).await?;
-    let slot = scope.http.document_streams.try_take(&scope.http.access);
-    let slot =
-        slot.ok_or_else(|| Failure::unavailable("This node is busy with too many large requests. Try again."))?;
+    let stream_permit = scope.http.document_streams.try_take(&scope.http.access);
+    let stream_permit = stream_permit
+        .ok_or_else(|| Failure::unavailable("This node is busy with too many large requests. Try again."))?;
     let mut scan = Scan {
         snapshot: scope.complete_snapshot().await?,
         find: Find::new(&request)?,
@@ -46,7 +46,7 @@ pub(super) async fn post(scope: Scope, call: Call) -> Answer {
         .map_err(|_| Find::exceeds(format_args!("scans for at most {} s", SCAN_TIME_MAX.as_secs())))??;
     let end = after_documents(&request, &scan.find, begun.elapsed());
     let response = output::respond(scope.http.for_stream(), JSON, async move |mut out| {
-        (out.parameters, out.slot) = (Some(memory), Some(slot));
+        (out.parameters, out.stream_permit) = (Some(memory), Some(stream_permit));
         let mut line = lines();
         out.text(r#"{"docs":["#);
         for id in scan.find.ids() {

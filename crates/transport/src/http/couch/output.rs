@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use banyan_api::record::encode_base64;
-use banyan_budget::Slot;
+use banyan_budget::PoolPermit;
 use banyan_budget::{Busy, Reservation, SMALL_BYTES_MAX};
 use banyan_core::sync::Attachment;
 use banyan_couch::{Part, Parts};
@@ -28,7 +28,7 @@ pub(super) struct Output {
     /// Its first message decides the response: the whole body, or `None` for a stream. Taken when the stream begins.
     head: Option<mpsc::Sender<Result<Option<Vec<u8>>>>>,
     /// Limits the number of streams, which may hold a snapshot of the state. A feed brings its own.
-    pub(super) slot: Option<Slot>,
+    pub(super) stream_permit: Option<PoolPermit>,
     /// The memory of the request's body, if the response is produced from it.
     pub(super) parameters: Option<Reservation>,
 }
@@ -45,7 +45,7 @@ where
         buffer: Vec::new(),
         writer: writer.clone(),
         head: Some(head.clone()),
-        slot: None,
+        stream_permit: None,
         parameters: None,
     }));
     tasks::spawn(async move {
@@ -132,8 +132,8 @@ impl Output {
 
     /// Sends all that was appended.
     pub(super) async fn flush(&mut self) -> Result<()> {
-        if self.slot.is_none() {
-            self.slot = Some(self.http.document_streams.try_take(&self.http.access).ok_or_else(|| {
+        if self.stream_permit.is_none() {
+            self.stream_permit = Some(self.http.document_streams.try_take(&self.http.access).ok_or_else(|| {
                 self.http.service.budgets().output.note_refusal();
                 Failure::unavailable("This node is sending too many large responses. Try again.")
             })?);

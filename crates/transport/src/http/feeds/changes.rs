@@ -16,7 +16,7 @@ use axum::response::Response;
 use banyan_api::changes::ChangesPage;
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
-use banyan_budget::Slot;
+use banyan_budget::PoolPermit;
 use banyan_core::state::StateSnapshot;
 use banyan_service::changes::{Bounds, ChangeReader, FeedCursor};
 use banyan_service::lists::PAGE_BYTES_MAX;
@@ -142,7 +142,7 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
     let mut response = match kind {
         Kind::Normal => normal(http, &read, reader, limit).await?,
         Kind::LongPoll(timeout) => {
-            let _slot = slot(http, read.freshness)?;
+            let _stream_permit = stream_permit(http, read.freshness)?;
             long_poll(http, reader, limit, timeout, read.freshness, read.snapshot.clone()).await?
         }
         Kind::Stream(format) => {
@@ -153,7 +153,7 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
                 remaining: limit.unwrap_or(usize::MAX),
                 interval: interval_ms.map(|interval_ms| Duration::from_millis(interval_ms as u64)),
             };
-            feed::respond(http, feed, reset, slot(http, read.freshness)?)
+            feed::respond(http, feed, reset, stream_permit(http, read.freshness)?)
         }
     };
     read.annotate(response.headers_mut());
@@ -208,7 +208,7 @@ fn resume(
 }
 
 /// Reserves one of the feeds that this node may serve at a time.
-pub(crate) fn slot(http: &Caller, freshness: Freshness) -> Result<Slot, Failure> {
+pub(crate) fn stream_permit(http: &Caller, freshness: Freshness) -> Result<PoolPermit, Failure> {
     freshness.check(http)?;
     if http.service.drain().is_draining() {
         let reason = "This node is shutting down and accepts no new feeds. Use another node.";
@@ -249,7 +249,7 @@ async fn normal(
     mut reader: ChangeReader,
     limit: Option<usize>,
 ) -> Result<Response, Failure> {
-    let _turn = http.service.budgets().pages.take_soon(&http.access).await?;
+    let _permit = http.service.budgets().pages.take_soon(&http.access).await?;
     let (page, weight) = page_of(&read.snapshot, &mut reader, limit).await?;
     render::respond(weight, move || page).await
 }
@@ -292,12 +292,12 @@ async fn long_poll(
     let deadline = Instant::now() + timeout;
     let mut is_last = false;
     loop {
-        let turn = http.service.budgets().feeds.take(&http.access).await;
+        let permit = http.service.budgets().feeds.take(&http.access).await;
         let (page, weight) = page_of(&snapshot, &mut reader, limit).await?;
         if is_last || !page.items.is_empty() || reader.has_ended() {
             return render::respond(weight, move || page).await;
         }
-        drop(turn);
+        drop(permit);
         if page.more {
             is_last = Instant::now() >= deadline;
             continue;

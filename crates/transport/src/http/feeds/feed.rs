@@ -16,7 +16,7 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::Response;
 use banyan_api::changes::Progress;
 use banyan_api::{EVENT_STREAM, NDJSON};
-use banyan_budget::Slot;
+use banyan_budget::PoolPermit;
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
 use banyan_service::changes::{Bounds, ChangeReader};
@@ -103,18 +103,22 @@ pub(crate) fn stream_of(body: Body, format: Format) -> Response {
 }
 
 /// Streams changes until the limit is reached.
-pub(crate) fn respond(http: &Caller, feed: Feed, reset: Option<Reset>, slot: Slot) -> Response {
-    spawn(http, feed.format, feed.freshness, slot, |http, writer| async move {
-        feed.run(&http, reset, &writer).await
-    })
+pub(crate) fn respond(http: &Caller, feed: Feed, reset: Option<Reset>, stream_permit: PoolPermit) -> Response {
+    spawn(
+        http,
+        feed.format,
+        feed.freshness,
+        stream_permit,
+        |http, writer| async move { feed.run(&http, reset, &writer).await },
+    )
 }
 
-/// Streams the output of `run` until it ends, the client disconnects, or the node drains, stops or is outdated. Holds `slot` until then.
+/// Streams the output of `run` until it ends, the client disconnects, or the node drains, stops or is outdated. Holds `stream_permit` until then.
 pub(crate) fn spawn<F>(
     http: &Caller,
     format: Format,
     freshness: Freshness,
-    slot: Slot,
+    stream_permit: PoolPermit,
     run: impl FnOnce(Caller, Writer) -> F,
 ) -> Response
 where
@@ -138,7 +142,7 @@ where
         if let Ended::Broken(reason) = ended {
             writer.abort(reason).await;
         }
-        drop((slot, streaming));
+        drop((stream_permit, streaming));
     });
     stream_of(body, format)
 }
@@ -190,12 +194,12 @@ impl Feed {
         let keep_until = Instant::now() + BATCH_SNAPSHOT_TIME_MAX;
         let (mut kept, mut room) = (None, None);
         loop {
-            let turn = http.service.budgets().feeds.take(&http.access).await;
+            let permit = http.service.budgets().feeds.take(&http.access).await;
             let before = (self.reader.cursor, self.remaining);
             let snapshot = kept.take().unwrap_or_else(|| http.service.reader().local());
             let (chunk, more) = self.next_chunk(&snapshot).await?;
             kept = (more && self.interval.is_some() && Instant::now() < keep_until).then_some(snapshot);
-            drop(turn);
+            drop(permit);
             let mut writing = std::pin::pin!(writer.offer(chunk, &mut room));
             let is_written = match tokio::time::timeout_at(keep_until, &mut writing).await {
                 Ok(is_written) => is_written?,

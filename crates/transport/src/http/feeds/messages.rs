@@ -41,7 +41,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap)
         ));
     }
     Freshness::Current.check(&http)?;
-    let Some(slot) = http.message_streams.try_take(&http.access) else {
+    let Some(stream_permit) = http.message_streams.try_take(&http.access) else {
         let detail = "Too many message streams are open on this node. Use another node, or subscribe over MQTT.";
         return Err(Failure::new(ProblemKind::TooManyRequests, detail));
     };
@@ -63,7 +63,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap)
             () = writer.closed() => {}
             () = messages.run(&http, &writer) => {}
         }
-        drop((slot, streaming));
+        drop((stream_permit, streaming));
     });
     Ok(gzip::if_accepted(&headers, feed::stream_of(body, Format::Lines)))
 }
@@ -82,7 +82,7 @@ impl MessageStream {
         loop {
             let _ = tokio::time::timeout_at(period_end, self.tap.filled()).await;
             http.service.feeds().wait_for_turn().await;
-            let turn = http.service.budgets().feeds.take(&http.access).await;
+            let permit = http.service.budgets().feeds.take(&http.access).await;
             let ends_period = Instant::now() >= period_end;
             if ends_period {
                 period_end = Instant::now() + PERIOD;
@@ -90,7 +90,7 @@ impl MessageStream {
             let Ok(chunk) = self.take_lines(ends_period) else {
                 return;
             };
-            drop(turn);
+            drop(permit);
             // After the lines are taken, so that neither a message nor a count is newer than the checked rules.
             let has_same_rights = !matches!(http.access.permissions(), Permissions::Ended(_))
                 && http.access.readable_of_any(&self.filters) == self.readable;

@@ -46,11 +46,11 @@ async fn begin(http: &Caller, query: &Query, format: Format) -> Answer {
     let (revision, freshness, mut annotations) = (read.snapshot.revision, read.freshness, HeaderMap::new());
     read.annotate(&mut annotations);
     drop(read);
-    let slot = changes::slot(http, freshness)?;
+    let stream_permit = changes::stream_permit(http, freshness)?;
     let mut live = objects::follow(&http.service, &http.access, query, revision).await?;
     let first = tokio::time::timeout(START_MAX, objects::next_update(&mut live, &http.access, || false)).await;
     let first = first.map_err(|_| Failure::of_query(&http.access, QueryError::Busy(Busy)))??;
-    let mut response = feed::spawn(http, format, freshness, slot, |http, writer| async move {
+    let mut response = feed::spawn(http, format, freshness, stream_permit, |http, writer| async move {
         run(&http, live, first, (format, freshness), &writer).await
     });
     response.headers_mut().extend(annotations);

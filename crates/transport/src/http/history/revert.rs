@@ -25,7 +25,7 @@ pub(crate) async fn post(http: Caller, body: JsonBody<RevertRequest>) -> Answer 
     };
     http.authorize(&empty.clone().into())?;
     // It holds up to a packet of values for a long time, as a stream does.
-    let _slot = http.list_streams.try_take(&http.access).ok_or(banyan_budget::Busy)?;
+    let _stream_permit = http.list_streams.try_take(&http.access).ok_or(banyan_budget::Busy)?;
     let target = Target {
         filter: empty.filter.clone(),
         moment: moment_of(&request)?,
@@ -42,9 +42,9 @@ pub(crate) async fn post(http: Caller, body: JsonBody<RevertRequest>) -> Answer 
     )?);
     empty.unchanged_since = comparison.unchanged_since();
     while !comparison.is_complete() {
-        let turn = http.service.budgets().pages.take(&http.access).await;
+        let permit = http.service.budgets().pages.take(&http.access).await;
         comparison = blocking::run_in_background(move || comparison.compare_chunk().map(|()| comparison)).await?;
-        drop(turn);
+        drop(permit);
         while let Some(topics) = comparison.next_step(http.settings.packet_bytes_max as usize) {
             let outcome = http
                 .write(Revert {

@@ -25,7 +25,7 @@ pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: H
             stream(pages, http, limit.unwrap_or(usize::MAX), writer)
         })?
     } else {
-        let _turn = http.service.budgets().pages.take_soon(&http.access).await?;
+        let _permit = http.service.budgets().pages.take_soon(&http.access).await?;
         let (page, _) = pages.read(limit.unwrap_or(LIMIT_DEFAULT), PAGE_BYTES_MAX).await?;
         render::respond(usize::MAX, move || page).await?
     };
@@ -35,12 +35,12 @@ pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: H
 async fn stream(mut pages: Pages, http: Caller, mut remaining: usize, writer: Writer) -> Result<(), Broken> {
     let (service, mut room) = (&http.service, None);
     loop {
-        let turn = service.budgets().pages.take(&http.access).await;
+        let permit = service.budgets().pages.take(&http.access).await;
         let (page, next) = pages.read(remaining.min(LIMIT_DEFAULT), CHUNK_BYTES).await?;
         let count = row_count(&page);
         let is_last = next.is_none() || count == remaining || service.drain().ends_lists();
         let chunk = blocking::run_in_background(move || lines(page, is_last)).await?;
-        drop(turn);
+        drop(permit);
         match writer.offer(chunk, &mut room).await? {
             true if is_last => return Ok(()),
             true => (pages.place, remaining) = (next, remaining - count),

@@ -55,7 +55,7 @@ pub async fn list(http: Caller, target: RequestTarget) -> Answer {
         false => read.snapshot,
     };
     let readable = http.access.readable(filter.as_ref());
-    let _turn = http.service.budgets().pages.take_soon(&http.access).await?;
+    let _permit = http.service.budgets().pages.take_soon(&http.access).await?;
     blocking::read(true, || {
         Ok(Json(page(&snapshot, &readable, &topics, next.as_ref(), shown)?).into_response())
     })
@@ -71,7 +71,7 @@ async fn find(
 ) -> Result<(Vec<TopicName>, Option<TopicName>), Failure> {
     let (readable, mut topics, mut examined) = (http.access.readable(None), Vec::new(), 0);
     loop {
-        let _turn = http.service.budgets().pages.take_soon(&http.access).await?;
+        let _permit = http.service.budgets().pages.take_soon(&http.access).await?;
         let read = || snapshot.conflicts(after.as_ref()).take(CHUNK_TOPICS).collect();
         let chunk: Result<Vec<_>, StoreError> = blocking::read(true, read);
         let chunk = chunk?;
@@ -170,9 +170,9 @@ pub async fn resolve(http: Caller, target: RequestTarget, body: JsonBody<Resolut
     for _ in 0..ATTEMPTS_MAX {
         let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
         http.require(Action::Read, &topic)?;
-        let turn = http.service.budgets().pages.take_soon(&http.access).await?;
+        let permit = http.service.budgets().pages.take_soon(&http.access).await?;
         let (keep, result) = blocking::read(true, || plan(&http, &snapshot, &topic, &request.keep, merged.clone()))?;
-        drop(turn);
+        drop(permit);
         let rev = result.as_ref().map_or(&keep, |result| &result.rev).to_string();
         let (publisher, write) = (http.publisher(), DocumentWrite::Resolve { keep, result });
         let change = SyncChange::Write { publisher, write };

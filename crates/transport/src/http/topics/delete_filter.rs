@@ -84,8 +84,10 @@ async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &Hea
         .deletes()
         .prepare(delete, cost::EXAMINED_TOPICS_MAX, &http.access)
         .await?;
-    let PreparedDelete { delete, turn: _turn } =
-        prepared.ok_or_else(|| cost::too_many_kept(unchanged_since.unwrap_or(0)))?;
+    let PreparedDelete {
+        delete,
+        permit: _permit,
+    } = prepared.ok_or_else(|| cost::too_many_kept(unchanged_since.unwrap_or(0)))?;
     match http.write(delete).await? {
         Outcome::DeletedMany {
             revision,
@@ -120,8 +122,8 @@ async fn dry_run(
     let mut matching = http.service.lists().start(&http.access, read.snapshot.clone(), listing);
     let (mut deleted, mut kept) = (0, 0);
     let more = 'count: loop {
-        let turn = &mut http.service.budgets().pages.take(&http.access).await;
-        let page = matching.next(LIMIT_DEFAULT, PAGE_BYTES_MAX, Some(turn)).await?;
+        let permit = &mut http.service.budgets().pages.take(&http.access).await;
+        let page = matching.next(LIMIT_DEFAULT, PAGE_BYTES_MAX, Some(permit)).await?;
         for (_, record) in &page.rows {
             if unchanged_since.is_some_and(|since| record.revision() > since) {
                 kept += 1;

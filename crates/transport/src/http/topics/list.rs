@@ -172,8 +172,8 @@ async fn resume(http: &Caller, cursor: &str, search: &Search, query: &Query) -> 
 
 /// Returns the next page of a list.
 async fn page(http: &Caller, mut list: List, limit: usize, shown: Shown, coverage: Coverage) -> Answer {
-    let mut turn = http.service.budgets().pages.take_soon(&http.access).await?;
-    let page = list.find_page(limit, &mut turn).await?;
+    let mut permit = http.service.budgets().pages.take_soon(&http.access).await?;
+    let page = list.find_page(limit, &mut permit).await?;
     let next = page.continues_after.as_ref().map(|last| list.cursor_after(last));
     let scanned = list.is_search().then_some(page.scanned as u64);
     let revision = list.revision();

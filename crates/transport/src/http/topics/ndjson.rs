@@ -56,7 +56,7 @@ pub(crate) fn spawn<F>(http: &Caller, write: impl FnOnce(Caller, Writer) -> F) -
 where
     F: Future<Output = Result<(), Broken>> + Send + 'static,
 {
-    let Some(slot) = http.list_streams.try_take(&http.access) else {
+    let Some(stream_permit) = http.list_streams.try_take(&http.access) else {
         http.service.budgets().output.note_refusal();
         return Err(Failure::new(
             ProblemKind::TooManyRequests,
@@ -78,7 +78,7 @@ where
         if let Err(Broken::Source) = written {
             writer.abort("the node cannot continue this list").await;
         }
-        drop((slot, streaming));
+        drop((stream_permit, streaming));
     });
     Ok(response(body))
 }
@@ -95,9 +95,9 @@ async fn write_lines(
     let mut remaining = limit.unwrap_or(usize::MAX);
     let (mut scanned, mut room) = (0, None);
     loop {
-        let mut turn = http.service.budgets().pages.take(&http.access).await;
+        let mut permit = http.service.budgets().pages.take(&http.access).await;
         // A failure logs an error of the storage.
-        let page = list.find_chunk(remaining, &mut turn).await.map_err(Failure::from)?;
+        let page = list.find_chunk(remaining, &mut permit).await.map_err(Failure::from)?;
         let (count, scanned_after) = (page.rows.len(), scanned + page.scanned as u64);
         let (rows, continues_after) = (page.rows, page.continues_after);
         let weight = render::weight(count, rows.iter().map(row_bytes).sum());
@@ -127,7 +127,7 @@ async fn write_lines(
         if must_rewind {
             list.rewind().map_err(Failure::from)?;
         }
-        drop(turn);
+        drop(permit);
         let is_written = writer.offer(chunk, &mut room).await?;
         if is_written {
             let Some(last_topic) = last_topic.filter(|_| !is_last) else {

@@ -83,13 +83,13 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         read.snapshot = revised.unwrap_or(read.snapshot);
     }
     // A large record as JSON is as much work as a page, and so can be the search in a history.
-    // The request waits for its turn without the record.
+    // The request waits for a permit without the record.
     let is_large = |record: TopicRecord| record.as_bytes().len() > SMALL_BYTES_MAX;
-    let turn = match moment.is_some() || matches!(form, Form::Record) && read.snapshot.get(topic)?.is_some_and(is_large)
-    {
-        true => Some(Box::pin(http.service.budgets().pages.take_soon(&http.access)).await?),
-        false => None,
-    };
+    let permit =
+        match moment.is_some() || matches!(form, Form::Record) && read.snapshot.get(topic)?.is_some_and(is_large) {
+            true => Some(Box::pin(http.service.budgets().pages.take_soon(&http.access)).await?),
+            false => None,
+        };
     // It may have waited for a later state.
     http.require(Action::Read, topic)?;
     let record = blocking::read(moment.is_some(), || read.snapshot.get(topic))?.ok_or_else(problem::topic_not_found)?;
@@ -103,7 +103,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
                 headers::describe_payload(&record.metadata(), http.service.control_names(), response.headers_mut());
                 response
             }
-            Form::Record => blocking::read(turn.is_some(), || {
+            Form::Record => blocking::read(permit.is_some(), || {
                 let mut item = render::item(topic, &record, shown);
                 if may_show_document {
                     conflicts::annotate(&mut item, &read.snapshot, topic)?;

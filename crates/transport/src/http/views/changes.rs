@@ -83,18 +83,18 @@ async fn respond(
     let mut response = match kind {
         Kind::Normal => poll(http, feed, limit, Duration::ZERO, freshness).await?,
         Kind::LongPoll(timeout) => {
-            let _slot = changes::slot(http, freshness)?;
+            let _stream_permit = changes::stream_permit(http, freshness)?;
             poll(http, feed, limit, timeout, freshness).await?
         }
         Kind::Stream(format) => {
-            let (slot, remaining) = (changes::slot(http, freshness)?, limit.unwrap_or(usize::MAX));
+            let (stream_permit, remaining) = (changes::stream_permit(http, freshness)?, limit.unwrap_or(usize::MAX));
             let position = feed.position();
             let first = match next_page(&mut feed, remaining.min(CHUNK_ROWS)).await {
                 Err(ViewError::TooOld) if last_event_id.is_some() => Err(ViewError::TooOld),
                 Err(error) if !error.is_temporary() => return Err(refuse(error)),
                 first => first,
             };
-            feed::spawn(http, format, freshness, slot, |http, writer| {
+            feed::spawn(http, format, freshness, stream_permit, |http, writer| {
                 Stream {
                     feed,
                     format,

@@ -78,7 +78,7 @@ async fn respond(http: &Caller, name: String, subject: Subject, query: &Query, h
     let first_max = limit
         .filter(|limit| !is_stream || *limit < LIMIT_DEFAULT)
         .unwrap_or(LIMIT_DEFAULT);
-    let turn = match !counts && reading.wait_for_snapshot().await.map_err(refuse)? {
+    let permit = match !counts && reading.wait_for_snapshot().await.map_err(refuse)? {
         true => Some(http.service.budgets().pages.take_soon(&http.access).await?),
         false => None,
     };
@@ -102,7 +102,7 @@ async fn respond(http: &Caller, name: String, subject: Subject, query: &Query, h
                 access: Arc::clone(&http.access),
                 remaining: limit.unwrap_or(usize::MAX),
             };
-            ndjson::spawn(http, |http, writer| lines.write((start, items, turn), http, writer))?
+            ndjson::spawn(http, |http, writer| lines.write((start, items, permit), http, writer))?
         }
         (false, _) => {
             let weight = weight_of(&items);
@@ -151,7 +151,7 @@ struct Lines {
     remaining: usize,
 }
 
-/// Items, with the position before them and the turn in which they were read.
+/// Items, with the position before them and the permit with which they were read.
 type Chunk = (banyan_index::Query, Vec<Item>, Option<Reservation>);
 
 impl Lines {
@@ -159,7 +159,7 @@ impl Lines {
     async fn write(mut self, mut next: Chunk, http: Caller, writer: Writer) -> Result<(), Broken> {
         let mut room = None;
         loop {
-            let (start, items, turn) = next;
+            let (start, items, permit) = next;
             let count = items.len();
             let mut chunk = render::run(weight_of(&items), || {
                 let mut chunk = Vec::new();
@@ -180,13 +180,13 @@ impl Lines {
                 };
                 ndjson::line(&end, &mut chunk)?;
             }
-            drop(turn);
+            drop(permit);
             match writer.offer(chunk, &mut room).await? {
                 true if is_last => return Ok(()),
                 true => self.remaining -= count,
                 false => self.reading.return_to(start),
             }
-            let (turn, start) = (
+            let (permit, start) = (
                 http.service.budgets().pages.take(&http.access).await,
                 self.reading.position(),
             );
@@ -194,7 +194,7 @@ impl Lines {
             next = (
                 start,
                 items.map_err(|error| Failure::of_view(&self.access, error))?,
-                Some(turn),
+                Some(permit),
             );
         }
     }

@@ -59,7 +59,7 @@ pub(crate) async fn answer_request(
     let query = Query::of_json(&members, &parameter_names())?;
     let mut limit = query.limit(false)?.unwrap_or(LIMIT_DEFAULT);
     let pages = Pages::begin(requester.clone(), &query).await?;
-    let _turn = requester.service.budgets().pages.take_soon(&requester.access).await?;
+    let _permit = requester.service.budgets().pages.take_soon(&requester.access).await?;
     while limit > 0 {
         let (page, _) = pages.read(limit, bytes_max / 2).await?;
         limit = row_count(&page) / 2;

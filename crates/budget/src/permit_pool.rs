@@ -7,9 +7,9 @@ use banyan_core::party::{Party, PartyMember};
 use banyan_core::share::has_room;
 use parking_lot::Mutex;
 
-/// See the module. Cheap to clone.
+/// Permits that a client gets at once or not at all. Each party has a share of them. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Slots {
+pub struct PermitPool {
     count_max: u64,
     taken: Arc<Mutex<Taken>>,
 }
@@ -20,24 +20,24 @@ struct Taken {
     by_party: BTreeMap<Party, u64>,
 }
 
-/// One of the [`Slots`]. It is free when it is dropped.
+/// One or more permits of a [`PermitPool`]. They are returned when it is dropped.
 #[derive(Debug)]
-pub struct Slot {
-    slots: Slots,
+pub struct PoolPermit {
+    pool: PermitPool,
     party: Party,
-    /// The number of slots for which it stands.
+    /// The number of permits for which it stands.
     size: u64,
 }
 
 impl Taken {
-    /// Whether `party` could take `count` slots, at least one, one after the other.
+    /// Whether `party` could take `count` permits, at least one, one after the other.
     fn has_room(&self, party: Party, count: u64, count_max: u64) -> bool {
         let own = self.by_party.get(&party).copied().unwrap_or(0) + count - 1;
         has_room(own, self.count + count - 1, count_max) || party == Party::Administrator && own < count_max.div_ceil(4)
     }
 }
 
-impl Slots {
+impl PermitPool {
     /// Lets one party have `count_max`.
     #[must_use]
     pub fn new(count_max: usize) -> Self {
@@ -47,36 +47,36 @@ impl Slots {
         }
     }
 
-    /// The number of slots that are taken.
+    /// The number of permits that are taken.
     #[must_use]
     pub fn taken_count(&self) -> u64 {
         self.taken.lock().count
     }
 
-    /// Whether `client` would get a slot.
+    /// Whether `client` would get a permit.
     #[must_use]
     pub fn has_room_for(&self, client: &impl PartyMember) -> bool {
         let party = client.party();
         self.taken.lock().has_room(party, 1, self.count_max)
     }
 
-    /// Takes a slot for `client`, if its party may have another.
+    /// Takes a permit for `client`, if its party may have another.
     #[must_use]
-    pub fn try_take(&self, client: &impl PartyMember) -> Option<Slot> {
-        let mut slot = Slot {
-            slots: self.clone(),
+    pub fn try_take(&self, client: &impl PartyMember) -> Option<PoolPermit> {
+        let mut permit = PoolPermit {
+            pool: self.clone(),
             party: client.party(),
             size: 0,
         };
-        slot.try_resize(1).then_some(slot)
+        permit.try_resize(1).then_some(permit)
     }
 }
 
-impl Slot {
-    /// Lets it stand for `size` slots. Returns false, and changes nothing, if its party may not have so many.
+impl PoolPermit {
+    /// Lets it stand for `size` permits. Returns false, and changes nothing, if its party may not have so many.
     pub fn try_resize(&mut self, size: usize) -> bool {
-        let (size, mut taken) = (size as u64, self.slots.taken.lock());
-        if size > self.size && !taken.has_room(self.party, size - self.size, self.slots.count_max) {
+        let (size, mut taken) = (size as u64, self.pool.taken.lock());
+        if size > self.size && !taken.has_room(self.party, size - self.size, self.pool.count_max) {
             return false;
         }
         taken.count = taken.count + size - self.size;
@@ -90,7 +90,7 @@ impl Slot {
     }
 }
 
-impl Drop for Slot {
+impl Drop for PoolPermit {
     fn drop(&mut self) {
         self.try_resize(0);
     }
@@ -102,22 +102,22 @@ mod tests {
 
     #[test]
     fn a_party_leaves_room_for_others_and_all_for_an_administrator() {
-        let slots = Slots::new(16);
-        let take_all = |party| Vec::from_iter(std::iter::from_fn(|| slots.try_take(&party)));
+        let pool = PermitPool::new(16);
+        let take_all = |party| Vec::from_iter(std::iter::from_fn(|| pool.try_take(&party)));
         let held = [1, 2, 3, 4, 5, 6].map(|number| take_all(Party::User(number)));
         assert_eq!(held.each_ref().map(Vec::len), [16, 4, 2, 1, 1, 0]);
         assert_eq!(take_all(Party::Administrator).len(), 4);
         drop(held);
-        assert_eq!((slots.taken_count(), slots.taken.lock().by_party.len()), (0, 0));
+        assert_eq!((pool.taken_count(), pool.taken.lock().by_party.len()), (0, 0));
     }
 
     #[test]
-    fn a_slot_grows_within_the_share_of_its_party() {
-        let slots = Slots::new(100);
-        let [mut first, mut second] = [1, 2].map(|number| slots.try_take(&Party::User(number)).unwrap());
+    fn a_permit_grows_within_the_share_of_its_party() {
+        let pool = PermitPool::new(100);
+        let [mut first, mut second] = [1, 2].map(|number| pool.try_take(&Party::User(number)).unwrap());
         assert!(!first.try_resize(100) && first.try_resize(99));
         assert!(!second.try_resize(30) && second.try_resize(25));
         drop(first);
-        assert_eq!(slots.taken_count(), 25);
+        assert_eq!(pool.taken_count(), 25);
     }
 }
