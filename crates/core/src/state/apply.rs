@@ -65,15 +65,15 @@ impl State {
     /// # Panics
     /// If `id` is not the log index after the last applied one (0 for the first), or the entry breaks an invariant.
     pub fn apply(&mut self, id: AppliedId, entry: &Bytes) -> Result<Applied, ApplyError> {
-        let mut before = self.position;
-        self.advance(id);
+        let mut before = self.position();
+        self.rows.advance(id);
         let entry = Entry::parse(entry.clone())?;
-        self.position.log_time_us = self.position.log_time_us.max(entry.time_us());
+        self.rows.set_log_time_us(self.rows.log_time_us().max(entry.time_us()));
         self.restart_revisions();
         self.scratch.reset();
         let mut applied = Applied::default();
         for item in entry.items() {
-            self.scratch.work.begin_item();
+            self.rows.begin_item();
             match item? {
                 Item::Batch(bytes) => self.apply_batch(&Batch::parse(bytes)?, &mut applied)?,
                 Item::OpenOrigin { node_id, nonce } => {
@@ -121,7 +121,7 @@ impl State {
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
                     let counted = self.counts();
-                    self.position.feature_level = self.position.feature_level.max(level);
+                    self.rows.raise_level(level);
                     if self.counts() && !counted {
                         self.begin_counting();
                     }
@@ -135,11 +135,10 @@ impl State {
         self.settle_groups()?;
         self.settle_sessions();
         self.settle_histories()?;
-        self.definitions
-            .write_rows(&mut self.layer, &mut self.position.session_digest)?;
+        self.definitions.write_rows(&mut self.rows)?;
         self.read_ahead.clear();
         applied.fates = std::mem::take(&mut self.scratch.fates);
-        invariants::assert_entry(&before, &self.position, &applied);
+        invariants::assert_entry(&before, &self.position(), &applied);
         Ok(applied)
     }
 
@@ -148,7 +147,7 @@ impl State {
     /// # Panics
     /// As [`apply`](Self::apply).
     pub fn apply_blank(&mut self, id: AppliedId) {
-        self.advance(id);
+        self.rows.advance(id);
     }
 
     /// Applies an entry that sets the membership, in the encoding of the consensus library's adapter.
@@ -156,26 +155,16 @@ impl State {
     /// # Panics
     /// As [`apply`](Self::apply).
     pub fn set_membership(&mut self, id: AppliedId, encoded: Bytes) {
-        self.advance(id);
+        self.rows.advance(id);
         self.membership = Some(encoded);
         self.changed.membership = true;
-    }
-
-    fn advance(&mut self, id: AppliedId) {
-        let expected = self.position.applied.map_or(0, |applied| applied.index + 1);
-        assert!(
-            id.index == expected,
-            "log index {} applied where {expected} is next",
-            id.index
-        );
-        self.position.applied = Some(id);
     }
 
     fn apply_batch(&mut self, batch: &Batch, applied: &mut Applied) -> Result<(), ApplyError> {
         let disposition = match self.take_batch(batch.id()) {
             Err(disposition) => disposition,
             // The sequence advances, so that later batches are accepted.
-            Ok(first) if self.position.log_time_us > batch.deadline_us() => {
+            Ok(first) if self.rows.log_time_us() > batch.deadline_us() => {
                 self.apply_commands(batch, first, applied, Self::refuse_late)?
             }
             Ok(first) if batch.rules() < self.definitions.directory.revoked() && !planted(Bug::P56) => {
@@ -210,14 +199,14 @@ impl State {
         let mut outcomes = Vec::with_capacity(batch.count());
         for (index, command) in batch.commands().enumerate().skip(first) {
             let command = command?;
-            if self.is_batch_full(&command.operation)
-                || is_interruption_forced(self.position.feature_level, self.position.log_time_us, index)
+            if self.rows.is_batch_full(&command.operation)
+                || is_interruption_forced(self.rows.level(), self.rows.log_time_us(), index)
             {
                 self.interrupt_batch(batch.id(), index);
                 let left_count = batch.count() - index;
                 return Ok(Disposition::Interrupted { outcomes, left_count });
             }
-            self.scratch.work.begin_command();
+            self.rows.begin_command();
             outcomes.push(apply(self, command, batch.id(), applied)?);
         }
         Ok(Disposition::Taken(outcomes))
@@ -304,7 +293,7 @@ impl State {
     /// # Panics
     /// If the operation belongs to a session: decoding refuses such an operation without a sender.
     pub(super) fn write(&mut self, operation: Operation, applied: &mut Applied) -> Result<Outcome, ApplyError> {
-        self.write_at(self.position.revision + 1, operation, Sight::Full, applied)
+        self.write_at(self.rows.revision() + 1, operation, Sight::Full, applied)
     }
 
     /// As [`write`](Self::write). Changes get `revision`: the next one, which earlier steps of a transaction may have taken.
@@ -344,7 +333,7 @@ impl State {
             | Outcome::Unchanged { .. }
             | Outcome::Superseded { .. }
             | Outcome::NotFound => {
-                self.position.revision = revision;
+                self.rows.take_revision(revision);
                 Outcome::Published { revision }
             }
             outcome => outcome,
@@ -356,17 +345,11 @@ impl State {
         for change in changes {
             let mut is_shared = false;
             for text in self.groups.matching(&change.topic) {
-                self.scratch.work.add(ROW_WORK);
+                self.rows.add_work(ROW_WORK);
                 is_shared |= self.offer(&text, change, assigned)?;
             }
             self.keep(change, is_shared);
         }
         Ok(())
-    }
-
-    /// Takes the next revision, for an operation that changes something or is an event.
-    pub(super) const fn next_revision(&mut self) -> u64 {
-        self.position.revision += 1;
-        self.position.revision
     }
 }

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::consumers::{GroupMarks, Groups, Interest, Sessions};
-use super::rows::{RecentPositions, StalePositions};
+use super::consumers::{GroupMarks, Groups, Interest, Sessions, StoredMessages};
+use super::rows::{Rows, StalePositions};
 use super::scratch::EntryScratch;
 use super::{AppliedId, Definitions, State, TombstoneBounds};
 use crate::feature::{FeatureLevel, UnknownLevel};
@@ -17,8 +17,8 @@ use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::{FormatError, KeyKind, OriginRow};
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use crate::store::{
-    Direction, FrozenLayer, Layered, PARTITION_KIND, PartitionId, SortedChanges, Store, StoreError, TakeRow,
-    WriteBatch, batch_of,
+    Direction, FrozenLayer, PARTITION_KIND, PartitionId, SortedChanges, Store, StoreError, TakeRow, WriteBatch,
+    batch_of,
 };
 
 /// The store does not contain a valid state. The node must not start.
@@ -131,14 +131,14 @@ impl State {
         }
         let definitions = Definitions::read(&*snapshot)?;
         let mut state = Self {
-            layer: Layered::new(base),
+            rows: Rows::open(base, &position),
             cached_records: super::topics::record_cache(0),
             large_values: super::LargeValues::default(),
             read_ahead: BTreeMap::new(),
-            recent: RecentPositions::new(position.revision),
-            checkpointed: position.applied,
-            freezing: position.applied,
-            position,
+            topic_count: position.topic_count,
+            tombstone_count: position.tombstone_count,
+            fence: position.fence,
+            stored: StoredMessages::of(&position),
             origins: Arc::new(origins),
             receipts: super::receipt::read_totals(&*snapshot)?,
             stored_histories: definitions.histories.clone(),
@@ -172,23 +172,23 @@ impl State {
     /// If another checkpoint is in progress.
     pub fn freeze(&mut self) -> FrozenState {
         self.write_appended();
-        self.layer.put(&POSITION_KEY, self.position.encode());
+        self.rows.put_undigested(&POSITION_KEY, self.position().encode());
         for node_id in std::mem::take(&mut self.changed.origins) {
             match self.origins.get(&node_id) {
-                Some(row) => self.layer.put(&origin_key(node_id), row.encode()),
-                None => self.layer.delete(&origin_key(node_id)),
+                Some(row) => self.rows.put_undigested(&origin_key(node_id), row.encode()),
+                None => self.rows.delete_undigested(&origin_key(node_id)),
             }
         }
         if std::mem::take(&mut self.changed.membership)
             && let Some(membership) = &self.membership
         {
-            self.layer.put(&MEMBERSHIP_KEY, membership.clone());
+            self.rows.put_undigested(&MEMBERSHIP_KEY, membership.clone());
         }
-        self.freezing = self.position.applied;
+        let (layer, stale) = self.rows.freeze();
         FrozenState {
-            applied: self.position.applied,
-            layer: self.layer.freeze(),
-            stale: self.recent.freeze(self.position.revision),
+            applied: self.rows.applied(),
+            layer,
+            stale,
             partitions: self.definitions.histories.stored_partitions(),
         }
     }
@@ -196,24 +196,24 @@ impl State {
     /// The underlying store.
     #[must_use]
     pub fn base(&self) -> &Arc<dyn Store> {
-        self.layer.base()
+        self.rows.layer().base()
     }
 
     /// Reads the store through a new snapshot, after [`Store::refresh`]. No checkpoint may be in progress.
     pub fn renew_base_snapshot(&mut self) {
-        self.layer.renew_base_snapshot();
+        self.rows.renew_base_snapshot();
     }
 
     /// The last log entry in the store.
     #[must_use]
     pub const fn checkpointed(&self) -> Option<AppliedId> {
-        self.checkpointed
+        self.rows.checkpointed()
     }
 
     /// Whether a checkpoint is in progress.
     #[must_use]
     pub fn is_frozen(&self) -> bool {
-        self.layer.is_frozen()
+        self.rows.layer().is_frozen()
     }
 
     /// Ends a checkpoint after the store has persisted its batch.
@@ -221,8 +221,6 @@ impl State {
     /// # Panics
     /// If no checkpoint is in progress.
     pub fn thaw(&mut self) {
-        self.layer.thaw();
-        self.recent.thaw();
-        self.checkpointed = self.freezing;
+        self.rows.thaw();
     }
 }

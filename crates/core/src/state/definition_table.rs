@@ -5,11 +5,10 @@ use std::ops::Deref;
 
 use imbl::OrdMap;
 
-use super::rows::RowSum;
-use super::topics::StoredRecord;
+use super::rows::Rows;
 use super::{ApplyError, OpenError, Outcome};
 use crate::keyspace::DefinitionRow;
-use crate::store::{Direction, Layered, StoreSnapshot};
+use crate::store::{Direction, StoreSnapshot};
 
 /// The definitions of one kind, by name. Cheap to clone.
 ///
@@ -73,22 +72,9 @@ impl<T: DefinitionRow> DefinitionTable<T> {
     }
 
     /// Writes the rows of the definitions that have changed, each once.
-    pub(super) fn write_rows(
-        &mut self,
-        layer: &mut Layered<StoredRecord>,
-        digest: &mut u128,
-    ) -> Result<(), ApplyError> {
+    pub(super) fn write_rows(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         while let Some(name) = self.unwritten.pop_first() {
-            let key = T::key(&name);
-            let (old, new) = (layer.get(&key)?, self.get(&name).map(T::encode));
-            if old != new {
-                digest.replace_row(&key, old.as_deref(), new.as_deref());
-                match (old, new) {
-                    (None, Some(new)) => layer.put_new(&key, new),
-                    (Some(_), Some(new)) => layer.put_cold(&key, &new),
-                    (_, None) => layer.delete(&key),
-                }
-            }
+            rows.set_row(&T::key(&name), self.get(&name).map(T::encode))?;
         }
         Ok(())
     }

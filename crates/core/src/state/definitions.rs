@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use super::consumers::read_presence;
-use super::topics::StoredRecord;
+use super::rows::Rows;
 use super::{
     ApplyError, Databases, DefinitionTable, Histories, Jobs, Keeps, Members, OpenError, Sinks, Sources, State,
     StateSnapshot, access, jobs, views,
@@ -18,7 +18,7 @@ use crate::keyspace::presence::PresenceRow;
 use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::sync::Table;
 use crate::security::Directory;
-use crate::store::{Layered, StoreSnapshot};
+use crate::store::StoreSnapshot;
 
 /// All definitions of a state. A clone allocates nothing, and later entries do not change it.
 ///
@@ -71,14 +71,10 @@ impl Definitions {
     }
 
     /// Writes the rows of the tables that the current entry has changed.
-    pub(super) fn write_rows(
-        &mut self,
-        layer: &mut Layered<StoredRecord>,
-        digest: &mut u128,
-    ) -> Result<(), ApplyError> {
-        self.defaults.write_rows(layer, digest)?;
-        self.quotas.write_rows(layer, digest)?;
-        self.keeps.table.write_rows(layer, digest)
+    pub(super) fn write_rows(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+        self.defaults.write_rows(rows)?;
+        self.quotas.write_rows(rows)?;
+        self.keeps.table.write_rows(rows)
     }
 }
 

@@ -43,17 +43,16 @@ impl State {
     /// Moves the revision past all revisions of the former cluster, if this is the first entry of a cluster that
     /// started with the former one's state.
     pub(super) fn restart_revisions(&mut self) {
-        if !self.position.is_founding() {
+        if self.rows.compacted_revision() != StatePosition::FOUNDING {
             return;
         }
-        let former = self.position.revision;
-        let revision = match self.position.log_time_us {
+        let former = self.rows.revision();
+        let revision = match self.rows.log_time_us() {
             // The former cluster was restored too, and its time was set back since.
-            time_us if time_us <= former && self.position.feature_level >= RESETS_TIME => former + 1 + time_us / 1_000,
+            time_us if time_us <= former && self.rows.level() >= RESETS_TIME => former + 1 + time_us / 1_000,
             time_us => time_us.max(former + 1),
         };
-        self.position.revision = revision;
-        self.position.compacted_revision = revision;
+        self.rows.restart_at(revision);
         self.restart_databases();
         self.pause_restored_jobs();
         let gap = RevisionGap {

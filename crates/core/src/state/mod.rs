@@ -174,24 +174,28 @@ use crate::keyspace::meta::StatePosition;
 use crate::keyspace::receipt::ReceiptTotals;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 use crate::keyspace::{OriginRow, TopicRecord};
-use crate::store::{Layered, Notes};
+use crate::store::Notes;
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
 ///
 /// One thread applies entries; any number of threads read [snapshots](State::snapshot).
 pub struct State {
-    /// The rows: the changes since the last checkpoint, above the store.
-    layer: Layered<topics::StoredRecord>,
+    /// The rows, with the position of the log that they reflect.
+    rows: rows::Rows,
+    /// The number of topics that hold a value.
+    topic_count: u64,
+    /// The number of tombstones.
+    tombstone_count: u64,
+    /// The fence of the latest connection.
+    fence: u64,
+    /// The counts and bounds of the stored messages.
+    stored: consumers::StoredMessages,
     /// The records of topics that have a history, as far as they fit.
     cached_records: Notes<TopicRecord>,
     /// A hint for the order of commands, and no part of the state.
     large_values: LargeValues,
     /// The topics that were read for the next entry, by their stored form.
     read_ahead: BTreeMap<Bytes, topics::Current>,
-    /// The rows of the indexes by position that are not in the store yet.
-    recent: rows::RecentPositions,
-    /// The last applied entry, with the counts and digests after it. Only [`State::freeze`] writes its row.
-    position: StatePosition,
     /// The incarnation and sequence of each origin, by node id. Only [`State::freeze`] writes their rows.
     origins: Arc<BTreeMap<u64, OriginRow>>,
     /// Raft's membership, in the encoding of its adapter. Only [`State::freeze`] writes its row.
@@ -222,56 +226,67 @@ pub struct State {
     trim_was_full: bool,
     /// The counts and unwritten rows of the current entry.
     scratch: scratch::EntryScratch,
-    /// The last log entry that the store holds.
-    checkpointed: Option<AppliedId>,
-    /// The last log entry of the most recently started checkpoint.
-    freezing: Option<AppliedId>,
     /// The retention of tombstones. It must be the same on every node.
     tombstone_bounds: TombstoneBounds,
 }
 
 impl State {
+    /// The last applied entry, with the counts and digests after it. Only [`State::freeze`] writes its row.
+    fn position(&self) -> StatePosition {
+        StatePosition {
+            topic_count: self.topic_count,
+            tombstone_count: self.tombstone_count,
+            fence: self.fence,
+            message_count: self.stored.message_count,
+            message_bytes: self.stored.message_bytes,
+            held_bytes: self.stored.held_bytes,
+            trimmed_through: self.stored.trimmed_through,
+            dropped_through: self.stored.dropped_through,
+            ..self.rows.position()
+        }
+    }
+
     /// The last log entry that was applied.
     #[must_use]
     pub const fn applied(&self) -> Option<AppliedId> {
-        self.position.applied
+        self.rows.applied()
     }
 
     /// Revision of the last change or event; 0 before the first.
     #[must_use]
     pub const fn revision(&self) -> u64 {
-        self.position.revision
+        self.rows.revision()
     }
 
     /// Log time, microseconds since the Unix epoch: the greatest time of the entries since the last
     /// [`ResetTime`](crate::command::Item::ResetTime). Only that item lowers it.
     #[must_use]
     pub const fn log_time_us(&self) -> u64 {
-        self.position.log_time_us
+        self.rows.log_time_us()
     }
 
     /// The feature level of the cluster, which all members support and which limits the commands in the log.
     #[must_use]
     pub const fn feature_level(&self) -> FeatureLevel {
-        self.position.feature_level
+        self.rows.level()
     }
 
     /// Digest of all rows except indexes. Nodes with the same [`applied`](State::applied) have the same digest.
     #[must_use]
-    pub const fn digest(&self) -> Digest {
-        self.position.digest()
+    pub fn digest(&self) -> Digest {
+        self.rows.position().digest()
     }
 
     /// Digest of topics, tombstones and origins, without sessions.
     #[must_use]
-    pub const fn topics_digest(&self) -> Digest {
-        Digest::new(self.position.topics_digest)
+    pub fn topics_digest(&self) -> Digest {
+        Digest::new(self.rows.position().topics_digest)
     }
 
     /// Topics that hold a value.
     #[must_use]
     pub const fn topic_count(&self) -> u64 {
-        self.position.topic_count
+        self.topic_count
     }
 
     /// The session of the client.
@@ -283,13 +298,13 @@ impl State {
     /// Number of messages stored in rows of their own.
     #[must_use]
     pub const fn message_count(&self) -> u64 {
-        self.position.message_count
+        self.stored.message_count
     }
 
     /// Size of those rows, bytes.
     #[must_use]
     pub const fn message_bytes(&self) -> u64 {
-        self.position.message_bytes
+        self.stored.message_bytes
     }
 
     /// The membership that was set last, unchanged.
@@ -301,20 +316,20 @@ impl State {
     /// Approximate memory used by changes since the last freeze, bytes.
     #[must_use]
     pub fn active_bytes(&self) -> usize {
-        self.layer.active_bytes() + self.recent.bytes()
+        self.rows.layer().active_bytes() + self.rows.recent().bytes()
     }
 
     /// Whether the changes since the last freeze take `bytes` of memory, or are in so many layers that they slow down reads.
     #[must_use]
     pub fn is_checkpoint_due(&self, bytes: usize) -> bool {
-        self.active_bytes() >= bytes || self.layer.has_many_layers()
+        self.active_bytes() >= bytes || self.rows.layer().has_many_layers()
     }
 }
 
 impl std::fmt::Debug for State {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("State")
-            .field("position", &self.position)
+            .field("position", &self.position())
             .field("origins", &self.origins)
             .finish_non_exhaustive()
     }

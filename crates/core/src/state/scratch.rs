@@ -8,17 +8,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::Fates;
-use super::rows::Work;
 use super::write::Author;
 use crate::keyspace::history::JournalChange;
 
 /// The counts and unwritten rows of the current entry. Each entry begins with the default.
 #[derive(Default)]
 pub(super) struct EntryScratch {
-    /// The work that the entry has done.
-    pub(super) work: Work,
-    /// Bytes of stored values that its transactions, receipts and documents have read.
-    pub(super) read_bytes: usize,
     /// Waiting messages that it has read for groups, counted against
     /// [`ENTRY_SERVE_ROWS_MAX`](crate::limits::ENTRY_SERVE_ROWS_MAX).
     pub(super) served_rows: usize,

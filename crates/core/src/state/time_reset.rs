@@ -18,16 +18,16 @@ const PLAUSIBLE_LEAD_MAX_US: u64 = 2 * TIMESTAMP_AHEAD_MAX_US;
 
 impl State {
     pub(super) fn reset_time(&mut self, time_us: u64) {
-        self.position.log_time_us = time_us;
-        self.definitions.histories.reset_time(self.position.revision, time_us);
+        self.rows.set_log_time_us(time_us);
+        self.definitions.histories.reset_time(self.rows.revision(), time_us);
         self.reset_time_of_receipts();
     }
 
     /// The timestamp of `current`, unless it is so far ahead that it must be from before a reset.
     pub(super) fn plausible_timestamp_us(&self, current: &Current) -> Option<u64> {
-        let latest_us = self.position.log_time_us.saturating_add(PLAUSIBLE_LEAD_MAX_US);
+        let latest_us = self.rows.log_time_us().saturating_add(PLAUSIBLE_LEAD_MAX_US);
         current
             .timestamp_us()
-            .filter(|time_us| *time_us <= latest_us || self.position.feature_level < RESETS_TIME)
+            .filter(|time_us| *time_us <= latest_us || self.rows.level() < RESETS_TIME)
     }
 }

@@ -39,7 +39,7 @@ impl State {
                 current: current.unwrap_or(0),
             };
         }
-        let revision = self.revision() + 1;
+        let revision = self.rows.revision() + 1;
         let new = changed(old.clone(), change, revision);
         if new == old {
             return current.map_or(Outcome::NotFound, |revision| Outcome::Unchanged { revision });
@@ -51,12 +51,12 @@ impl State {
             return Outcome::TooMany(DefinitionKind::View);
         }
         self.definitions.catalog = Arc::new(catalog);
-        self.replace_row(
+        self.rows.replace_row(
             key,
             old.as_ref().map(DefinedView::encode),
             new.as_ref().map(DefinedView::encode),
         );
-        self.next_revision();
+        self.rows.next_revision();
         new.map_or(Outcome::Deleted { revision }, |view| Outcome::Applied {
             revision: view.latest().revision,
             created: old.is_none(),

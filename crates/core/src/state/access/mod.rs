@@ -72,7 +72,7 @@ impl State {
         if let Some(rows) = self
             .definitions
             .directory
-            .upkeep(&request.change, self.position.log_time_us)
+            .upkeep(&request.change, self.rows.log_time_us())
         {
             return self.keep_up(&rows);
         }
@@ -81,11 +81,11 @@ impl State {
             let current = current.unwrap_or(0);
             return Outcome::ConditionFailed { current };
         }
-        let (revision, now_us) = (self.position.revision + 1, self.position.log_time_us);
+        let (revision, now_us) = (self.rows.revision() + 1, self.rows.log_time_us());
         let planned = match self
             .definitions
             .directory
-            .plan(&request.change, revision, now_us, self.feature_level())
+            .plan(&request.change, revision, now_us, self.rows.level())
         {
             Ok(Some(planned)) => planned,
             Ok(None) => return Outcome::NotFound,
@@ -117,15 +117,15 @@ impl State {
             .filter(|row| !matches!(row, SecurityRow::Settings(_)))
         {
             let key = row.key();
-            self.scratch.work.add(ROW_WORK);
+            self.rows.add_work(ROW_WORK);
             let old = former.row(row);
-            self.replace_row(key, old, row.value());
+            self.rows.replace_row(key, old, row.value());
         }
         let settings = SecurityRow::Settings(next.settings());
         let old = (former.revision() > 0).then(|| SecurityRow::Settings(former.settings()).value());
-        self.replace_row(settings.key(), old.flatten(), settings.value());
+        self.rows.replace_row(settings.key(), old.flatten(), settings.value());
         self.store_login_secret(&request.change, &former, &next);
-        self.position.revision = revision;
+        self.rows.take_revision(revision);
         self.definitions.directory = Arc::new(next);
         Outcome::SecurityChanged { revision, revokes }
     }
@@ -139,8 +139,8 @@ impl State {
         };
         let has_service = |directory: &Directory| directory.issuer(name).is_some_and(|issuer| issuer.login.is_some());
         match (has_service(former), has_service(next)) {
-            (_, true) if !secret.is_empty() => self.store_secret(&login_secret_key(name), secret.as_bytes()),
-            (true, false) => self.store_secret(&login_secret_key(name), &[]),
+            (_, true) if !secret.is_empty() => self.rows.store_secret(&login_secret_key(name), secret.as_bytes()),
+            (true, false) => self.rows.store_secret(&login_secret_key(name), &[]),
             _ => {}
         }
     }

@@ -11,7 +11,7 @@ impl State {
     pub(super) fn keep_up(&mut self, rows: &[SecurityRow]) -> Outcome {
         let mut next = Directory::clone(&self.definitions.directory);
         for row in rows {
-            self.replace_row(row.key(), next.row(row), row.value());
+            self.rows.replace_row(row.key(), next.row(row), row.value());
             next.set_row(row);
         }
         self.definitions.directory = Arc::new(next);

@@ -10,7 +10,6 @@ use crate::keyspace::KeyKind;
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_key, member_of_key, token_key};
 use crate::keyspace::origin::origin_key;
 use crate::limits::{JOIN_TOKENS_MAX, SESSION_CHUNK_MAX};
-use crate::state::rows::RowSum;
 use crate::state::{Applied, ApplyError, OpenError, State};
 use crate::store::{Direction, StoreSnapshot};
 
@@ -142,7 +141,7 @@ impl State {
         change: &MemberChange,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        let now_us = self.position.log_time_us;
+        let now_us = self.rows.log_time_us();
         let expired: Vec<TokenHash> = self
             .definitions
             .members
@@ -217,7 +216,7 @@ impl State {
             } else {
                 MemberGoal::Learner
             },
-            since_us: self.position.log_time_us,
+            since_us: self.rows.log_time_us(),
             nonce,
             replaces,
             // A copy, which does not keep the log entry in memory.
@@ -233,7 +232,7 @@ impl State {
         if goal >= MemberGoal::Leaves {
             self.clear_replaces(node_id);
         }
-        let now_us = self.position.log_time_us;
+        let now_us = self.rows.log_time_us();
         self.change_member(node_id, |row| {
             row.goal = goal;
             row.since_us = now_us;
@@ -263,12 +262,12 @@ impl State {
         if self.definitions.members.goal(node_id) != Some(MemberGoal::Leaves) {
             return Ok(());
         }
-        self.lose_node(node_id, self.position.fence, SESSION_CHUNK_MAX, applied)?;
+        self.lose_node(node_id, self.fence, SESSION_CHUNK_MAX, applied)?;
         if self.sessions.fences_of(node_id).next().is_some() {
             return Ok(());
         }
         self.remove_origin(node_id);
-        let now_us = self.position.log_time_us;
+        let now_us = self.rows.log_time_us();
         self.change_member(node_id, |row| {
             row.goal = MemberGoal::Gone;
             row.since_us = now_us;
@@ -290,10 +289,14 @@ impl State {
     }
 
     fn set_member(&mut self, node_id: u64, row: MemberRow) {
-        let encoded = row.encode();
-        let old = Arc::make_mut(&mut self.definitions.members).rows.insert(node_id, row);
-        let old = old.map(|row| row.encode());
-        self.replace_member_row(&member_key(node_id), old.as_ref(), Some(encoded));
+        let new = Some(row.encode());
+        let old = Arc::make_mut(&mut self.definitions.members)
+            .rows
+            .insert(node_id, row)
+            .map(|row| row.encode());
+        if old != new {
+            self.rows.replace_row(member_key(node_id), old, new);
+        }
     }
 
     fn set_token(&mut self, hash: TokenHash, row: Option<TokenRow>) {
@@ -302,23 +305,12 @@ impl State {
             Some(row) => tokens.insert(hash, row),
             None => tokens.remove(&hash),
         };
-        self.replace_member_row(
-            &token_key(&hash),
-            old.map(|row| row.encode()).as_ref(),
-            row.map(|row| row.encode()),
-        );
-    }
-
-    fn replace_member_row(&mut self, key: &[u8], old: Option<&Bytes>, new: Option<Bytes>) {
-        if old == new.as_ref() {
-            return;
-        }
-        self.position
-            .session_digest
-            .replace_row(key, old.map(|row| &row[..]), new.as_deref());
-        match new {
-            Some(new) => self.layer.put(key, new),
-            None => self.layer.delete(key),
+        if old != row {
+            self.rows.replace_row(
+                token_key(&hash),
+                old.map(|row| row.encode()),
+                row.map(|row| row.encode()),
+            );
         }
     }
 
@@ -328,7 +320,7 @@ impl State {
             return;
         };
         let key = origin_key(node_id);
-        self.position.topics_digest.replace_row(&key, Some(&row.encode()), None);
+        self.rows.replace_origin_hash(&key, Some(&row.encode()), None);
         self.changed.origins.insert(node_id);
     }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use crate::command::BatchId;
 use crate::keyspace::OriginRow;
 use crate::keyspace::origin::origin_key_bytes;
-use crate::state::rows::RowSum;
 use crate::state::{Disposition, OriginOpened, State};
 use crate::store::StoreError;
 
@@ -94,9 +93,7 @@ impl State {
         let origins: &mut BTreeMap<_, _> = Arc::make_mut(&mut self.origins);
         let old = origins.insert(node_id, row).map(|old| old.encode());
         let key = origin_key_bytes(node_id);
-        self.position
-            .topics_digest
-            .replace_row(&key, old.as_deref(), Some(&row.encode()));
+        self.rows.replace_origin_hash(&key, old.as_deref(), Some(&row.encode()));
         self.changed.origins.insert(node_id);
     }
 }

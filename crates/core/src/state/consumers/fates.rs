@@ -73,7 +73,7 @@ impl Dropped {
 impl State {
     /// Whether fates are counted at this feature level.
     pub(in crate::state) fn counts(&self) -> bool {
-        self.position.feature_level >= COUNTS_MESSAGES
+        self.rows.level() >= COUNTS_MESSAGES
     }
 
     /// Adds messages to the results of the entry. The caller adds them to the row of their consumer.

@@ -11,7 +11,7 @@ mod sinks;
 pub use self::fates::{Displaced, Dropped, Fates};
 pub use self::groups::{Group, Receiver, Unacknowledged};
 pub(super) use self::groups::{GroupMarks, Groups};
-pub(super) use self::retention::{Appended, BacklogIndex, Interest, Wants, entries_of};
+pub(super) use self::retention::{Appended, BacklogIndex, Interest, StoredMessages, Wants, entries_of};
 pub use self::retention::{BacklogSize, Retention};
 pub(super) use self::sessions::{Kept, Sessions, read_presence};
 pub use self::shedding::Holding;

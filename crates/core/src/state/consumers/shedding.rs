@@ -75,7 +75,7 @@ impl State {
         let mut own = Tally::default();
         let mut of_groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (position, text) in session.holdings() {
-            self.scratch.work.add(ROW_WORK);
+            self.rows.add_work(ROW_WORK);
             match text {
                 Some(text) => of_groups.entry(text).or_default().push(position),
                 None => own.add(LOST, 1),
@@ -95,7 +95,7 @@ impl State {
 
     fn shed_group(&mut self, text: &Bytes) -> Result<(), ApplyError> {
         let positions = Vec::from_iter(self.groups.get(text).into_iter().flat_map(Group::holdings));
-        self.scratch.work.add(positions.len() * ROW_WORK);
+        self.rows.add_work(positions.len() * ROW_WORK);
         positions
             .iter()
             .try_for_each(|position| self.drop_held(text, *position))?;

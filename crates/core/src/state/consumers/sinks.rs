@@ -25,7 +25,7 @@ impl State {
         change: ChangeSink,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let (name, end) = (change.job.name.clone(), MessagePosition::end_of(self.position.revision));
+        let (name, end) = (change.job.name.clone(), MessagePosition::end_of(self.rows.revision()));
         let old = self.definitions.sinks.get(&name).cloned();
         let former_cursor = old.as_ref().map(|old| old.input.cursor);
         let mut queue = old.as_ref().map_or_else(
@@ -39,7 +39,7 @@ impl State {
             JobChange::Put { .. } => {
                 let filters = Vec::from_iter(change.hold.filters.iter().map(TopicFilter::detach));
                 let former = std::mem::replace(&mut queue.filters, filters);
-                if former != queue.filters && queue.cursor < end && self.position.feature_level >= ADDRESSES_SINKS {
+                if former != queue.filters && queue.cursor < end && self.rows.level() >= ADDRESSES_SINKS {
                     queue.former.push(SinkHold {
                         filters: former,
                         cursor: end,
@@ -76,7 +76,7 @@ impl State {
     /// Lets a sink of the latest values begin a new pass.
     pub(in crate::state) fn start_sink_over(&mut self, name: &str) {
         if let Some(sink) = self.definitions.sinks.get(name).cloned() {
-            let revision = self.next_revision();
+            let revision = self.rows.next_revision();
             self.store_sink(
                 name.to_owned(),
                 Some(Sink {
@@ -110,18 +110,15 @@ impl State {
         let old = sink.to_row();
         change(&mut sink.input);
         let new = sink.to_row();
-        self.scratch.work.add(ROW_WORK + new.len());
-        self.replace_row(Table::Sink.key(&[name.as_bytes()]), Some(old), Some(new));
+        self.rows.add_work(ROW_WORK + new.len());
+        self.rows
+            .replace_row(Table::Sink.key(&[name.as_bytes()]), Some(old), Some(new));
     }
 
     /// Gives each sink the gap that the marks of its filters stand for. From now on, those marks are not set for sinks.
     pub(in crate::state) fn begin_counting(&mut self) {
         for (name, sink) in self.definitions.sinks.clone() {
-            if let Some(mark) = self
-                .interest
-                .index
-                .mark_after(&sink.input, self.position.dropped_through)
-            {
+            if let Some(mark) = self.interest.index.mark_after(&sink.input, self.stored.dropped_through) {
                 self.annotate_sink(&name, |queue| queue.lost_through = mark);
             }
         }
@@ -129,7 +126,8 @@ impl State {
 
     pub(in crate::state) fn store_sink(&mut self, name: String, new: Option<Sink>) {
         let old = self.definitions.sinks.remove(&name);
-        self.replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
+        self.rows
+            .replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
         self.interest.replace_sink(&name, old.as_ref(), new.as_ref());
         self.definitions.sinks.extend(new.map(|sink| (name, sink)));
     }

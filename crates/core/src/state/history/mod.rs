@@ -181,8 +181,8 @@ impl State {
         {
             return Outcome::HistoryRefused(refusal);
         }
-        let (id, now_us) = (former.map(|former| former.id), self.position.log_time_us);
-        let revision = self.next_revision();
+        let (id, now_us) = (former.map(|former| former.id), self.rows.log_time_us());
+        let revision = self.rows.next_revision();
         let histories = self.definitions.histories.change();
         match (histories.iter_mut().find(|history| Some(history.id) == id), definition) {
             (None, definition) => histories.extend(definition.map(|new| new_history(&name, *new, revision, now_us))),
@@ -222,7 +222,8 @@ impl State {
         for (at, new) in after.0.iter().enumerate() {
             let (old, key, new) = (before.0.get(at), new.key(), is_needed(new).then_some(new));
             if old != new {
-                self.replace_row(key, old.map(History::encode), new.map(History::encode));
+                self.rows
+                    .replace_row(key, old.map(History::encode), new.map(History::encode));
             }
         }
         drop(after);

@@ -79,10 +79,10 @@ impl State {
     pub(super) fn open_partition(&mut self, at: usize) -> Option<PartitionId> {
         let is_large =
             self.definitions.histories.0[at].bytes >= HISTORY_BYTES_MIN || cfg!(debug_assertions) && IS_FORCED.get();
-        if !is_large || self.position.feature_level < PARTITIONS_HISTORIES {
+        if !is_large || self.rows.level() < PARTITIONS_HISTORIES {
             return None;
         }
-        let (history, since_us) = (&mut self.definitions.histories.change()[at], self.position.log_time_us);
+        let (history, since_us) = (&mut self.definitions.histories.change()[at], self.rows.log_time_us());
         let number = match history.partitions.list.last() {
             Some(last) if !history.has_filled(last, since_us) => last.number,
             _ => {
@@ -102,7 +102,7 @@ impl State {
     pub(super) fn put_in_partition(&mut self, partition: PartitionId, past: &[u8], value: &[u8]) -> u128 {
         let key = partition_key(partition, past);
         // It is not certain to be new: the store may have kept it from before a crash.
-        self.layer.append(&key, RowState::Value, value);
+        self.rows.append(&key, RowState::Value, value);
         row_hash(&key, value)
     }
 
@@ -144,11 +144,10 @@ impl State {
         let [source, target] =
             [history.partitions.list[index].number, copy.number].map(|number| PartitionId::new(history.id, number));
         let definition = history.definition.clone();
-        self.layer.close_run();
-        let (store, after) = (self.layer.settled_snapshot(), [&copy.last[..], &[0]].concat());
-        let (store, revision) = (&store, self.position.revision);
+        let (store, after) = (self.rows.appended_snapshot(), [&copy.last[..], &[0]].concat());
+        let (store, revision) = (&store, self.rows.revision());
         for row in (Versions { store, revision }).of_partition(source, (&after, &[u8::MAX]), Direction::Ascending) {
-            if *left == 0 || self.is_item_full() {
+            if *left == 0 || self.rows.is_item_full() {
                 self.definitions.histories.change()[at].partitions.copy = Some(copy);
                 return Ok(());
             }
@@ -157,7 +156,7 @@ impl State {
                 let digest = self.put_in_partition(target, &past, &value);
                 copy.digest.replace_hash(None, Some(digest));
             }
-            self.scratch.work.add(past.len() + value.len());
+            self.rows.add_work(past.len() + value.len());
             (*left, copy.last) = (*left - 1, past);
         }
         let partition = &mut self.definitions.histories.change()[at].partitions.list[index];

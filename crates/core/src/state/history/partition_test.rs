@@ -160,7 +160,7 @@ fn rows_of_a_lost_checkpoint_are_unseen_until_their_entries_are_applied_again() 
         let (outcomes, _) = node.batch(&[late(5).into(), late(5).into(), put("a", "9").into(), delete("a").into()]);
         node.batch(&[roomy(&["b"], 999)]);
         trim(node);
-        (outcomes, versions(node, "a"), node.state.position)
+        (outcomes, versions(node, "a"), node.state.position())
     };
     let [mut lost, mut crashed] = [(); 2].map(|()| {
         let mut node = partitioned(999);

@@ -3,8 +3,8 @@
 use super::versions::Versions;
 use crate::keyspace::history::{JournalChange, Stamp, Version, VersionContent, encode_page, past_key};
 use crate::position::MessagePosition;
-use crate::state::rows::{RowSum, row_hash};
-use crate::state::topics::{Current, TopicKey};
+use crate::state::rows::{RowSum, TopicKey, row_hash};
+use crate::state::topics::Current;
 use crate::state::{ApplyError, Outcome, State};
 use crate::store::{Direction, RowState};
 use crate::topic::TopicName;
@@ -54,7 +54,7 @@ impl State {
                 ..version(MessagePosition::first_of(revision))
             };
             if !self.has_twin(at, topic, &version)? {
-                self.position.revision = revision;
+                self.rows.take_revision(revision);
                 self.append_change(at, topic, &version, None);
             }
         }
@@ -63,14 +63,13 @@ impl State {
 
     /// Whether the history has the same write or delete already.
     fn has_twin(&mut self, at: usize, topic: &TopicName, version: &Version) -> Result<bool, ApplyError> {
-        self.layer.close_run();
-        let (store, time_us) = (self.layer.settled_snapshot(), version.stamp.timestamp_us);
+        let (store, time_us) = (self.rows.appended_snapshot(), version.stamp.timestamp_us);
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
-        let (store, revision, history) = (&store, self.position.revision, &self.definitions.histories.0[at]);
+        let (store, revision, history) = (&store, self.rows.revision(), &self.definitions.histories.0[at]);
         let others = Versions { store, revision }.of_topic(history, topic, stamps, Direction::Descending);
         for other in others.take(TWINS_MAX) {
             let other = other?;
-            self.scratch.work.add(other.bytes());
+            self.rows.add_work(other.bytes());
             let is_same = match (&other.content, &version.content) {
                 (VersionContent::Value(one), VersionContent::Value(other)) => {
                     (one.payload_bytes(), one.metadata_bytes()) == (other.payload_bytes(), other.metadata_bytes())
@@ -88,7 +87,7 @@ impl State {
         let mut change = JournalChange {
             topic: topic.clone(),
             stamp: version.stamp,
-            committed_at_us: self.position.log_time_us,
+            committed_at_us: self.rows.log_time_us(),
             is_stored: version.is_late || version.record().is_none(),
             replaced: replaced.map(|replaced| replaced.stamp),
             version_bytes: 0,
@@ -102,7 +101,7 @@ impl State {
             let hash = match partition {
                 Some(partition) => self.put_in_partition(partition, &key, &value),
                 None => {
-                    self.layer.append(&key, RowState::New, &value);
+                    self.rows.append(&key, RowState::New, &value);
                     row_hash(&key, &value)
                 }
             };
@@ -121,7 +120,7 @@ impl State {
             debug_assert!(changes.is_sorted_by_key(|change| change.stamp.position));
             let history = &mut self.definitions.histories.change()[at];
             if history.changes == 0 {
-                history.oldest_us = self.position.log_time_us;
+                history.oldest_us = self.rows.log_time_us();
             }
             history.changes += changes.len() as u64;
             history.bytes += changes.iter().map(JournalChange::bytes).sum::<u64>();
@@ -135,13 +134,13 @@ impl State {
     pub(super) fn put_page(&mut self, at: usize, changes: &[JournalChange]) {
         if let Some((key, value)) = encode_page(self.definitions.histories.0[at].id, changes) {
             self.replace_history_hash(at, None, Some(page_hash(&key, &value, changes)));
-            self.layer.put_new(&key, value);
+            self.rows.put_new_undigested(&key, value);
         }
     }
 
     pub(super) fn replace_history_hash(&mut self, at: usize, old: Option<u128>, new: Option<u128>) {
         self.definitions.histories.change()[at].digest.replace_hash(old, new);
-        self.position.session_digest.replace_hash(old, new);
+        self.rows.replace_hash(old, new);
     }
 }
 

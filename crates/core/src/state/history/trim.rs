@@ -90,7 +90,7 @@ impl Histories {
 impl State {
     pub(in crate::state) fn trim_histories(&mut self) -> Result<(), ApplyError> {
         self.write_journals();
-        let now_us = self.position.log_time_us;
+        let now_us = self.rows.log_time_us();
         let has_work = |history: &&History| history.is_unswept() || history.exceeded(now_us).is_some();
         // Equal shares, so that a busy history does not delay the others.
         let share =
@@ -118,7 +118,7 @@ impl State {
     }
 
     fn trim_history(&mut self, at: usize, left: &mut usize) -> Result<(), ApplyError> {
-        let now_us = self.position.log_time_us;
+        let now_us = self.rows.log_time_us();
         while *left > 0 && self.definitions.histories.0[at].exceeded(now_us).is_some() {
             for page in self.pages_after(at, self.definitions.histories.0[at].trimmed_through, left)? {
                 if self.drop_changes(at, page, |history, change| history.move_horizon(change, now_us)) > 0 {
@@ -149,7 +149,7 @@ impl State {
     /// The next pages, whose changes are taken from `left`. The snapshot ends before they are deleted, so that the layer is not copied.
     fn pages_after(&self, at: usize, after: MessagePosition, left: &mut usize) -> Result<Vec<Page>, ApplyError> {
         let (lower, upper) = journal_range(self.definitions.histories.0[at].id, after);
-        let store = self.layer.settled_snapshot();
+        let store = self.rows.layer().settled_snapshot();
         let mut rows = store.range(&lower, Some(&upper), Direction::Ascending);
         let (mut pages, mut count) = (Vec::new(), 0);
         while count < READ_CHANGES.min(*left)
@@ -179,13 +179,13 @@ impl State {
             history.changes -= 1;
             history.bytes -= change.bytes();
             for stamp in change.own_rows() {
-                self.layer
+                self.rows
                     .append(&past_key(&change.topic, stamp), RowState::Removed, &[]);
             }
             false
         });
         if page.changes.len() < count {
-            self.layer.delete_old(&page.key);
+            self.rows.delete_old_undigested(&page.key);
             self.replace_history_hash(at, Some(page.hash), None);
             self.put_page(at, &page.changes);
         }

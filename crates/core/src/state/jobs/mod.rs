@@ -72,9 +72,9 @@ impl State {
                 old,
             ) => {
                 if let Some(secret) = secret {
-                    self.store_secret(secret_key, &secret);
+                    self.rows.store_secret(secret_key, &secret);
                 }
-                let (revision, continued) = (self.next_revision(), old.as_ref().filter(|_| !starts_over));
+                let (revision, continued) = (self.rows.next_revision(), old.as_ref().filter(|_| !starts_over));
                 Some(Job {
                     input,
                     revision,
@@ -86,7 +86,7 @@ impl State {
                 })
             }
             (JobChange::Delete, _) => {
-                self.store_secret(secret_key, &[]);
+                self.rows.store_secret(secret_key, &[]);
                 None
             }
             (JobChange::Assign(node_id), Some(old)) => Some(Job { node_id, ..old }),
@@ -116,8 +116,8 @@ impl State {
 
     fn restored<S>(&self, job: Job<S>) -> Job<S> {
         Job {
-            revision: self.revision(),
-            pass: self.revision(),
+            revision: self.rows.revision(),
+            pass: self.rows.revision(),
             node_id: 0,
             is_paused: true,
             report: Bytes::new(),
@@ -127,15 +127,9 @@ impl State {
 
     fn store_job(&mut self, name: String, new: Option<Job>) {
         let old = self.definitions.jobs.remove(&name);
-        self.replace(Table::Job.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
+        self.rows
+            .replace(Table::Job.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
         self.definitions.jobs.extend(new.map(|job| (name, job)));
-    }
-
-    pub(in crate::state) fn store_secret(&mut self, key: &[u8], secret: &[u8]) {
-        match secret {
-            [] => self.layer.delete(key),
-            _ => self.layer.put(key, Bytes::copy_from_slice(secret)),
-        }
     }
 }
 

@@ -7,7 +7,7 @@ use crate::command::{ChangeSource, Delete, Import, Operation, Put};
 use crate::keyspace::job::{SourceJob, SourceOffset, source_secret_key};
 use crate::keyspace::sync::Table;
 use crate::limits::SOURCES_MAX;
-use crate::state::topics::TopicKey;
+use crate::state::rows::TopicKey;
 use crate::state::write::Author;
 use crate::state::{Applied, ApplyError, Outcome, State, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
@@ -58,7 +58,7 @@ impl State {
             }
             *last = position.map_or(*last, |position| position.max(*last));
             count += 1;
-            if self.is_item_full() {
+            if self.rows.is_item_full() {
                 break;
             }
         }
@@ -83,7 +83,8 @@ impl State {
 
     pub(super) fn store_source(&mut self, name: String, new: Option<SourceJob>) {
         let old = self.definitions.sources.remove(&name);
-        self.replace(Table::Source.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
+        self.rows
+            .replace(Table::Source.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
         self.definitions.sources.extend(new.map(|source| (name, source)));
     }
 }

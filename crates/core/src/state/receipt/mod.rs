@@ -40,7 +40,7 @@ impl State {
         key: &RequestKey,
         apply: impl FnOnce(&mut Self) -> Result<Outcome, ApplyError>,
     ) -> Result<Outcome, ApplyError> {
-        let old = self.layer.get(&receipt_key(key.id))?;
+        let old = self.rows.get(&receipt_key(key.id))?;
         let known = match (&old, key.number) {
             (None, _) => (!self.has_room_for_receipt(key.party)?).then_some(Outcome::TooManyKeys),
             (Some(row), number) if number.is_some() != row.starts_with(&[OF_WRITER]) => Some(Outcome::KeyReused),
@@ -59,11 +59,11 @@ impl State {
         let mut reader = FieldReader::new(row, 0..row.len());
         match (reader.u8(), reader.u128()) {
             (Ok(VERSION), Ok(request)) if request != key.request => Ok(Outcome::KeyReused),
-            (Ok(VERSION), Ok(_)) if row.len() > LARGE_BYTES && self.scratch.read_bytes >= ENTRY_READ_BYTES_MAX => {
+            (Ok(VERSION), Ok(_)) if row.len() > LARGE_BYTES && self.rows.read_bytes() >= ENTRY_READ_BYTES_MAX => {
                 Ok(Outcome::Deferred)
             }
             (Ok(VERSION), Ok(_)) => {
-                self.scratch.read_bytes += row.len();
+                self.rows.add_read_bytes(row.len());
                 Ok(outcome::decode(&mut reader).map_err(|_| MALFORMED)?)
             }
             _ => Err(MALFORMED.into()),
@@ -72,7 +72,7 @@ impl State {
 
     /// Stores the receipt for `key`, unless `outcome` leaves the request undecided.
     fn store_receipt(&mut self, key: &RequestKey, old: Option<Bytes>, outcome: &Outcome) -> Result<(), ApplyError> {
-        let (now_us, totals) = (self.position.log_time_us, self.receipts);
+        let (now_us, totals) = (self.rows.log_time_us(), self.receipts);
         let row = if let Some(number) = key.number {
             writer::extended(old.as_ref(), now_us, number.get(), key.request, outcome)
         } else {
@@ -87,14 +87,15 @@ impl State {
         });
         if old.is_none() {
             let party = key.party.into_iter().flat_map(u64::to_be_bytes).collect();
-            self.replace_row(receipt_age_key(now_us, key.id), None, Some(party));
+            self.rows
+                .replace_row(receipt_age_key(now_us, key.id), None, Some(party));
             if let Some(party) = key.party {
                 self.change_share(party, |own| {
                     (own.count, own.bytes) = (own.count + 1, own.bytes + charged_bytes(&row));
                 })?;
             }
         }
-        self.replace_row(receipt_key(key.id), old, Some(row.into()));
+        self.rows.replace_row(receipt_key(key.id), old, Some(row.into()));
         Ok(())
     }
 
@@ -119,8 +120,8 @@ impl State {
     pub(super) fn drop_receipts(&mut self, limit: u32) -> Result<(), ApplyError> {
         let (old, mut left) = (self.receipts, self.receipts);
         let (lower, (_, upper)) = (receipt_age_key(old.oldest_us, 0), KeyKind::Receipt.range());
-        let snapshot = self.layer.settled_snapshot();
-        let now_us = self.position.log_time_us;
+        let snapshot = self.rows.layer().settled_snapshot();
+        let now_us = self.rows.log_time_us();
         let is_recent = |time_us: u64| time_us.abs_diff(now_us) < RECEIPT_AGE_US;
         let mut dropped: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
         left.oldest_us = now_us;
@@ -136,9 +137,10 @@ impl State {
             }
             let key = receipt_key(id);
             let receipt = snapshot.get(&key)?.ok_or(MALFORMED)?;
-            self.replace_row(age_key, Some(party.clone()), None);
+            self.rows.replace_row(age_key, Some(party.clone()), None);
             if writer::used_at_us(&receipt).is_some_and(is_recent) {
-                self.replace_row(receipt_age_key(now_us, id), None, Some(Bytes::copy_from_slice(&party)));
+                self.rows
+                    .replace_row(receipt_age_key(now_us, id), None, Some(Bytes::copy_from_slice(&party)));
                 continue;
             }
             if let Some(party) = party.first_chunk() {
@@ -147,7 +149,7 @@ impl State {
             }
             left.count -= 1;
             left.bytes -= receipt.len() as u64;
-            self.replace_row(key, Some(receipt), None);
+            self.rows.replace_row(key, Some(receipt), None);
         }
         for (party, (count, bytes)) in dropped {
             self.change_share(party, |own| {
@@ -160,7 +162,7 @@ impl State {
 
     /// Keeps `oldest_us` a lower bound, also for the receipts to come.
     pub(super) fn reset_time_of_receipts(&mut self) {
-        let oldest_us = self.receipts.oldest_us.min(self.position.log_time_us);
+        let oldest_us = self.receipts.oldest_us.min(self.rows.log_time_us());
         self.set_totals(ReceiptTotals {
             oldest_us,
             ..self.receipts
@@ -170,7 +172,8 @@ impl State {
     fn set_totals(&mut self, totals: ReceiptTotals) {
         let old = std::mem::replace(&mut self.receipts, totals);
         if old != totals {
-            self.replace_row(Bytes::from_static(&TOTALS_KEY), old.encode(), totals.encode());
+            self.rows
+                .replace_row(Bytes::from_static(&TOTALS_KEY), old.encode(), totals.encode());
         }
     }
 }

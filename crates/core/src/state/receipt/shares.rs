@@ -32,7 +32,7 @@ impl State {
     }
 
     fn receipts_of(&self, party: u64) -> Result<ReceiptTotals, ApplyError> {
-        let row: Option<Bytes> = self.layer.get(&party_key(party))?;
+        let row: Option<Bytes> = self.rows.get(&party_key(party))?;
         Ok(row.as_ref().map(ReceiptTotals::parse).transpose()?.unwrap_or_default())
     }
 
@@ -44,7 +44,7 @@ impl State {
         let old = self.receipts_of(party)?;
         let mut new = old;
         change(&mut new);
-        self.replace_row(party_key(party), old.encode(), new.encode());
+        self.rows.replace_row(party_key(party), old.encode(), new.encode());
         Ok(())
     }
 }

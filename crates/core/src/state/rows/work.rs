@@ -6,10 +6,10 @@
 //!
 //! The count decides outcomes. It must not depend on caches or checkpoints, and changing it needs a feature level.
 
+use super::Rows;
 use crate::command::Operation;
 use crate::feature::BOUNDS_WORK;
 use crate::limits::{BATCH_WORK_MIN, DELETE_WORK_MAX, ENTRY_WORK_MAX};
-use crate::state::State;
 
 /// The work of changing a row, in addition to its bytes.
 pub(in crate::state) const ROW_WORK: usize = 256;
@@ -18,49 +18,61 @@ pub(in crate::state) const SMALL_WORK: usize = 32;
 
 /// The work of the current entry.
 #[derive(Debug, Default)]
-pub(in crate::state) struct Work {
+pub(super) struct Work {
     done: usize,
     /// `done` when the current item began.
     before_item: usize,
     /// `done` when the current command began, or the item if that has no commands.
     before_command: usize,
-    /// Whether the deletes of the current command were weighed before it began, and so run to their limits.
-    pub(in crate::state) is_weighed: bool,
+    is_weighed: bool,
+    read_bytes: usize,
 }
 
-impl Work {
-    pub(in crate::state) const fn add(&mut self, bytes: usize) {
-        self.done += bytes;
+impl Rows {
+    pub(in crate::state) const fn add_work(&mut self, bytes: usize) {
+        self.work.done += bytes;
+    }
+
+    /// Bytes of stored values that the transactions, receipts and documents of the entry have read.
+    pub(in crate::state) const fn read_bytes(&self) -> usize {
+        self.work.read_bytes
+    }
+
+    pub(in crate::state) const fn add_read_bytes(&mut self, bytes: usize) {
+        self.work.read_bytes += bytes;
     }
 
     pub(in crate::state) const fn begin_item(&mut self) {
-        (self.before_item, self.before_command) = (self.done, self.done);
+        (self.work.before_item, self.work.before_command) = (self.work.done, self.work.done);
     }
 
     pub(in crate::state) const fn begin_command(&mut self) {
-        self.before_command = self.done;
+        self.work.before_command = self.work.done;
     }
-}
 
-impl State {
+    /// Sets whether the deletes of the current command were weighed before it began, and so run to their limits.
+    pub(in crate::state) const fn set_weighed(&mut self, is_weighed: bool) {
+        self.work.is_weighed = is_weighed;
+    }
+
     /// Whether the current item must leave further work to a later entry.
     pub(in crate::state) fn is_item_full(&self) -> bool {
-        self.has_worked(self.scratch.work.before_item, ENTRY_WORK_MAX)
+        self.has_worked(self.work.before_item, ENTRY_WORK_MAX)
     }
 
     /// Whether the current command must delete no further topic by filter.
     pub(in crate::state) fn is_delete_full(&self) -> bool {
-        !self.scratch.work.is_weighed && self.has_worked(self.scratch.work.before_command, DELETE_WORK_MAX)
+        !self.work.is_weighed && self.has_worked(self.work.before_command, DELETE_WORK_MAX)
     }
 
     /// Whether the current batch must be interrupted before `next`.
     pub(in crate::state) fn is_batch_full(&self, next: &Operation) -> bool {
         self.has_worked(0, ENTRY_WORK_MAX)
-            && (changes_many(next) || self.has_worked(self.scratch.work.before_item, BATCH_WORK_MIN))
+            && (changes_many(next) || self.has_worked(self.work.before_item, BATCH_WORK_MIN))
     }
 
     fn has_worked(&self, since: usize, bytes: usize) -> bool {
-        self.scratch.work.done - since >= bytes && self.position.feature_level >= BOUNDS_WORK
+        self.work.done - since >= bytes && self.feature_level >= BOUNDS_WORK
     }
 }
 

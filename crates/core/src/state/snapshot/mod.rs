@@ -104,7 +104,7 @@ impl State {
         self.write_appended();
         StateSnapshot {
             receipts: self.receipts,
-            position: self.position,
+            position: self.position(),
             origins: Arc::clone(&self.origins),
             definitions: self.definitions.clone(),
             earlier: None,
@@ -115,8 +115,8 @@ impl State {
             connection_count: self.sessions.connection_count(),
             groups: self.groups.clone(),
             backlogs: self.interest.index.clone(),
-            recent_changes: self.recent.changes(),
-            store: self.layer.snapshot(),
+            recent_changes: self.rows.recent().changes(),
+            store: self.rows.snapshot(),
         }
     }
 }

@@ -264,7 +264,7 @@ impl World {
                 .move_holder(&session.filter, session.wants, None, Some(session.cursor));
         }
         self.model.held.iter().for_each(|position| self.h.state.hold(*position));
-        assert_eq!(former.position, self.h.state.position);
+        assert_eq!(former.position(), self.h.state.position());
         assert_eq!(format!("{:?}", former.interest), format!("{:?}", self.h.state.interest));
     }
 
@@ -358,7 +358,7 @@ impl World {
                 let due = self.h.state.trim_due(retention).unwrap();
                 let before = self.h.state.snapshot();
                 self.h.state.trim(limit, retention).unwrap();
-                assert!(due || self.h.state.position == before.position || limit > 16);
+                assert!(due || self.h.state.position() == before.position || limit > 16);
                 if keep_bytes.or(keep_us).is_none() {
                     let snapshot = self.h.state.snapshot();
                     for filter in FILTERS.map(|text| TopicFilter::parse(text).unwrap()) {

@@ -19,7 +19,7 @@ fn busy_node() -> Harness {
 
 fn assert_same(one: &mut State, mut other: State) {
     let other = &mut other;
-    assert_eq!(one.position, other.position);
+    assert_eq!(one.position(), other.position());
     assert_eq!(one.origins, other.origins);
     assert_eq!(one.membership, other.membership);
     assert_eq!(rows(one), rows(other));
@@ -44,7 +44,7 @@ fn the_topic_cache_saves_reads_and_changes_no_result() {
         node.state.set_topic_cache_bytes(bytes);
         node.batch(&[put("a", "1").into(), put("a/b", "1").into()]);
         node.checkpoint();
-        let snapshot = node.state.layer.settled_snapshot();
+        let snapshot = node.state.rows.layer().settled_snapshot();
         let before = snapshot.rows_read();
         node.batch(&[put("a", "2").into(), delete("a/b").into()]);
         (node, snapshot.rows_read() - before)
@@ -75,11 +75,11 @@ fn entries_are_applied_while_a_checkpoint_is_written() {
     let frozen = node.state.freeze();
     assert!(node.state.is_frozen());
     assert_eq!(frozen.applied, node.state.applied());
-    let at_freeze = node.state.position;
+    let at_freeze = node.state.position();
     node.run(put("a", "2"));
     node.run(delete("a/b"));
     node.store.write(frozen.to_batch()).unwrap();
-    assert_eq!(open(&node.store).position, at_freeze);
+    assert_eq!(open(&node.store).position(), at_freeze);
     node.run(put("d", "3"));
     node.state.thaw();
     verify(&mut node.state);

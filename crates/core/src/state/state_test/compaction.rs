@@ -16,11 +16,11 @@ fn a_chunk_does_not_read_the_tombstones_of_earlier_ones_again() {
     node.checkpoint();
     let rows_read: Vec<u64> = (0..20)
         .map(|_| {
-            let before = node.state.layer.settled_snapshot().rows_read();
+            let before = node.state.rows.layer().settled_snapshot().rows_read();
             // Not through the harness, whose checks read all rows.
             node.state.compact(10).unwrap();
             assert!(node.state.compaction_was_full());
-            node.state.layer.settled_snapshot().rows_read() - before
+            node.state.rows.layer().settled_snapshot().rows_read() - before
         })
         .collect();
     assert!(rows_read[19] <= rows_read[1], "{rows_read:?}");

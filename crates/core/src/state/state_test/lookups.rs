@@ -46,13 +46,13 @@ fn reads_saved(entry: &Bytes) -> u64 {
         prepared.accept_lookups(part);
     }
     let [without, with] = [&mut plain, &mut prepared].map(|state| {
-        let snapshot = state.layer.settled_snapshot();
+        let snapshot = state.rows.layer().settled_snapshot();
         let before = snapshot.rows_read();
         let applied = state.apply(next_id(state), entry).unwrap();
         (applied, snapshot.rows_read() - before)
     });
     assert_eq!(with.0, without.0);
-    assert_eq!(prepared.position, plain.position);
+    assert_eq!(prepared.position(), plain.position());
     assert!(prepared.read_ahead.is_empty());
     verify(&mut prepared);
     without.1 - with.1

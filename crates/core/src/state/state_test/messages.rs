@@ -413,7 +413,7 @@ fn retention_drops_the_oldest_and_records_the_position() {
         assert_eq!(kept(&mut h), [2, 4, 5]);
         assert_eq!(dropped_through(&mut h.state), at(3));
         // Without backlogs, one mark moves all sessions on. With them, each filter has its own.
-        let has_one_mark = h.state.position.feature_level.number() == 3;
+        let has_one_mark = h.state.position().feature_level.number() == 3;
         assert_eq!(h.state.low_water() == Some(at(3)), has_one_mark);
         assert!(!h.state.trim_due(retention).unwrap());
         let nothing = Retention {

@@ -40,10 +40,10 @@ fn a_loaded_cache_saves_reads_and_changes_no_result() {
         delete("t/2099").into(),
     ];
     let [without, with] = [restarted(0), loaded(1 << 20)].map(|mut node| {
-        let snapshot = node.state.layer.settled_snapshot();
+        let snapshot = node.state.rows.layer().settled_snapshot();
         let before = snapshot.rows_read();
         let (_, applied) = node.batch(&operations);
-        (snapshot.rows_read() - before, applied, node.state.position)
+        (snapshot.rows_read() - before, applied, node.state.position())
     });
     assert_eq!((with.0 + 3, with.1, with.2), without);
 }
@@ -86,10 +86,10 @@ fn a_history_reads_no_value_that_was_written_since_the_start() {
         node.batch(&[delete("t/b").into()]);
         assert_eq!(node.state.cached_records.count(), usize::from(cache_bytes > 0));
         node.verifies = false;
-        let snapshot = node.state.layer.settled_snapshot();
+        let snapshot = node.state.rows.layer().settled_snapshot();
         let before = snapshot.rows_read();
         node.batch(&[put("t/a", "2").into()]);
-        (snapshot.rows_read() - before, node.state.position)
+        (snapshot.rows_read() - before, node.state.position())
     });
     // The note, and the record.
     assert_eq!((with.0 + 2, with.1), without);

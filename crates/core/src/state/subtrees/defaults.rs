@@ -23,7 +23,7 @@ impl State {
     pub(in crate::state) fn set_defaults(&mut self, SetDefaults { topic, defaults }: SetDefaults) -> Outcome {
         match self.definitions.defaults.set(topic.as_str(), defaults) {
             Ok(_) => Outcome::DefaultsChanged {
-                revision: self.next_revision(),
+                revision: self.rows.next_revision(),
             },
             Err(refusal) => refusal,
         }

@@ -14,8 +14,8 @@ use crate::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept
 use crate::keyspace::keep::KeepRow;
 use crate::limits::MERGED_BYTES_MAX;
 use crate::security::Subject;
-use crate::state::rows::ROW_WORK;
-use crate::state::topics::{Current, TopicKey};
+use crate::state::rows::{ROW_WORK, TopicKey};
+use crate::state::topics::Current;
 use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome, State};
 use crate::store::StoreSnapshot;
 use crate::topic::TopicName;
@@ -72,7 +72,7 @@ impl State {
     pub(in crate::state) fn set_keep(&mut self, SetKeep { name, rule }: SetKeep) -> Outcome {
         let Keeps { table, rules } = &mut self.definitions.keeps;
         if rule.is_some() && rule.as_ref() == rules.0.get(&name) {
-            let revision = self.position.revision;
+            let revision = self.rows.revision();
             return Outcome::Unchanged { revision };
         }
         let row = rule.map(|rule| KeepRow {
@@ -84,7 +84,7 @@ impl State {
             Err(refusal) => return refusal,
         };
         *rules = rules_of(table);
-        let revision = self.next_revision();
+        let revision = self.rows.next_revision();
         Outcome::Applied { revision, created }
     }
 
@@ -180,7 +180,7 @@ impl State {
         subject: &Subject,
         applied: &mut Applied,
     ) -> Result<Kept, ApplyError> {
-        self.scratch.work.add(ROW_WORK + message.payload.len());
+        self.rows.add_work(ROW_WORK + message.payload.len());
         let Some(topic) = to.fill(&message.topic, subject) else {
             return Ok(Err(Unkept::NoTopic));
         };
@@ -226,7 +226,7 @@ impl State {
             Current::Missing | Current::Tombstone(_) => None,
         };
         let former = record.as_ref().map_or(&[][..], |record| record.payload_bytes());
-        self.scratch.work.add(former.len() + message.payload.len());
+        self.rows.add_work(former.len() + message.payload.len());
         let merged = Json::parse(&message.payload).and_then(|patch| patch.merged_into(Json::parse(former).as_ref()));
         Ok(match merged {
             None => Err(Unkept::NotObject),

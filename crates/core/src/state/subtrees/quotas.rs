@@ -14,8 +14,8 @@ use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::topic::subtree_range;
 use crate::keyspace::{RecordHead, TopicRecord};
 use crate::metadata::Metadata;
-use crate::state::rows::SMALL_WORK;
-use crate::state::topics::{Current, TopicKey};
+use crate::state::rows::{SMALL_WORK, TopicKey};
+use crate::state::topics::Current;
 use crate::state::{Applied, ApplyError, Outcome, OverQuota, State};
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::TopicName;
@@ -104,7 +104,7 @@ impl State {
             Err(refusal) => return Ok(refusal),
         };
         self.count_for_quota(&topic)?;
-        let revision = self.next_revision();
+        let revision = self.rows.next_revision();
         Ok(quota.map_or(Outcome::Deleted { revision }, |_| Outcome::Applied {
             revision,
             created,
@@ -129,7 +129,7 @@ impl State {
     /// Counts the next values that are older than their quota.
     pub(in crate::state) fn count_quotas(&mut self) -> Result<(), ApplyError> {
         for root in Vec::from_iter(self.uncounted_quotas()) {
-            if !self.is_item_full() {
+            if !self.rows.is_item_full() {
                 self.count_for_quota(&root)?;
             }
         }
@@ -142,14 +142,14 @@ impl State {
             return Ok(());
         };
         let (mut bytes, mut topics, mut uncounted) = (0, 0, None);
-        let (snapshot, (_, upper)) = (self.layer.sorted_snapshot(), subtree_range(root));
+        let (snapshot, (_, upper)) = (self.rows.sorted_snapshot(), subtree_range(root));
         for stored in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = stored?;
-            if self.is_item_full() {
+            if self.rows.is_item_full() {
                 uncounted = Some(Bytes::copy_from_slice(&key));
                 break;
             }
-            self.scratch.work.add(SMALL_WORK + key.len() + value.len());
+            self.rows.add_work(SMALL_WORK + key.len() + value.len());
             // A key is its topic after the byte of its kind.
             bytes += key.len() as u64 - 1 + TopicRecord::parse(value)?.head().content_bytes();
             topics += 1;

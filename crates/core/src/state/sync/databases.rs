@@ -106,7 +106,7 @@ impl State {
     }
 
     fn set_database(&mut self, mut database: Database, settings: DatabaseSettings) -> Database {
-        database.revision = self.next_revision();
+        database.revision = self.rows.next_revision();
         database.sweep = Some(Table::Document.range_beneath(&database.name).0);
         // Clients may still have revisions of the topics that were skipped, and must bring them back.
         if !database
@@ -115,13 +115,13 @@ impl State {
             .iter()
             .all(|filter| settings.skip.contains(filter))
         {
-            (database.instance, database.started_at_us) = (database.revision, self.log_time_us());
+            (database.instance, database.started_at_us) = (database.revision, self.rows.log_time_us());
         }
         Database { settings, ..database }
     }
 
     fn new_database(&mut self, name: &TopicName, settings: DatabaseSettings) -> Database {
-        let revision = self.next_revision();
+        let revision = self.rows.next_revision();
         Database {
             name: name.detach(),
             settings,
@@ -131,7 +131,7 @@ impl State {
             dropped_through: MessagePosition::default(),
             instance: revision,
             revision,
-            started_at_us: self.log_time_us(),
+            started_at_us: self.rows.log_time_us(),
             rolled_back_at_us: 0,
             local_count: 0,
             reader_local_count: 0,
@@ -157,7 +157,7 @@ impl State {
             } else {
                 Phase::Dropping
             };
-            database.revision = self.next_revision();
+            database.revision = self.rows.next_revision();
             database.sweep = Some(Table::Document.range_beneath(name).0);
             self.store_database(database);
         }
@@ -169,10 +169,10 @@ impl State {
     /// Makes new instances of the databases of a restored state, so that clients compare everything again.
     pub(in crate::state) fn restart_databases(&mut self) {
         for mut database in self.definitions.databases.clone().iter().cloned() {
-            (database.instance, database.revision) = (self.revision(), self.revision());
-            database.started_at_us = self.log_time_us();
+            (database.instance, database.revision) = (self.rows.revision(), self.rows.revision());
+            database.started_at_us = self.rows.log_time_us();
             if database.rolled_back_at_us == Database::ROLLS_BACK {
-                database.rolled_back_at_us = self.log_time_us();
+                database.rolled_back_at_us = self.rows.log_time_us();
             }
             self.store_database(database);
         }
@@ -180,12 +180,13 @@ impl State {
 
     pub(in crate::state) fn store_database(&mut self, database: Database) {
         let old = self.definitions.databases.0.get(&database.name).cloned();
-        self.replace(Table::Database.key_of(&database.name), old.as_ref(), Some(&database));
+        self.rows
+            .replace(Table::Database.key_of(&database.name), old.as_ref(), Some(&database));
         self.definitions.databases.0.insert(database.name.clone(), database);
     }
 
     pub(super) fn remove_database(&mut self, name: &TopicName) {
         let old = self.definitions.databases.0.remove(name);
-        self.replace(Table::Database.key_of(name), old.as_ref(), None);
+        self.rows.replace(Table::Database.key_of(name), old.as_ref(), None);
     }
 }

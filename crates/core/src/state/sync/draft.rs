@@ -54,10 +54,11 @@ impl Draft {
 
 impl State {
     pub(super) fn draft(&mut self, database: Database, topic: TopicName) -> Result<Draft, ApplyError> {
-        let stored: Option<Document> = self.load(&Table::Document.key_of(&topic))?;
+        let stored: Option<Document> = self.rows.load(&Table::Document.key_of(&topic))?;
         let document = stored.clone().unwrap_or_default();
-        self.scratch.read_bytes += DOCUMENT_COST_BYTES * database.subtrees_of(&topic).count();
-        self.scratch.read_bytes += REV_COST_BYTES * document.tree.revs().len();
+        self.rows
+            .add_read_bytes(DOCUMENT_COST_BYTES * database.subtrees_of(&topic).count());
+        self.rows.add_read_bytes(REV_COST_BYTES * document.tree.revs().len());
         Ok(Draft {
             database,
             topic,
@@ -71,7 +72,7 @@ impl State {
     pub(super) fn content(&mut self, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
         match draft.contents.get(rev) {
             Some(content) => Ok(content.clone()),
-            None => Ok(self.load(&content_key(&draft.topic, rev))?.unwrap_or_default()),
+            None => Ok(self.rows.load(&content_key(&draft.topic, rev))?.unwrap_or_default()),
         }
     }
 
@@ -81,9 +82,9 @@ impl State {
         let (database, document, old) = (&mut draft.database, &mut draft.document, draft.stored.as_ref());
         let exists = document.tree.winner().is_some();
         if exists && old.is_none_or(|old| old.tree.leaves().ne(document.tree.leaves())) {
-            let first = MessagePosition::first_of(self.revision());
+            let first = MessagePosition::first_of(self.rows.revision());
             database.last = database.last.next().map_or(first, |next| next.max(first));
-            (document.position, document.changed_at_us) = (database.last, self.log_time_us());
+            (document.position, document.changed_at_us) = (database.last, self.rows.log_time_us());
         }
         document.due_us = document.next_due_us(&database.settings);
         let new = exists.then_some(&*document);
@@ -99,7 +100,7 @@ impl State {
             database.conflict_count -= u64::from(old.is_some_and(Document::is_in_conflict));
             database.waiting_count += u64::from(new.is_some_and(|new| new.is_waiting));
             database.waiting_count -= u64::from(old.is_some_and(|old| old.is_waiting));
-            self.replace(key, old, new);
+            self.rows.replace(key, old, new);
             self.store_database(draft.database);
         }
         Ok(())
@@ -115,15 +116,15 @@ impl State {
                 .get(rev)
                 .filter(|content| **content != Content::default())
             {
-                self.replace(content_key(&draft.topic, rev), None, Some(content));
+                self.rows.replace(content_key(&draft.topic, rev), None, Some(content));
                 self.count_references(content, 1)?;
                 bytes += size_of_content(content);
             }
         }
         for rev in old.difference(&new) {
             let key = content_key(&draft.topic, rev);
-            if let Some(content) = self.load(&key)? {
-                self.replace(key, Some(&content), None);
+            if let Some(content) = self.rows.load(&key)? {
+                self.rows.replace(key, Some(&content), None);
                 self.count_references(&content, -1)?;
                 bytes -= size_of_content(&content);
             }
@@ -149,7 +150,7 @@ impl State {
             let change = |document: &Document| change_key(&subtree, document.position);
             self.move_row(old.map(change), new.map(change), &stored);
             let key = Table::Subtree.key_of(&subtree);
-            let former = self.load::<Subtree>(&key)?;
+            let former = self.rows.load::<Subtree>(&key)?;
             let mut totals = former.unwrap_or_else(|| database.empty_subtree());
             let id = &topic.as_bytes()[subtree.len() + 1..];
             let [old, new] = [old, new].map(|document| document.map(|one| share_of(id, one)).unwrap_or_default());
@@ -159,7 +160,8 @@ impl State {
             totals.digest = totals.digest.wrapping_add(new.digest).wrapping_sub(old.digest);
             totals.dropped_through = totals.dropped_through.max(dropped);
             let has_documents = totals.live_count + totals.deleted_count > 0;
-            self.replace(key, former.as_ref(), has_documents.then_some(&totals));
+            self.rows
+                .replace(key, former.as_ref(), has_documents.then_some(&totals));
         }
         Ok(())
     }

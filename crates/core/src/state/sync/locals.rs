@@ -18,7 +18,7 @@ impl State {
         version: u64,
         members: Option<Bytes>,
     ) -> Result<Outcome, ApplyError> {
-        match self.load::<Local>(&key)?.filter(|old| old.is_valid_in(&database)) {
+        match self.rows.load::<Local>(&key)?.filter(|old| old.is_valid_in(&database)) {
             Some(old) if old.version != version => return Ok(SyncRefusal::Conflict.into()),
             None if members.is_none() => return Ok(Outcome::NotFound),
             _ => database.local_serial += 1,
@@ -38,7 +38,7 @@ impl State {
             // Nodes refuse further ones.
             LocalKind::Shared => false,
         };
-        if is_full && let Some((_, oldest)) = self.first_row(&lower, &upper)? {
+        if is_full && let Some((_, oldest)) = self.rows.first_row(&lower, &upper)? {
             self.replace_local(&mut database, oldest, None)?;
         }
         self.store_database(database);
@@ -54,10 +54,10 @@ impl State {
     }
 
     fn replace_local(&mut self, database: &mut Database, key: Bytes, new: Option<&Local>) -> Result<(), ApplyError> {
-        let old = self.load::<Local>(&key)?;
+        let old = self.rows.load::<Local>(&key)?;
         let age = |local: &Local| local_age_key(&database.name, local.serial);
         self.move_row(old.as_ref().map(age), new.map(age), &key);
-        self.replace(key, old.as_ref(), new);
+        self.rows.replace(key, old.as_ref(), new);
         database.local_count = database.local_count + u64::from(new.is_some()) - u64::from(old.is_some());
         for (kind, count) in [
             (LocalKind::Reader, &mut database.reader_local_count),

@@ -30,9 +30,8 @@ use bytes::Bytes;
 pub use self::databases::Databases;
 use super::{Applied, ApplyError, Outcome, State};
 use crate::command::{ChangeSync, SyncChange};
-use crate::keyspace::sync::Row;
 use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES, ENTRY_READ_BYTES_MAX, JOBS_MAX};
-use crate::store::{Direction, StoreError, StoreSnapshot};
+use crate::store::{Direction, StoreSnapshot};
 
 /// Why a [`ChangeSync`] is not possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -103,24 +102,7 @@ impl State {
 
     /// Whether further work must wait for another log entry.
     fn is_entry_exhausted(&self) -> bool {
-        self.scratch.read_bytes >= ENTRY_READ_BYTES_MAX || self.is_item_full()
-    }
-
-    fn read_row(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let row = self.layer.get(key)?;
-        self.scratch.read_bytes += row.as_ref().map_or(0, Bytes::len);
-        Ok(row)
-    }
-
-    fn load<T: Row>(&mut self, key: &[u8]) -> Result<Option<T>, ApplyError> {
-        Ok(self.read_row(key)?.as_ref().map(T::from_row).transpose()?)
-    }
-
-    /// Replaces the row with `key`, which is `old`.
-    pub(super) fn replace<T: Row + PartialEq>(&mut self, key: Bytes, old: Option<&T>, new: Option<&T>) {
-        if old != new {
-            self.replace_row(key, old.map(T::to_row), new.map(T::to_row));
-        }
+        self.rows.read_bytes() >= ENTRY_READ_BYTES_MAX || self.rows.is_item_full()
     }
 
     /// Moves a row of an index from the key `old` to the key `new`.
@@ -129,21 +111,12 @@ impl State {
             return;
         }
         if let Some(key) = old {
-            self.replace_row(key, Some(value.clone()), None);
+            self.rows.replace_row(key, Some(value.clone()), None);
         }
         if let Some(key) = new {
             self.note_due(&key);
-            self.replace_row(key, None, Some(value.clone()));
+            self.rows.replace_row(key, None, Some(value.clone()));
         }
-    }
-
-    /// The first row with `lower <= key < upper`.
-    fn first_row(&self, lower: &[u8], upper: &[u8]) -> Result<Option<(Bytes, Bytes)>, StoreError> {
-        let snapshot = self.layer.settled_snapshot();
-        snapshot
-            .range(lower, Some(upper), Direction::Ascending)
-            .next()
-            .transpose()
     }
 
     /// Calls `visit` for the rows with `lower <= key < upper`, as they are now, until the entry is exhausted. Returns the key of the
@@ -153,13 +126,13 @@ impl State {
         (lower, upper): (Bytes, Bytes),
         mut visit: impl FnMut(&mut Self, Bytes, Bytes) -> Result<(), ApplyError>,
     ) -> Result<Option<Bytes>, ApplyError> {
-        let snapshot = self.layer.settled_snapshot();
+        let snapshot = self.rows.layer().settled_snapshot();
         for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = row?;
             if self.is_entry_exhausted() {
                 return Ok(Some(key));
             }
-            self.scratch.read_bytes += DOCUMENT_COST_BYTES;
+            self.rows.add_read_bytes(DOCUMENT_COST_BYTES);
             visit(self, key, value)?;
         }
         Ok(None)

@@ -5,7 +5,8 @@ use crate::command::IncomingRev;
 use crate::keyspace::TopicRecord;
 use crate::keyspace::sync::{Subtree, Table};
 use crate::keyspace::topic::topic_of_stored;
-use crate::state::topics::{Current, TopicKey};
+use crate::state::rows::TopicKey;
+use crate::state::topics::Current;
 use crate::state::{ApplyError, Outcome, State};
 use crate::sync::Content;
 use crate::topic::TopicName;
@@ -31,9 +32,10 @@ impl State {
             }
         }
         let key = Table::Subtree.key_of(subtree);
-        if let Some((through, old)) = through.zip(self.load::<Subtree>(&key)?) {
+        if let Some((through, old)) = through.zip(self.rows.load::<Subtree>(&key)?) {
             let revised_through = old.revised_through.max(through);
-            self.replace(key, Some(&old), Some(&Subtree { revised_through, ..old }));
+            self.rows
+                .replace(key, Some(&old), Some(&Subtree { revised_through, ..old }));
         }
         Ok(Outcome::Revised { count: topics.len() })
     }
@@ -62,7 +64,7 @@ impl State {
     pub(super) fn revise(&mut self, draft: &mut Draft, urgency: Urgency) -> Result<(), ApplyError> {
         let key = TopicKey::of(&draft.topic);
         let current = self.current(&key)?;
-        let (now_us, interval_us) = (self.log_time_us(), draft.database.settings.pace_us());
+        let (now_us, interval_us) = (self.rows.log_time_us(), draft.database.settings.pace_us());
         let document = &mut draft.document;
         document.pace.follow_reset(now_us);
         let is_behind = !matches!(current, Current::Missing) && document.is_behind(current.revision(), &draft.database);
@@ -102,7 +104,7 @@ impl State {
             .filter(|rev| !tree.contains(rev));
         let newest_us = unknown.filter_map(|rev| rev.value_time_us()).max();
         if newest_us.is_some_and(|time_us| time_us < repeated_us) {
-            let (content, now_us) = (self.content(draft, &winner)?, self.log_time_us());
+            let (content, now_us) = (self.content(draft, &winner)?, self.rows.log_time_us());
             draft.add_value(repeated_us, content, now_us);
             draft.document.is_repeated = false;
             draft.document.pace.take(now_us, draft.database.settings.pace_us());
@@ -111,7 +113,7 @@ impl State {
     }
 
     fn add_value(&mut self, draft: &mut Draft, record: &TopicRecord) -> Result<(), ApplyError> {
-        self.scratch.read_bytes += record.as_bytes().len();
+        self.rows.add_read_bytes(record.as_bytes().len());
         let mut content = Content::of_record(record);
         if let Some(winner) = draft.live_winner() {
             // The topic was deleted in between, which ends all branches.
@@ -128,7 +130,7 @@ impl State {
             }
         }
         let time_us = record.timestamp_us().max(draft.database.rolled_back_at_us);
-        draft.add_value(time_us, content, self.log_time_us());
+        draft.add_value(time_us, content, self.rows.log_time_us());
         Ok(())
     }
 }

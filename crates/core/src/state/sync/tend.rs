@@ -33,6 +33,7 @@ impl State {
             return Ok(None);
         }
         let first = self
+            .rows
             .first_row(&self.fronts.due, &upper)?
             .map(|(key, _)| Bytes::copy_from_slice(&key));
         self.fronts.due = first.as_ref().unwrap_or(&upper).clone();
@@ -47,7 +48,7 @@ impl State {
     }
 
     pub(in crate::state) fn tend_databases(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
-        if let Some(due) = self.due_rows(self.log_time_us())? {
+        if let Some(due) = self.due_rows(self.rows.log_time_us())? {
             self.visit_rows(due, |state, key, _| {
                 let key = key_of_due(&key)?;
                 match Table::Blob.rest(key).and_then(|id| id.try_into().ok()) {
@@ -74,7 +75,7 @@ impl State {
 
     /// Continues the sweep of the database `name`, if it has one.
     pub(super) fn sweep(&mut self, name: &TopicName, applied: &mut Applied) -> Result<(), ApplyError> {
-        if self.position.feature_level >= BOUNDS_WORK && !self.sweep_topics(name, applied)? {
+        if self.rows.level() >= BOUNDS_WORK && !self.sweep_topics(name, applied)? {
             return Ok(());
         }
         let mut next = self
@@ -116,13 +117,13 @@ impl State {
         };
         let after = database.sweep.as_ref().and_then(topic_of_key);
         let mut matches = self.matches(Search::ascending(&filter, after), None)?;
-        let revision = self.position.revision + 1;
-        while !self.is_item_full() {
+        let revision = self.rows.revision() + 1;
+        while !self.rows.is_item_full() {
             let Some((topic, Some(record))) = self.next_match(&mut matches, usize::MAX)? else {
                 (database.phase, database.sweep) = (Phase::Dropping, Some(Table::Document.range_beneath(name).0));
                 break;
             };
-            self.scratch.work.add(ROW_WORK + record.as_bytes().len());
+            self.rows.add_work(ROW_WORK + record.as_bytes().len());
             database.sweep = Some(topic_key(&topic));
             if record.revision() <= database.revision {
                 let delete = Delete {
@@ -169,7 +170,7 @@ impl State {
         };
         let is_wanted = database.phase == Phase::Open && database.holds(&topic);
         let mut draft = self.draft(database, topic)?;
-        let (document, now_us) = (&mut draft.document, self.log_time_us());
+        let (document, now_us) = (&mut draft.document, self.rows.log_time_us());
         document
             .lost
             .retain(|lost| lost.closed_at_us + LOST_EDIT_AGE_US > now_us);

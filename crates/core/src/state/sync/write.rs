@@ -11,8 +11,9 @@ use crate::limits::{HISTORY_REVS, REV_COST_BYTES};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
+use crate::state::rows::TopicKey;
 use crate::state::subtrees::Planned;
-use crate::state::topics::{Current, TopicKey};
+use crate::state::topics::Current;
 use crate::state::{Applied, ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::sync::{Content, Rev, RevTree};
 
@@ -44,7 +45,7 @@ impl State {
         let last = write.revs().last().filter(|last| planted(Bug::P41) && last.is_live);
         let planted_winner = last.map(|last| last.rev.clone());
         let unwritten = (!self.definitions.quotas.is_empty()).then(|| draft.clone());
-        draft.add(write, self.log_time_us());
+        draft.add(write, self.rows.log_time_us());
         let planted_winner = planted_winner.filter(|rev| draft.document.tree.leaf(rev).is_some());
         let winner = planted_winner.or_else(|| draft.live_winner());
         if winner != former {
@@ -70,7 +71,8 @@ impl State {
         }
         let mut has_effect = !matches!(write, DocumentWrite::Merge(_));
         for revision in write.revs().iter().filter(|new| !tree.contains(&new.rev)) {
-            self.scratch.read_bytes += REV_COST_BYTES * (1 + revision.ancestors.len());
+            self.rows
+                .add_read_bytes(REV_COST_BYTES * (1 + revision.ancestors.len()));
             let newest_us = revision.path().filter_map(|rev| rev.value_time_us()).max();
             if let Some(refusal) = newest_us.and_then(|time_us| self.timestamp_ahead(time_us)) {
                 return Ok(Some(refusal));
@@ -123,7 +125,7 @@ impl State {
                 .map_or(time_us, |last_us| time_us.max(last_us + 1)),
             None => self.stamp(&current),
         };
-        let (revision, ordinal) = (self.next_revision(), 0);
+        let (revision, ordinal) = (self.rows.next_revision(), 0);
         let change = if let Some(value) = value {
             let user = self.user_for(&topic, &publisher);
             let fields = RecordFields {

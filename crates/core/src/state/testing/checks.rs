@@ -127,7 +127,7 @@ fn verify_notes(state: &State, snapshot: &StateSnapshot) {
         let cached = state.cached_records.get(&key, crate::store::hash_of_key(&key));
         assert!(cached.is_none_or(|record| *record.as_bytes() == value));
         record_count += usize::from(cached.is_some());
-        if let Some(note) = state.layer.note(&key, crate::store::hash_of_key(&key)) {
+        if let Some(note) = state.rows.layer().note(&key, crate::store::hash_of_key(&key)) {
             assert_eq!(note.head, TopicRecord::parse(value).unwrap().head());
             count += 1;
         }
@@ -178,7 +178,7 @@ pub(in crate::state) fn verify_interest(state: &mut State) {
     let snapshot = state.snapshot();
     let rows = snapshot.store().range(&[], None, Direction::Ascending);
     let rows = rows.map(|row| row.map(|(key, value)| (key, Some(value))).unwrap());
-    let position = (Bytes::from_static(&POSITION_KEY), Some(state.position.encode()));
+    let position = (Bytes::from_static(&POSITION_KEY), Some(state.position().encode()));
     let without_meta = rows.filter(|(key, _)| KeyKind::of_key(key) != Some(KeyKind::Meta));
     store.write(without_meta.chain([position]).collect()).unwrap();
     let opened = open(&store);
@@ -198,7 +198,7 @@ fn verify_messages(state: &State, snapshot: &StateSnapshot) {
         bytes += row.len() as u64;
         let sizes = entries.remove(&position).unwrap_or_default();
         assert_eq!(sizes, vec![row.len() as u32; Message::backlog_count(&row).into()]);
-        if position <= state.position.trimmed_through && sizes.is_empty() {
+        if position <= state.position().trimmed_through && sizes.is_empty() {
             assert!(
                 state.interest.held.contains(position),
                 "{position:?} is stored, but no session needs it"
@@ -210,9 +210,9 @@ fn verify_messages(state: &State, snapshot: &StateSnapshot) {
         message_count,
         message_bytes,
         ..
-    } = state.position;
+    } = state.position();
     assert_eq!((message_count, message_bytes), (count, bytes));
-    assert_eq!(state.position.held_bytes, held_bytes);
+    assert_eq!(state.position().held_bytes, held_bytes);
     assert_eq!((snapshot.message_count, snapshot.message_bytes), (count, bytes));
     assert!(entries.is_empty(), "entries without a message: {entries:?}");
 }

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::records::{StoredRecord, TopicKey};
 use crate::keyspace::topic::topic_of_key;
 use crate::keyspace::{KeyKind, TopicRecord};
+use crate::state::rows::{StoredRecord, TopicKey};
 use crate::state::{ApplyError, State};
 use crate::store::{Direction, Notes, StoreSnapshot};
 
@@ -77,15 +77,15 @@ impl CacheLoad {
 impl State {
     /// Limits the memory for what writes need to know of the topics that they replace. Affects only their speed.
     pub fn set_topic_cache_bytes(&mut self, bytes_max: usize) {
-        self.layer.cache_notes(bytes_max);
+        self.rows.cache_notes(bytes_max);
         self.cached_records = record_cache(bytes_max);
     }
 
     /// Replaces the cached record of the topic with `key`. `record` is its new one, if the next write will need that.
     pub(super) fn cache_record(&mut self, key: &TopicKey, record: Option<&TopicRecord>) {
         let record = record.filter(|_| {
-            let capacity = self.layer.note_capacity(key.bytes.len());
-            self.position.topic_count <= (capacity - capacity / RECORDS_SHARE) as u64
+            let capacity = self.rows.layer().note_capacity(key.bytes.len());
+            self.topic_count <= (capacity - capacity / RECORDS_SHARE) as u64
         });
         if record.is_some() || self.cached_records.count() > 0 {
             self.cached_records.set(&key.bytes, key.hash, record.cloned());
@@ -100,13 +100,13 @@ impl State {
     /// The limit from [`set_topic_cache_bytes`](Self::set_topic_cache_bytes).
     #[must_use]
     pub fn topic_cache_bytes(&self) -> usize {
-        self.layer.notes_bytes_max()
+        self.rows.layer().notes_bytes_max()
     }
 
     /// The number of topics that a write replaces without a read.
     #[must_use]
     pub fn cached_topic_count(&self) -> u64 {
-        self.layer.note_count() as u64
+        self.rows.layer().note_count() as u64
     }
 
     /// The first chunk of topics for the cache; `None` if it has all.
@@ -120,18 +120,19 @@ impl State {
     #[must_use]
     pub fn continue_cache_load(&mut self, load: CacheLoad) -> Option<CacheLoad> {
         // After a checkpoint, the layers no longer show all that has changed.
-        if !Arc::ptr_eq(&load.base, self.layer.base_snapshot()) {
+        if !Arc::ptr_eq(&load.base, self.rows.layer().base_snapshot()) {
             return self.cache_load_from(load.from, load.keys);
         }
         let (last, _) = load.topics.last()?;
         let after_last = [&last.bytes[..], &[0]].concat();
-        if self.position.topic_count > self.layer.note_capacity(load.keys.bytes / load.keys.count) as u64 {
+        if self.topic_count > self.rows.layer().note_capacity(load.keys.bytes / load.keys.count) as u64 {
             return None;
         }
-        self.layer
+        self.rows
+            .layer()
             .preload(load.topics.iter().map(|(key, _)| key.hash).collect());
         for (key, record) in load.topics {
-            if self.layer.note_base_row(&key.bytes, key.hash, record) {
+            if self.rows.note_base_record(&key, record) {
                 self.large_values.add(&record.head, || topic_of_key(&key.bytes));
             }
         }
@@ -140,7 +141,7 @@ impl State {
 
     fn cache_load_from(&self, from: Bytes, keys: KeysRead) -> Option<CacheLoad> {
         self.possible_rows().record.then(|| CacheLoad {
-            base: Arc::clone(self.layer.base_snapshot()),
+            base: Arc::clone(self.rows.layer().base_snapshot()),
             from,
             topics: Vec::new(),
             keys,

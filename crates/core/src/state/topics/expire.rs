@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::records::{Current, TopicKey};
+use super::records::Current;
 use crate::feature::MARKS_EXPIRIES;
 use crate::keyspace::expiry::{expiry_key, expiry_of_key};
 use crate::keyspace::record::FormatError;
@@ -15,6 +15,7 @@ use crate::limits::{
 };
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
+use crate::state::rows::TopicKey;
 use crate::state::{ApplyError, Change, DeleteCause, Deletion, State};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 
@@ -50,7 +51,7 @@ impl State {
         if key < self.fronts.expiry {
             self.fronts.expiry = key.clone();
         }
-        self.layer.put(&key, Bytes::new());
+        self.rows.put_undigested(&key, Bytes::new());
     }
 
     /// Deletes up to `limit` records whose expiry is at log time or before, earliest first, at one revision.
@@ -58,11 +59,11 @@ impl State {
     /// The tombstone has the record's own timestamp: no client has written a later one, so a write newer than the
     /// record must win.
     pub(in crate::state) fn expire(&mut self, limit: u32, changes: &mut Vec<Change>) -> Result<(), ApplyError> {
-        let due = self.due_records(self.position.log_time_us, limit.min(EXPIRY_CHUNK_TOPICS_MAX))?;
+        let due = self.due_records(self.rows.log_time_us(), limit.min(EXPIRY_CHUNK_TOPICS_MAX))?;
         if due.is_empty() {
             return Ok(());
         }
-        let revision = self.next_revision();
+        let revision = self.rows.next_revision();
         let parse = |row: &Bytes| {
             let (time, stored) = expiry_of_key(row)?;
             let topic =
@@ -70,9 +71,11 @@ impl State {
             Ok((time, TopicKey::of(&topic), topic))
         };
         let due: Vec<_> = due.iter().map(parse).collect::<Result<_, FormatError>>()?;
-        self.layer.preload(due.iter().map(|(_, key, _)| key.hash).collect());
+        self.rows
+            .layer()
+            .preload(due.iter().map(|(_, key, _)| key.hash).collect());
         for (ordinal, (time, key, topic)) in (0_u32..).zip(due) {
-            if self.is_item_full() {
+            if self.rows.is_item_full() {
                 break;
             }
             let current = self.current(&key)?;
@@ -89,10 +92,10 @@ impl State {
                 metadata: Metadata::empty(),
                 qos: 2,
                 cause: DeleteCause::Expired {
-                    at_us: if self.position.feature_level >= MARKS_EXPIRIES {
+                    at_us: if self.rows.level() >= MARKS_EXPIRIES {
                         time
                     } else {
-                        self.position.log_time_us
+                        self.rows.log_time_us()
                     },
                 },
             };
@@ -111,7 +114,7 @@ impl State {
             return Ok(Vec::new());
         }
         // Rows of this index are never in the hash table of hot rows.
-        let snapshot = self.layer.settled_snapshot();
+        let snapshot = self.rows.layer().settled_snapshot();
         let rows = snapshot.range(&self.fronts.expiry, Some(&upper), Direction::Ascending);
         let due = rows.take(limit as usize).map(|row| row.map(|(key, _)| key));
         let due: Vec<Bytes> = due.collect::<Result<_, _>>()?;
@@ -161,7 +164,7 @@ impl State {
         let due = self.due_tombstones(limit.min(COMPACTION_CHUNK_TOMBSTONES_MAX))?;
         self.fronts.compaction_was_full = due.len() == limit as usize;
         for (stored, tombstone) in due {
-            if self.is_item_full() {
+            if self.rows.is_item_full() {
                 self.fronts.compaction_was_full = true;
                 break;
             }
@@ -170,8 +173,7 @@ impl State {
                 break;
             }
             self.drop_tombstone(&stored, &tombstone);
-            // Tombstones of a restored state are older than the revision before which no delta can start.
-            self.position.compacted_revision = self.position.compacted_revision.max(tombstone.revision);
+            self.rows.compact_through(tombstone.revision);
         }
         Ok(())
     }
@@ -203,20 +205,21 @@ impl State {
     /// Tombstones that have passed both bounds, with their stored topics, oldest first, at most `limit`.
     pub(in crate::state) fn due_tombstones(&mut self, limit: u32) -> Result<Vec<(Bytes, Tombstone)>, ApplyError> {
         let mut due = Vec::new();
-        if self.position.tombstone_count == 0 {
+        if self.tombstone_count == 0 {
             return Ok(due);
         }
         let front = self.fronts.tombstones;
         let (lower, (_, upper)) = (tombstone_age_key(front), KeyKind::TombstoneAge.range());
         let stored = self
-            .layer
+            .rows
+            .layer()
             .base_snapshot()
             .range(&lower, Some(&upper), Direction::Ascending)
             .map(|row| {
                 let (key, stored) = row?;
                 Ok::<_, ApplyError>((tombstone_age_of_key(&key)?, stored))
             });
-        let recent = self.recent.tombstones();
+        let recent = self.rows.recent().tombstones();
         let recent = recent
             .starting_at(front)
             .map(|row| Ok((row.position, row.stored.clone())));
@@ -244,17 +247,17 @@ impl State {
     fn is_far_behind(&self, revision: u64) -> bool {
         // The compacted revision is lower than every tombstone's, except in a restored state. Those tombstones age from
         // the restore, since the revisions skipped by it were never used.
-        let since = revision.max(self.position.compacted_revision);
-        self.position.revision.saturating_sub(since) >= self.tombstone_bounds.revisions
+        let since = revision.max(self.rows.compacted_revision());
+        self.rows.revision().saturating_sub(since) >= self.tombstone_bounds.revisions
     }
 
     fn is_long_ago(&self, time_us: u64) -> bool {
-        self.position.log_time_us.abs_diff(time_us) >= self.tombstone_bounds.age_us
+        self.rows.log_time_us().abs_diff(time_us) >= self.tombstone_bounds.age_us
     }
 
     /// The tombstone that the index has at `position`; `None` if the topic has changed since.
     fn tombstone_at(&self, position: MessagePosition, stored_topic: &[u8]) -> Result<Option<Tombstone>, ApplyError> {
-        let Some(row) = self.layer.get(&tombstone_key(stored_topic))? else {
+        let Some(row) = self.rows.get(&tombstone_key(stored_topic))? else {
             return Ok(None);
         };
         let tombstone = Tombstone::parse(&row)?;

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::records::{Current, PossibleRows, TopicKey, for_each_key};
+use super::records::{Current, PossibleRows, for_each_key};
 use crate::command::{Batch, Entry, Item};
+use crate::state::rows::TopicKey;
 use crate::state::{AppliedId, ApplyError, State};
 use crate::store::{LayeredSnapshot, StoreSnapshot};
 
@@ -60,7 +61,7 @@ impl State {
     /// Whether reading a topic can wait for a disk.
     #[must_use]
     pub fn store_may_block(&self) -> bool {
-        self.layer.base_snapshot().may_block()
+        self.rows.layer().base_snapshot().may_block()
     }
 
     /// The topics that the puts and deletes of `entry` would have to read, each once; `None` if there are none.
@@ -78,16 +79,16 @@ impl State {
         for batch in batches {
             self.preload(&batch);
             for_each_key(&batch, |key, hash| {
-                if !self.layer.is_hot_or_noted(key, hash) && hashes.insert(hash) {
+                if !self.rows.layer().is_hot_or_noted(key, hash) && hashes.insert(hash) {
                     let bytes = Bytes::copy_from_slice(key);
                     pending.push(TopicKey { bytes, hash });
                 }
             });
         }
         (!pending.is_empty()).then(|| Lookups {
-            snapshot: self.layer.settled_snapshot(),
+            snapshot: self.rows.layer().settled_snapshot(),
             possible,
-            applied: self.position.applied,
+            applied: self.rows.applied(),
             pending: pending.into_iter(),
             found: Vec::new(),
         })
@@ -98,7 +99,7 @@ impl State {
     /// # Panics
     /// If an entry was applied since they were created.
     pub fn accept_lookups(&mut self, lookups: Lookups) {
-        assert_eq!(lookups.applied, self.position.applied, "the lookups are outdated");
+        assert_eq!(lookups.applied, self.rows.applied(), "the lookups are outdated");
         self.read_ahead.extend(lookups.found);
     }
 }

@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::records::TopicKey;
 use crate::command::{Found, ListStep};
 use crate::keyspace::plan::FilterPlan;
 use crate::keyspace::remaining::Remaining;
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{Scan, Selection, TopicRecord, topic_key};
 use crate::position::MessagePosition;
+use crate::state::rows::TopicKey;
 use crate::state::snapshot::PositionReader;
 use crate::state::{State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
@@ -167,7 +167,7 @@ fn update(search: &Search, found: &Found, reader: &PositionReader<'_>) -> Result
 impl State {
     /// The matches of `search` in the current state.
     pub(in crate::state) fn matches(&self, search: Search, found: Option<&Found>) -> Result<Matches, StoreError> {
-        self.read_positions(|reader| Matches::new(search, found, reader))
+        self.rows.read_positions(|reader| Matches::new(search, found, reader))
     }
 
     /// The next of `matches`. Only topics that it has returned may have changed meanwhile.
@@ -178,11 +178,12 @@ impl State {
     ) -> Result<Option<Match>, StoreError> {
         if matches.ready.len().is_multiple_of(PRELOADED_TOPICS) {
             let next = matches.ready.iter().take(PRELOADED_TOPICS);
-            self.layer
+            self.rows
+                .layer()
                 .preload(next.map(|(topic, _)| TopicKey::of(topic).hash).collect());
         }
         matches.next(wanted, |search| {
-            let rows = Arc::new(self.layer.sorted_snapshot());
+            let rows = Arc::new(self.rows.sorted_snapshot());
             search.scan_rows(rows.clone()).with_names(self.names_in(&rows))
         })
     }

@@ -18,5 +18,5 @@ pub use self::lookups::Lookups;
 pub(super) use self::matches::Matches;
 pub use self::matches::Search;
 pub(super) use self::names::{name_work, read_unindexed};
-pub(super) use self::records::{Current, StoredRecord, TopicKey};
+pub(super) use self::records::Current;
 pub(super) use self::winner::{condition_failed, not_newer};

@@ -33,26 +33,26 @@ pub(in crate::state) fn name_work(topic_bytes: usize, level_count: usize) -> usi
 impl State {
     /// Adds or removes the name of a stored topic whose row has the kind `row`.
     pub(super) fn index_name(&mut self, row: KeyKind, stored_topic: &[u8], is_present: bool) {
-        if self.position.feature_level < HAS_NAMES {
+        if self.rows.level() < HAS_NAMES {
             return;
         }
         let state = if is_present { RowState::Value } else { RowState::Removed };
         for list in NameList::all_of(stored_topic) {
-            list.with_key(row, stored_topic, |key| self.layer.append(&key.concat(), state, &[]));
+            list.with_key(row, stored_topic, |key| self.rows.append(&key.concat(), state, &[]));
         }
         let level_count = stored_topic.split(|byte| *byte == STORED_SEPARATOR).count();
-        self.scratch.work.add(name_work(stored_topic.len(), level_count));
+        self.rows.add_work(name_work(stored_topic.len(), level_count));
     }
 
     /// Whether an [`IndexNames`](crate::command::Item::IndexNames) has work.
     #[must_use]
     pub fn names_due(&self) -> bool {
-        self.position.feature_level >= HAS_NAMES && self.unindexed.is_some()
+        self.rows.level() >= HAS_NAMES && self.unindexed.is_some()
     }
 
     /// Completes the index at once if the level permits and there is nothing to add.
     pub(in crate::state) fn begin_names(&mut self) {
-        if self.names_due() && self.position.topic_count + self.position.tombstone_count == 0 {
+        if self.names_due() && self.topic_count + self.tombstone_count == 0 {
             self.set_unindexed(None);
         }
     }
@@ -62,23 +62,23 @@ impl State {
         let Some(lower) = self.unindexed.clone().filter(|_| self.names_due()) else {
             return Ok(());
         };
-        let (snapshot, (_, upper)) = (self.layer.sorted_snapshot(), KeyKind::Tombstone.range());
+        let (snapshot, (_, upper)) = (self.rows.sorted_snapshot(), KeyKind::Tombstone.range());
         for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = row?;
-            if self.is_item_full() {
+            if self.rows.is_item_full() {
                 self.set_unindexed(Some(Bytes::copy_from_slice(&key)));
                 return Ok(());
             }
             let kind = KeyKind::of_key(&key).expect("the range has records and tombstones");
             self.index_name(kind, &key[1..], true);
-            self.scratch.work.add(value.len());
+            self.rows.add_work(value.len());
         }
         self.set_unindexed(None);
         Ok(())
     }
 
     fn set_unindexed(&mut self, next: Option<Bytes>) {
-        self.layer.put(&NAMES_KEY, next.clone().unwrap_or_default());
+        self.rows.put_undigested(&NAMES_KEY, next.clone().unwrap_or_default());
         self.unindexed = next;
     }
 

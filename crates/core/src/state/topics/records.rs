@@ -20,35 +20,11 @@ use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::history::Version;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::put_topic_key;
-use crate::keyspace::{FormatError, KeyKind, RecordHead, Tombstone, TopicRecord, topic_key};
-use crate::state::rows::{RowSum, row_hash};
+use crate::keyspace::{FormatError, KeyKind, Tombstone, TopicRecord};
+use crate::state::rows::{StoredRecord, TopicKey};
 use crate::state::{ApplyError, State};
 use crate::store::{StoreError, hash_of_key};
 use crate::topic::TopicName;
-
-/// Key of a topic's row, hashed once for all lookups.
-#[derive(Debug)]
-pub(in crate::state) struct TopicKey {
-    pub(in crate::state) bytes: Bytes,
-    pub(super) hash: u64,
-}
-
-impl TopicKey {
-    pub(in crate::state) fn of(topic: &TopicName) -> Self {
-        Self::new(topic_key(topic))
-    }
-
-    /// `bytes` is the key of a topic's row.
-    pub(super) fn new(bytes: Bytes) -> Self {
-        let hash = hash_of_key(&bytes);
-        Self { bytes, hash }
-    }
-
-    /// The topic in stored form.
-    fn stored(&self) -> &[u8] {
-        &self.bytes[1..]
-    }
-}
 
 /// Passes the key and hash of each topic that `batch` puts or deletes to `visit`, without decoding the commands.
 pub(super) fn for_each_key(batch: &Batch, mut visit: impl FnMut(&[u8], u64)) {
@@ -58,31 +34,6 @@ pub(super) fn for_each_key(batch: &Batch, mut visit: impl FnMut(&[u8], u64)) {
         put_topic_key(topic, &mut key);
         visit(&key, hash_of_key(&key));
     }
-}
-
-/// Fields of a stored record that are kept beside its row, so that a write need not load the record it replaces.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::state) struct StoredRecord {
-    pub(in crate::state) head: RecordHead,
-    /// Its share of the digest, in two halves: a u128 would be aligned with padding.
-    row_hash: [u64; 2],
-}
-
-impl StoredRecord {
-    pub(in crate::state) fn of(key: &TopicKey, record: &TopicRecord) -> Self {
-        Self {
-            head: record.head(),
-            row_hash: split(row_hash(&key.bytes, record.as_bytes())),
-        }
-    }
-
-    const fn row_hash(&self) -> u128 {
-        (self.row_hash[0] as u128) << 64 | self.row_hash[1] as u128
-    }
-}
-
-const fn split(hash: u128) -> [u64; 2] {
-    [(hash >> 64) as u64, hash as u64]
 }
 
 /// The current state of a topic.
@@ -155,20 +106,20 @@ impl Current {
 impl State {
     /// The current state of the topic with `key`. Reads nothing if its note is cached, or it was read ahead.
     pub(in crate::state) fn current(&self, key: &TopicKey) -> Result<Current, ApplyError> {
-        if let Some(record) = self.layer.note(&key.bytes, key.hash) {
+        if let Some(record) = self.rows.layer().note(&key.bytes, key.hash) {
             return Ok(Current::Record(*record));
         }
         match self.read_ahead.get(key.stored()) {
             Some(current) => Ok(*current),
-            None => self.possible_rows().read(key, |key| self.layer.get(key)),
+            None => self.possible_rows().read(key, |key| self.rows.get(key)),
         }
     }
 
     pub(super) fn possible_rows(&self) -> PossibleRows {
         PossibleRows {
             // Only records have notes.
-            record: self.cached_topic_count() != self.position.topic_count,
-            tombstone: self.position.tombstone_count > 0,
+            record: self.cached_topic_count() != self.topic_count,
+            tombstone: self.tombstone_count > 0,
         }
     }
 
@@ -182,7 +133,7 @@ impl State {
         if self.cached_records.count() > 0 {
             self.cached_records.preload(&hashes);
         }
-        self.layer.preload(hashes);
+        self.rows.layer().preload(hashes);
     }
 
     /// The record of the topic with `key`, which has one. Counts as work.
@@ -190,11 +141,11 @@ impl State {
         let record = match self.cached_records.get(&key.bytes, key.hash) {
             Some(record) => record.clone(),
             None => {
-                let value = self.layer.get(&key.bytes)?;
+                let value = self.rows.get(&key.bytes)?;
                 TopicRecord::parse(value.ok_or(FormatError::new("topic record", "is missing"))?)?
             }
         };
-        self.scratch.work.add(record.as_bytes().len());
+        self.rows.add_work(record.as_bytes().len());
         Ok(record)
     }
 
@@ -212,37 +163,34 @@ impl State {
         self.large_values.remove(topic, current);
         self.large_values.add(&new.head, || Some(topic.clone()));
         self.use_quotas(topic, &key, current, Some(&new.head));
-        let (old_hash, expired_at_us) = match current {
+        let old = match current {
             Current::Record(old) => {
                 self.keep_superseded(topic, &key, &old.head)?;
-                self.recent.retire_record(&old.head);
-                (Some(old.row_hash()), old.head.expires_at_us)
+                Some(old)
             }
             Current::Tombstone(old) => {
                 self.drop_tombstone(key.stored(), old);
-                self.position.topic_count += 1;
+                self.topic_count += 1;
                 self.index_name(KeyKind::Topic, key.stored(), true);
-                (None, None)
+                None
             }
             Current::Missing => {
-                self.position.topic_count += 1;
+                self.topic_count += 1;
                 self.index_name(KeyKind::Topic, key.stored(), true);
-                (None, None)
+                None
             }
         };
-        let expires_at_us = new.head.expires_at_us;
+        let (expired_at_us, expires_at_us) = (old.and_then(|old| old.head.expires_at_us), new.head.expires_at_us);
         if expired_at_us != expires_at_us {
             if let Some(time) = expired_at_us {
-                self.layer.delete(&expiry_key(time, key.stored()));
+                self.rows.delete_undigested(&expiry_key(time, key.stored()));
             }
             if let Some(time) = expires_at_us {
                 self.index_expiry(time, key.stored());
             }
         }
-        self.position.topics_digest.replace_hash(old_hash, Some(new.row_hash()));
         self.cache_record(&key, has_history.then_some(record));
-        let kept = self.layer.put_hot(key.bytes, key.hash, record.as_bytes().clone(), new);
-        self.recent.push_record(&new.head, kept.slice(1..));
+        self.rows.put_record(key, old, new, record);
         Ok(())
     }
 
@@ -261,37 +209,28 @@ impl State {
         match current {
             Current::Record(old) => {
                 self.keep_superseded(topic, key, &old.head)?;
-                self.recent.retire_record(&old.head);
                 if let Some(time) = old.head.expires_at_us {
-                    self.layer.delete(&expiry_key(time, &stored));
+                    self.rows.delete_undigested(&expiry_key(time, &stored));
                 }
-                self.position.topics_digest.replace_hash(Some(old.row_hash()), None);
-                self.position.topic_count -= 1;
+                self.topic_count -= 1;
                 self.index_name(KeyKind::Topic, &stored, false);
                 self.cache_record(key, None);
-                self.layer.delete(&key.bytes);
+                self.rows.delete_record(key, old);
             }
             Current::Tombstone(old) => self.drop_tombstone(&stored, old),
             Current::Missing => {}
         }
-        let key = tombstone_key(&stored);
-        let row = tombstone.encode();
-        self.position.topics_digest.replace_row(&key, None, Some(&row));
-        self.position.tombstone_count += 1;
+        self.tombstone_count += 1;
         self.index_name(KeyKind::Tombstone, &stored, true);
-        self.layer.put_cold(&key, &row);
-        self.recent.push_tombstone(tombstone, stored);
+        self.rows.put_tombstone(stored, tombstone);
         Ok(())
     }
 
     /// Removes a tombstone: the topic then has neither value nor tombstone.
     pub(super) fn drop_tombstone(&mut self, stored_topic: &[u8], tombstone: &Tombstone) {
         self.read_ahead.remove(stored_topic);
-        let key = tombstone_key(stored_topic);
-        self.recent.retire_tombstone(tombstone);
-        tombstone.with_bytes(|row| self.position.topics_digest.replace_row(&key, Some(row), None));
-        self.position.tombstone_count -= 1;
+        self.tombstone_count -= 1;
         self.index_name(KeyKind::Tombstone, stored_topic, false);
-        self.layer.delete(&key);
+        self.rows.delete_tombstone(stored_topic, tombstone);
     }
 }

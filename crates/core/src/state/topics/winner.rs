@@ -5,9 +5,10 @@
 
 use std::cmp::Ordering;
 
-use super::records::{Current, TopicKey};
+use super::records::Current;
 use crate::command::{Condition, Put};
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
+use crate::state::rows::TopicKey;
 use crate::state::{ApplyError, Outcome, State};
 
 /// The answer to a write or delete whose condition is met but whose timestamp is not the latest.
@@ -60,7 +61,7 @@ impl State {
 
     /// The refusal of a client's timestamp that is too far ahead of log time.
     pub(in crate::state) const fn timestamp_ahead(&self, timestamp_us: u64) -> Option<Outcome> {
-        let ahead_us = timestamp_us.saturating_sub(self.position.log_time_us);
+        let ahead_us = timestamp_us.saturating_sub(self.rows.log_time_us());
         if ahead_us > TIMESTAMP_AHEAD_MAX_US {
             Some(Outcome::TimestampAhead { ahead_us })
         } else {
@@ -73,6 +74,6 @@ impl State {
         let after_latest = self
             .plausible_timestamp_us(current)
             .map_or(0, |latest| latest.saturating_add(1));
-        self.position.log_time_us.max(after_latest)
+        self.rows.log_time_us().max(after_latest)
     }
 }

@@ -36,7 +36,7 @@ impl State {
     pub(in crate::state) fn user_for(&self, topic: &TopicName, publisher: &[u8]) -> Option<Arc<str>> {
         self.definitions.histories.covering(topic)?;
         match &self.scratch.author {
-            _ if self.feature_level() < STORES_USERS || is_signed(publisher) => None,
+            _ if self.rows.level() < STORES_USERS || is_signed(publisher) => None,
             Author::Publisher => {
                 let user = str::from_utf8(publisher).ok()?;
                 (!user.is_empty() && user != ANONYMOUS).then(|| user.into())

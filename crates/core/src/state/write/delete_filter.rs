@@ -7,8 +7,8 @@ use crate::keyspace::TopicRecord;
 use crate::limits::{DELETE_FILTER_TOPICS_MAX, DELETE_WORK_MAX};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
-use crate::state::rows::ROW_WORK;
-use crate::state::topics::{Current, Matches, Search, StoredRecord, TopicKey, name_work};
+use crate::state::rows::{ROW_WORK, StoredRecord, TopicKey};
+use crate::state::topics::{Current, Matches, Search, name_work};
 use crate::state::{ApplyError, Change, DeleteCause, Deletion, Outcome, State, StateSnapshot};
 use crate::store::StoreError;
 use crate::topic::TopicName;
@@ -81,7 +81,7 @@ impl State {
             match current.value_revision() {
                 None => {}
                 Some(written) if delete.keeps(written) => kept += 1,
-                Some(_) if count == limit || self.is_delete_full() => more = true,
+                Some(_) if count == limit || self.rows.is_delete_full() => more = true,
                 Some(_) => {
                     let ordinal = self.take_ordinal(revision, changes);
                     let deletion = Deletion {
@@ -96,9 +96,9 @@ impl State {
                 }
             }
         }
-        self.scratch.work.add(kept * ROW_WORK);
+        self.rows.add_work(kept * ROW_WORK);
         Ok(Outcome::DeletedMany {
-            revision: self.position.revision,
+            revision: self.rows.revision(),
             count,
             kept: kept as u64,
             more,

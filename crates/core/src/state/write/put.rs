@@ -11,8 +11,8 @@ use crate::keyspace::history::{Version, VersionContent};
 use crate::keyspace::{MessageContent, RecordFields, Tombstone, TopicRecord};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::rows::ROW_WORK;
-use crate::state::topics::{Current, TopicKey, condition_failed, not_newer};
+use crate::state::rows::{ROW_WORK, TopicKey};
+use crate::state::topics::{Current, condition_failed, not_newer};
 use crate::state::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::topic::TopicName;
 
@@ -107,15 +107,15 @@ impl State {
 
     /// Takes `revision` for the change that will follow `changes`, and returns its ordinal.
     pub(super) fn take_ordinal(&mut self, revision: u64, changes: &[Change]) -> u32 {
-        self.position.revision = revision;
+        self.rows.take_revision(revision);
         let previous = changes.last().filter(|change| change.revision == revision);
         previous.map_or(0, |change| change.ordinal + 1)
     }
 
     /// Time of expiry of a value committed now: its interval starts at the commit (§3.3.2.3.3).
     fn expires_at_us(&self, expiry_s: u32) -> u64 {
-        self.position
-            .log_time_us
+        self.rows
+            .log_time_us()
             .saturating_add(u64::from(expiry_s) * MICROSECONDS_PER_SECOND)
     }
 }
@@ -247,15 +247,15 @@ impl State {
             revision: position.revision,
             ordinal: position.ordinal,
             timestamp_us,
-            deleted_at_us: self.position.log_time_us,
+            deleted_at_us: self.rows.log_time_us(),
             expired_at_us: deletion
                 .cause
                 .expired_at_us()
-                .filter(|_| self.position.feature_level >= MARKS_EXPIRIES),
+                .filter(|_| self.rows.level() >= MARKS_EXPIRIES),
         };
         self.store_tombstone(&topic, key, current, &tombstone)?;
         // In advance: groups get the deletions of a command only after the last one.
-        self.scratch.work.add(self.groups.matching(&topic).len() * ROW_WORK);
+        self.rows.add_work(self.groups.matching(&topic).len() * ROW_WORK);
         Ok(Change {
             revision: position.revision,
             ordinal: position.ordinal,
@@ -279,7 +279,7 @@ impl State {
         let kind = ChangeKind::Event {
             event: Box::new(event),
             retain,
-            received_at_us: self.position.log_time_us,
+            received_at_us: self.rows.log_time_us(),
         };
         changes.push(Change {
             revision,

@@ -4,7 +4,7 @@ use super::put::MissingExpiry;
 use crate::command::{Condition, Delete, Put, Revert};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
-use crate::state::topics::TopicKey;
+use crate::state::rows::TopicKey;
 use crate::state::{ApplyError, Change, Outcome, State};
 
 /// The numbers of topics of a revert.
@@ -29,7 +29,7 @@ impl State {
         revision: u64,
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
-        let (mut counts, now_us) = (Reverted::default(), self.position.log_time_us);
+        let (mut counts, now_us) = (Reverted::default(), self.rows.log_time_us());
         for (topic, mut value) in revert.topics {
             let (publisher, timestamp_us, condition) = (revert.publisher.clone(), None, Condition::None);
             if self.current(&TopicKey::of(&topic))?.revision() > revert.unchanged_since && !planted(Bug::Clobber) {
@@ -64,7 +64,7 @@ impl State {
                 counts.deleted += u32::from(self.delete(delete, revision, changes)? != Outcome::NotFound);
             }
         }
-        counts.revision = self.position.revision;
+        counts.revision = self.rows.revision();
         Ok(Outcome::Reverted(counts))
     }
 }

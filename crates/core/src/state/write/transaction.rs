@@ -13,8 +13,9 @@ use crate::limits::{
     TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX, TRANSACTION_SCAN_BYTES,
 };
 use crate::metadata::Metadata;
+use crate::state::rows::TopicKey;
 use crate::state::subtrees::Planned;
-use crate::state::topics::{Current, Search, TopicKey};
+use crate::state::topics::{Current, Search};
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::topic::TopicName;
 
@@ -129,17 +130,17 @@ impl State {
         sight: Sight,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        if self.scratch.read_bytes >= ENTRY_READ_BYTES_MAX {
+        if self.rows.read_bytes() >= ENTRY_READ_BYTES_MAX {
             return Ok(Outcome::Deferred);
         }
         if transaction.scans() {
-            self.scratch.read_bytes += TRANSACTION_SCAN_BYTES;
+            self.rows.add_read_bytes(TRANSACTION_SCAN_BYTES);
         }
-        let read_bytes_max = self.scratch.read_bytes + TRANSACTION_EXAMINED_BYTES_MAX;
+        let read_bytes_max = self.rows.read_bytes() + TRANSACTION_EXAMINED_BYTES_MAX;
         let mut succeeded = true;
         for test in &transaction.tests {
             succeeded = succeeded && self.holds(test)?;
-            if self.scratch.read_bytes > read_bytes_max {
+            if self.rows.read_bytes() > read_bytes_max {
                 return Ok(Outcome::TooCostly);
             }
         }
@@ -148,7 +149,7 @@ impl State {
         } else {
             transaction.otherwise
         };
-        if self.position.feature_level >= BOUNDS_WORK && self.changes_too_much(&branch)? {
+        if self.rows.level() >= BOUNDS_WORK && self.changes_too_much(&branch)? {
             return Ok(Outcome::TooCostly);
         }
         let mut steps = Vec::with_capacity(branch.len());
@@ -159,7 +160,7 @@ impl State {
                 Step::List(list) => ReadyStep::List(list),
                 Step::Patch(patch) => {
                     let record = self.read(&patch.topic)?;
-                    if self.scratch.read_bytes > read_bytes_max {
+                    if self.rows.read_bytes() > read_bytes_max {
                         return Ok(Outcome::TooCostly);
                     }
                     match patch.apply_to(record.as_ref()) {
@@ -178,12 +179,12 @@ impl State {
         if let Some(refusal) = self.quota_refusal(|| steps.iter().flat_map(ReadyStep::planned).collect())? {
             return Ok(refusal);
         }
-        self.scratch.work.is_weighed = self.position.feature_level >= DELETES_WHOLE;
+        self.rows.set_weighed(self.rows.level() >= DELETES_WHOLE);
         let results = self.run_steps(steps, sight, applied)?;
-        self.scratch.work.is_weighed = false;
+        self.rows.set_weighed(false);
         Ok(Outcome::Transacted(Box::new(Transacted {
             succeeded,
-            revision: self.position.revision,
+            revision: self.rows.revision(),
             results,
         })))
     }
@@ -198,8 +199,7 @@ impl State {
                     topics.insert(topic.clone());
                 }
                 Step::Write(Operation::DeleteFilter(delete))
-                    if self.position.feature_level >= DELETES_WHOLE
-                        && !self.weigh_delete(delete, &mut topics, &mut room)? =>
+                    if self.rows.level() >= DELETES_WHOLE && !self.weigh_delete(delete, &mut topics, &mut room)? =>
                 {
                     return Ok(true);
                 }
@@ -227,7 +227,7 @@ impl State {
         sight: Sight,
         applied: &mut Applied,
     ) -> Result<Vec<StepResult>, ApplyError> {
-        let revision = self.position.revision + 1;
+        let revision = self.rows.revision() + 1;
         let first_change = applied.changes.len();
         let mut budget = ReadBudget(TRANSACTION_READ_BYTES_MAX);
         let mut results = Vec::with_capacity(steps.len());
@@ -279,9 +279,7 @@ impl State {
 
     /// The value of `topic`, counted towards the limit of the entry.
     pub(in crate::state) fn read(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
-        let row = self.layer.get(&topic_key(topic))?;
-        self.scratch.read_bytes += row.as_ref().map_or(0, bytes::Bytes::len);
-        Ok(row.map(TopicRecord::parse).transpose()?)
+        Ok(self.rows.read(&topic_key(topic))?.map(TopicRecord::parse).transpose()?)
     }
 
     fn list(&mut self, list: &ListStep, budget: &mut ReadBudget) -> Result<StepResult, ApplyError> {
@@ -291,7 +289,7 @@ impl State {
         while !is_full && let Some((topic, record)) = self.next_match(&mut matches, limit + 1 - found.len())? {
             let record = match record {
                 Some(record) => record,
-                None => match self.layer.get(&topic_key(&topic))? {
+                None => match self.rows.get(&topic_key(&topic))? {
                     Some(row) => TopicRecord::parse(row)?,
                     None => continue,
                 },
@@ -304,7 +302,7 @@ impl State {
         }
         let before = budget.0;
         let result = budget.take(found, limit);
-        self.scratch.read_bytes += before - budget.0;
+        self.rows.add_read_bytes(before - budget.0);
         Ok(result)
     }
 }

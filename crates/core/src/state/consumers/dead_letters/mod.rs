@@ -14,8 +14,7 @@ use crate::keyspace::message::message_key;
 use crate::keyspace::{Audience, Message, TopicRecord};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
-use crate::state::rows::ROW_WORK;
-use crate::state::topics::TopicKey;
+use crate::state::rows::{ROW_WORK, TopicKey};
 use crate::state::write::Author;
 use crate::state::{Applied, ApplyError, Change, CloseReason, Group, Outcome, State};
 use crate::tally::{DropCause, Fate};
@@ -32,7 +31,7 @@ impl Group {
 impl State {
     /// Whether `group` must not receive `change`, although its filter may match.
     pub(super) fn is_withheld(&self, group: &Group, change: &Change) -> bool {
-        self.position.feature_level >= HAS_GROUP_POLICIES && group.has_given_up(change)
+        self.rows.level() >= HAS_GROUP_POLICIES && group.has_given_up(change)
     }
 
     /// Makes a dead letter of a message at an operator's request. The connection of a member that has the message ends: its client may
@@ -84,14 +83,14 @@ impl State {
         failure: &Failure,
         applied: &mut Applied,
     ) -> Result<Option<Outcome>, ApplyError> {
-        let change = self.read_positions(|reader| reader.message_at(position))?;
+        let change = self.rows.read_positions(|reader| reader.message_at(position))?;
         let Some((group, change)) = self.groups.get(text).zip(change) else {
             return Ok(None);
         };
         let shared = group.filter.clone();
         let (name, filter) = (shared.group(), shared.filter().as_str());
         let subtree = self.letter_subtree(text, &change);
-        let has_details = self.position.feature_level >= RETRIES_LETTERS;
+        let has_details = self.rows.level() >= RETRIES_LETTERS;
         let mut topic = TopicName::parse(&format!("{subtree}/{position}")).ok();
         // Groups of one name may have overlapping filters, and each has a letter of its own.
         for number in (2..).take_while(|_| has_details) {
@@ -131,7 +130,7 @@ impl State {
         cursor: MessagePosition,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        let change = self.read_positions(|reader| reader.message_at(position))?;
+        let change = self.rows.read_positions(|reader| reader.message_at(position))?;
         let keeps_latest = self
             .definitions
             .sinks
@@ -146,7 +145,7 @@ impl State {
             self.count_for_sink(name, Fate::Dropped(DropCause::Refused), (!keeps_latest).into());
             return Ok(());
         };
-        let row = self.layer.get(&message_key(position))?;
+        let row = self.rows.get(&message_key(position))?;
         let audience = row
             .as_ref()
             .map(Message::parse)
@@ -173,7 +172,7 @@ impl State {
     }
 
     fn write_letter(&mut self, put: Put, applied: &mut Applied) -> Result<Outcome, ApplyError> {
-        self.scratch.work.add(ROW_WORK + put.payload.len());
+        self.rows.add_work(ROW_WORK + put.payload.len());
         applied.dead_letters.push(put.topic.clone());
         self.by_author(Author::User(None), |state| state.write(put.into(), applied))
     }
@@ -199,12 +198,12 @@ impl State {
         };
         let (mut done_count, mut sent_count) = (0, 0);
         for topic in &retry.topics {
-            if done_count > 0 && self.is_item_full() {
+            if done_count > 0 && self.rows.is_item_full() {
                 break;
             }
             done_count += 1;
-            self.scratch.work.add(ROW_WORK);
-            let position = MessagePosition::first_of(self.position.revision + 1);
+            self.rows.add_work(ROW_WORK);
+            let position = MessagePosition::first_of(self.rows.revision() + 1);
             let letter = self.letter_at(topic)?.filter(|letter| retry.owner.has_written(letter));
             let Some(opened) = letter.and_then(|letter| format::open(&letter, position)) else {
                 continue;
@@ -216,14 +215,14 @@ impl State {
                         sinks: vec![name.clone()],
                         is_late: opened.is_late,
                     };
-                    self.next_revision();
+                    self.rows.next_revision();
                     self.store_unannounced(position, opened.message, audience);
                 }
                 None => {
                     let Some(text) = self.group_for(&retry.owner, &opened) else {
                         continue;
                     };
-                    self.next_revision();
+                    self.rows.next_revision();
                     self.hold(position);
                     self.store_unannounced(position, opened.message, Audience::default());
                     self.put_returned(&text, position);
@@ -252,7 +251,7 @@ impl State {
     fn group_for(&mut self, owner: &LetterOwner, opened: &Opened) -> Option<Bytes> {
         let LetterOwner::Group(name) = owner else { return None };
         let texts = self.groups.matching(&opened.message.topic);
-        self.scratch.work.add(texts.len() * ROW_WORK);
+        self.rows.add_work(texts.len() * ROW_WORK);
         let groups = texts.iter().filter_map(|text| self.groups.get(text));
         let named = groups.filter(|group| group.filter.group() == name && group.is_patient());
         let best = named.min_by_key(|group| Some(group.filter.filter().as_str()) != opened.filter.as_deref());

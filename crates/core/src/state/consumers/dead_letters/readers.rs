@@ -22,7 +22,7 @@ impl State {
             return String::new();
         };
         let (name, policy) = (group.filter.group(), group.policy().cloned().unwrap_or_default());
-        let is_guarded = self.position.feature_level >= SCOPES_POLICIES
+        let is_guarded = self.rows.level() >= SCOPES_POLICIES
             && self.definitions.directory.mode() == Mode::Enforce
             && !policy.is_shared;
         let Some(letter) = policy.dead_letter_topic(name, change.position()).filter(|_| is_guarded) else {
@@ -40,7 +40,7 @@ impl State {
             true => LetterOwner::private_subtree(name),
             false => policy.dead_letters_of(name),
         };
-        self.scratch.work.add(others.len() * MEMBERS_MAX * ROW_WORK);
+        self.rows.add_work(others.len() * MEMBERS_MAX * ROW_WORK);
         subtree
     }
 

@@ -37,7 +37,7 @@ use crate::position::MessagePosition;
 use crate::security::Credential;
 use crate::state::consumers::retention::Wants;
 use crate::state::rows::{ROW_WORK, SMALL_WORK};
-use crate::state::snapshot::{PositionReader, Waiting};
+use crate::state::snapshot::Waiting;
 use crate::state::{ApplyError, Assigned, Change, ChangeKind, Session, State};
 use crate::store::StoreError;
 use crate::tally::{DropCause, Fate};
@@ -64,7 +64,7 @@ impl State {
         let unacknowledged = session.unacknowledged_of(filter.as_bytes());
         let group = self.groups.open(filter);
         // While it has a cursor, its backlog counts for the party that it had then.
-        if self.position.feature_level >= SCOPES_POLICIES && group.book.party.is_none() && group.cursor.is_none() {
+        if self.rows.level() >= SCOPES_POLICIES && group.book.party.is_none() && group.cursor.is_none() {
             group.book.party = session.credential.as_ref().map(Credential::party);
         }
         group.join(&session.client_id, qos, session.open_window(), unacknowledged);
@@ -147,7 +147,7 @@ impl State {
             None => self.count_for_group(text, Fate::Dropped(DropCause::Ended), 1),
             Some(true) => {}
             Some(false) => {
-                self.scratch.work.add(ROW_WORK);
+                self.rows.add_work(ROW_WORK);
                 self.hold(position);
                 self.put_returned(text, position);
             }
@@ -201,7 +201,7 @@ impl State {
             self.await_owner(text, &change.topic);
         }
         match self.groups.get_mut(text).filter(|_| waits) {
-            Some(group) if self.position.feature_level >= COUNTS_MESSAGES => {
+            Some(group) if self.rows.level() >= COUNTS_MESSAGES => {
                 group.book.unread_count += 1;
                 self.group_marks.changed.insert(text.clone());
             }
@@ -215,7 +215,7 @@ impl State {
     pub(in crate::state) fn serve_groups(&mut self, assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
         while let Some(text) = self.group_marks.touched.pop_first() {
             self.settle_handover(&text);
-            match self.position.feature_level >= HAS_GROUP_WINDOWS {
+            match self.rows.level() >= HAS_GROUP_WINDOWS {
                 true => self.fill_windows(&text, assigned)?,
                 false => drop(self.serve(&text, GROUP_SERVE_ROWS, assigned)?),
             }
@@ -235,7 +235,7 @@ impl State {
             let rows = self.serve(text, rows_max.max(GROUP_SERVE_ROWS), assigned)?;
             let bytes: usize = assigned[first..].iter().map(|one| payload_bytes(&one.change)).sum();
             self.scratch.served_rows += rows + bytes / GROUP_SERVE_ROW_BYTES;
-            if self.scratch.served_rows >= ENTRY_SERVE_ROWS_MAX || self.is_item_full() {
+            if self.scratch.served_rows >= ENTRY_SERVE_ROWS_MAX || self.rows.is_item_full() {
                 break;
             }
         }
@@ -275,7 +275,7 @@ impl State {
     /// the number of messages read.
     fn serve(&mut self, text: &Bytes, rows_max: usize, assigned: &mut Vec<Assigned>) -> Result<usize, ApplyError> {
         let mut rows = 0;
-        while rows < rows_max && !self.is_item_full() {
+        while rows < rows_max && !self.rows.is_item_full() {
             let Some(group) = self.groups.get(text).filter(|group| group.is_due()) else {
                 return Ok(rows);
             };
@@ -300,10 +300,8 @@ impl State {
         position: MessagePosition,
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
-        let change = self.read_positions(|reader| reader.message_at(position))?;
-        self.scratch
-            .work
-            .add(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
+        let change = self.rows.read_positions(|reader| reader.message_at(position))?;
+        self.rows.add_work(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
         let mut is_tracked = false;
         let cause = change.as_ref().map_or(DropCause::Retention, |_| DropCause::Expired);
         if let Some(change) = change.filter(|change| !self.is_expired(change)) {
@@ -333,7 +331,7 @@ impl State {
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
         let waiting = self.waiting_for_group(text, cursor, rows_max)?;
-        self.scratch.work.add(
+        self.rows.add_work(
             waiting
                 .rows
                 .iter()
@@ -381,18 +379,21 @@ impl State {
 
     /// The waiting messages that the group may have to assign next, and the cursor after them.
     fn waiting_for_group(&self, text: &Bytes, cursor: MessagePosition, rows_max: usize) -> Result<Waiting, StoreError> {
-        if self.position.feature_level < SERVES_GROUPS_ALIKE {
+        if self.rows.level() < SERVES_GROUPS_ALIKE {
             // The end of this read depends on the replica's checkpoints. Members of the first level support no other
             // way.
-            return self.read_positions(|reader| reader.waiting_after(cursor, None, rows_max, GROUP_SERVE_BYTES_MAX));
+            return self
+                .rows
+                .read_positions(|reader| reader.waiting_after(cursor, None, rows_max, GROUP_SERVE_BYTES_MAX));
         }
         let revisions = rows_max as u64 * GROUP_SERVE_REVISIONS;
         let group = self.groups.get(text);
         let ahead = group.map_or(cursor.revision, |group| group.revision_ahead(cursor, revisions));
         let through = MessagePosition::end_of(ahead);
-        let mut waiting =
-            self.read_positions(|reader| reader.waiting_through(cursor, through, rows_max, GROUP_SERVE_BYTES_MAX))?;
-        if through.revision < self.position.revision {
+        let mut waiting = self
+            .rows
+            .read_positions(|reader| reader.waiting_through(cursor, through, rows_max, GROUP_SERVE_BYTES_MAX))?;
+        if through.revision < self.rows.revision() {
             waiting.next = waiting.next.or(Some(through));
         }
         Ok(waiting)
@@ -414,13 +415,12 @@ impl State {
             return Err(FormatError::new("shared group", "has a member that is not connected").into());
         };
         let mut qos = change.qos().min(group.qos_of(client_id).unwrap_or(0));
-        let assignment = group.assignment_of(change.position()).at(self.position.feature_level);
+        let assignment = group.assignment_of(change.position()).at(self.rows.level());
         if assignment.key_levels.is_some() {
             // With QoS 2 it would stay with a lost member.
             qos = qos.min(1);
-            self.scratch
-                .work
-                .add(group.connected_count().min(GROUP_OWNERS_MAX) * SMALL_WORK);
+            self.rows
+                .add_work(group.connected_count().min(GROUP_OWNERS_MAX) * SMALL_WORK);
         }
         group.latest = client_id.clone();
         self.group_marks.changed.insert(text.clone());
@@ -447,7 +447,7 @@ impl State {
     fn is_expired(&self, change: &Change) -> bool {
         change
             .expires_at_us()
-            .is_some_and(|time| time <= self.position.log_time_us)
+            .is_some_and(|time| time <= self.rows.log_time_us())
     }
 
     /// Moves the group's cursor. While the group has one, it counts as a disconnected session in the summary of
@@ -517,19 +517,6 @@ impl State {
         self.group_marks.changed.insert(text.clone());
         self.mark_behind(text);
         Ok(())
-    }
-
-    /// Reads by position in the current state, including hot rows.
-    pub(in crate::state) fn read_positions<R>(
-        &self,
-        read: impl FnOnce(&PositionReader<'_>) -> Result<R, StoreError>,
-    ) -> Result<R, StoreError> {
-        read(&PositionReader {
-            snapshot: &self.layer.settled_snapshot(),
-            recent: &self.recent.changes(),
-            get: &|key| self.layer.get(key),
-            compacted_revision: self.position.compacted_revision,
-        })
     }
 }
 

@@ -34,18 +34,18 @@ impl State {
         let Some(group) = self.groups.get(text) else {
             return false;
         };
-        if self.position.feature_level < HAS_IDLE_GROUPS || group.idle_timeout_us() == 0 {
+        if self.rows.level() < HAS_IDLE_GROUPS || group.idle_timeout_us() == 0 {
             return false;
         }
         let idle = &self.group_marks.idle;
-        self.scratch.work.add(idle.len() * SMALL_WORK);
+        self.rows.add_work(idle.len() * SMALL_WORK);
         let all = idle.iter().filter_map(|text| self.groups.get(text));
         let own = Vec::from_iter(all.filter(|other| other.party() == group.party()));
         let namesakes = own.iter().filter(|other| other.filter.group() == group.filter.group());
         let may_outlive = namesakes.count() < IDLE_GROUPS_MAX.1
             && has_room(own.len() as u64, idle.len() as u64, IDLE_GROUPS_MAX.0 as u64);
         if may_outlive {
-            self.set_idle(text, Some(self.position.log_time_us.max(1)));
+            self.set_idle(text, Some(self.rows.log_time_us().max(1)));
         }
         may_outlive
     }
@@ -70,8 +70,8 @@ impl State {
 
     /// Ends the groups that have had no members for their whole timeout.
     pub(in crate::state) fn end_idle_groups(&mut self) -> Result<(), ApplyError> {
-        for text in Vec::from_iter(self.timed_out_groups(self.position.log_time_us).cloned()) {
-            if !self.is_item_full() {
+        for text in Vec::from_iter(self.timed_out_groups(self.rows.log_time_us()).cloned()) {
+            if !self.rows.is_item_full() {
                 self.end_group(&text)?;
             }
         }

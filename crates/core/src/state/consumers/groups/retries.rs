@@ -95,7 +95,7 @@ impl Group {
 impl State {
     /// The messages of groups whose delivery fails if `session` loses its connection now.
     pub(in crate::state::consumers) fn failing(&self, session: &Session) -> BTreeSet<(MessagePosition, Bytes)> {
-        if self.position.feature_level < HAS_GROUP_POLICIES {
+        if self.rows.level() < HAS_GROUP_POLICIES {
             return BTreeSet::new();
         }
         let is_alone = |(position, text): &(MessagePosition, Bytes)| {
@@ -130,7 +130,7 @@ impl State {
             } else {
                 pause_us.min(GROUP_PAUSE_MAX_US)
             };
-            self.position.log_time_us.saturating_add(pause_us).max(1)
+            self.rows.log_time_us().saturating_add(pause_us).max(1)
         });
         self.set_retry(text, position, Some(Retry { deliveries, due_us }));
         due_us.is_some()
@@ -181,8 +181,8 @@ impl State {
     pub(super) fn set_retry(&mut self, text: &Bytes, position: MessagePosition, retry: Option<Retry>) {
         let former = self.index_retry(text, position, retry);
         if former != retry {
-            self.scratch.work.add(ROW_WORK);
-            self.replace_row(
+            self.rows.add_work(ROW_WORK);
+            self.rows.replace_row(
                 retry_key(text, position),
                 former.map(Retry::encode),
                 retry.map(Retry::encode),
@@ -222,7 +222,7 @@ impl State {
             .iter()
             .map(|(_, position)| (*position, group.retry_of(*position)));
         let exhausted = Vec::from_iter(paused.filter(|(_, retry)| group.is_exhausted(retry.deliveries)));
-        let due_us = Some(self.position.log_time_us.max(1));
+        let due_us = Some(self.rows.log_time_us().max(1));
         for (position, retry) in exhausted {
             self.set_retry(text, position, Some(Retry { due_us, ..retry }));
         }
@@ -238,9 +238,9 @@ impl State {
     /// Returns the messages whose pauses have ended to their groups, or makes dead letters of them.
     pub(in crate::state) fn end_pauses(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
         for text in self.group_marks.pausing.clone() {
-            while !self.is_item_full()
+            while !self.rows.is_item_full()
                 && let Some(group) = self.groups.get(&text)
-                && let Some(position) = group.pause_ending(self.position.log_time_us)
+                && let Some(position) = group.pause_ending(self.rows.log_time_us())
             {
                 let deliveries = group.retry_of(position).deliveries;
                 let is_exhausted = group.is_exhausted(deliveries);

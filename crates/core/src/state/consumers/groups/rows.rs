@@ -7,7 +7,6 @@ use crate::keyspace::loss::LOSS_PREFIX;
 use crate::keyspace::{FormatError, KeyKind};
 use crate::position::MessagePosition;
 use crate::state::consumers::sessions::Kept;
-use crate::state::rows::RowSum;
 use crate::state::{ApplyError, OpenError, Session, State};
 use crate::store::Direction;
 use crate::topic::SubscriptionFilter;
@@ -20,9 +19,8 @@ impl State {
         }
         self.touch_group(text);
         self.mark_behind(text);
-        let key = returned_key(text, position);
-        self.position.session_digest.replace_row(&key, None, Some(&[]));
-        self.layer.put_new(&key, Bytes::new());
+        self.rows
+            .replace_row(returned_key(text, position), None, Some(Bytes::new()));
     }
 
     /// Removes the returned message at `position` from the group with `text`.
@@ -31,16 +29,13 @@ impl State {
             group.returned.remove(&position);
         }
         self.mark_behind(text);
-        let key = returned_key(text, position);
-        self.position.session_digest.replace_row(&key, Some(&[]), None);
-        self.layer.delete(&key);
+        self.rows
+            .replace_row(returned_key(text, position), Some(Bytes::new()), None);
     }
 
     /// Writes the rows of the groups that this entry has changed.
     pub(in crate::state) fn settle_groups(&mut self) -> Result<(), ApplyError> {
         while let Some(text) = self.group_marks.changed.pop_first() {
-            let key = group_key(&text);
-            let old = self.layer.get(&key)?;
             let new = self.groups.get(&text).map(|group| {
                 let row = GroupRow {
                     cursor: group.cursor,
@@ -52,17 +47,7 @@ impl State {
                 };
                 row.encode()
             });
-            if old == new {
-                continue;
-            }
-            self.position
-                .session_digest
-                .replace_row(&key, old.as_deref(), new.as_deref());
-            match (old, new) {
-                (None, Some(new)) => self.layer.put_new(&key, new),
-                (Some(_), Some(new)) => self.layer.put(&key, new),
-                (_, None) => self.layer.delete(&key),
-            }
+            self.rows.set_row(&group_key(&text), new)?;
         }
         Ok(())
     }
@@ -83,7 +68,7 @@ impl State {
             }
         }
         let (lower, _) = KeyKind::Group.range();
-        let base = self.layer.base_snapshot().clone();
+        let base = self.rows.layer().base_snapshot().clone();
         for row in base.range(&lower, Some(&LOSS_PREFIX), Direction::Ascending) {
             let (key, value) = row?;
             let (text, kind) = group_of_key(&key)?;

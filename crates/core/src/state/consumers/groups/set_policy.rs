@@ -26,7 +26,7 @@ impl State {
             Ok(former) => former.is_none(),
             Err(refusal) => return Ok(refusal),
         };
-        policies.write_rows(&mut self.layer, &mut self.position.session_digest)?;
+        policies.write_rows(&mut self.rows)?;
         let name = PolicyScope::of(scope).name;
         let scope_count = self.groups.policies.named(name).count();
         for filter in Vec::from_iter(self.groups.named(name).map(|group| group.filter.clone())) {
@@ -44,11 +44,11 @@ impl State {
             if group.key_levels() != former_levels {
                 (group.is_handing_over, group.awaited) = (group.key_levels().is_some(), None);
             }
-            self.scratch.work.add(ROW_WORK * scope_count.max(1));
+            self.rows.add_work(ROW_WORK * scope_count.max(1));
             self.cut_exhausted_pauses(&text);
             self.touch_group(&text);
         }
-        let revision = self.next_revision();
+        let revision = self.rows.next_revision();
         Ok(match is_set {
             true => Outcome::Applied { revision, created },
             false => Outcome::Deleted { revision },

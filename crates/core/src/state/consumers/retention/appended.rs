@@ -9,7 +9,7 @@
 use crate::keyspace::backlog::{BacklogEntry, BacklogName, BacklogRow, VALUE_BYTES};
 use crate::position::MessagePosition;
 use crate::state::State;
-use crate::state::rows::RowSum;
+use crate::state::rows::row_hash;
 use crate::store::Strip;
 
 /// Size of the collected rows at which they are written: a few thousand, which take a millisecond or two.
@@ -68,7 +68,7 @@ impl State {
         let row = &tail.rows[start..];
         self.appended.bytes += row.len();
         let (key, value) = row.split_at(row.len() - VALUE_BYTES);
-        self.position.session_digest.replace_row(key, None, Some(value));
+        self.rows.replace_hash(None, Some(row_hash(key, value)));
     }
 
     /// Writes the collected entries to the layer, and adds them to the summaries of their backlogs.
@@ -82,7 +82,7 @@ impl State {
                 backlog.tail = None;
             });
             let key_bytes = tail.rows.len() / tail.count - VALUE_BYTES;
-            self.layer.put_strip(Strip::new(&tail.rows, key_bytes, VALUE_BYTES));
+            self.rows.put_strip(Strip::new(&tail.rows, key_bytes, VALUE_BYTES));
         }
     }
 }

@@ -92,7 +92,7 @@ impl State {
             return self.append(tail, position, entry);
         }
         let (key, value) = BacklogRow::Entry(position, entry).encode(&name);
-        self.replace_row(key, None, Some(value));
+        self.rows.replace_row(key, None, Some(value));
     }
 
     /// Removes up to `limit` entries that are received or exceed `retention`. Returns whether it has done all it may.
@@ -121,22 +121,22 @@ impl State {
 
     /// Whether [`trim_backlogs`](Self::trim_backlogs) has work.
     pub(super) fn backlogs_due(&self, retention: Retention) -> bool {
-        self.position.trimmed_through < MessagePosition::END || self.next_to_trim(retention).is_some()
+        self.stored.trimmed_through < MessagePosition::END || self.next_to_trim(retention).is_some()
     }
 
     /// Whether a `Trim` would only remove received messages from backlogs, so that no limit of `retention` depends on it.
     #[must_use]
     pub fn trim_can_wait(&self, retention: Retention) -> bool {
         let oldest = self.interest.oldest();
-        self.position.trimmed_through == MessagePosition::END
+        self.stored.trimmed_through == MessagePosition::END
             && self.waiting_bytes() <= retention.keep_bytes
             && !oldest.is_some_and(|(kept_at_us, _)| self.is_too_old(*kept_at_us, retention))
     }
 
     /// Begins to use backlogs at once if the level permits and no message lacks its entries.
     pub(in crate::state) fn begin_backlogs(&mut self) {
-        if self.position.feature_level >= HAS_BACKLOGS && self.waiting_bytes() == 0 {
-            self.position.trimmed_through = MessagePosition::END;
+        if self.rows.level() >= HAS_BACKLOGS && self.waiting_bytes() == 0 {
+            self.stored.trimmed_through = MessagePosition::END;
         }
     }
 
@@ -147,7 +147,7 @@ impl State {
             return None;
         }
         let session = self.sessions.get(client_id)?;
-        self.scratch.work.add(session.subscriptions.len() * SMALL_WORK);
+        self.rows.add_work(session.subscriptions.len() * SMALL_WORK);
         let names = session
             .subscriptions
             .values()
@@ -168,12 +168,12 @@ impl State {
         let largest = self.interest.index.by_size.get_max();
         let largest = largest.filter(|_| self.waiting_bytes() > retention.keep_bytes)?;
         let of_user = self.interest.shares.largest_above(largest.bytes);
-        let of_user = of_user.filter(|_| self.position.feature_level >= SHARES_BACKLOGS);
+        let of_user = of_user.filter(|_| self.rows.level() >= SHARES_BACKLOGS);
         Some((of_user.or(largest.name.as_ref()).cloned(), retention.keep_bytes))
     }
 
     const fn is_too_old(&self, kept_at_us: u64, retention: Retention) -> bool {
-        self.position.log_time_us.saturating_sub(kept_at_us) >= retention.keep_us
+        self.rows.log_time_us().saturating_sub(kept_at_us) >= retention.keep_us
     }
 
     /// Removes entries from the front of one backlog. The size limit takes at most half of it: then another may be the largest.
@@ -195,7 +195,7 @@ impl State {
             }
             allowance.spend(1, entry.bytes as usize);
             let (key, value) = BacklogRow::Entry(position, entry).encode(name);
-            self.replace_row(key, Some(value), None);
+            self.rows.replace_row(key, Some(value), None);
             while run.pop_front_if(|(other, _)| *other < position).is_some() {}
             if run.is_empty() && allowance.run_bytes > 0 {
                 run = self.read_run(position, ahead.as_slice())?;
@@ -204,7 +204,7 @@ impl State {
             }
             let row = match run.pop_front_if(|(at, _)| *at == position) {
                 Some((_, row)) => Some(row),
-                None => self.layer.get(&message_key(position))?,
+                None => self.rows.get(&message_key(position))?,
             };
             if !self.counts() {
                 new.mark = new.mark.max(Some(position));
@@ -218,7 +218,7 @@ impl State {
             if let Some(next) = position.next().filter(|_| ahead.len() == 0 && new.count > 0) {
                 // Read ahead in growing pieces. While a snapshot is open, each deletion copies a path of the layer.
                 let count = new.count.min(READ_AHEAD * (old.count - new.count));
-                let snapshot = self.layer.settled_snapshot();
+                let snapshot = self.rows.layer().settled_snapshot();
                 let entries = entries_of(&snapshot, name, next).take(count as usize);
                 ahead = entries.collect::<Result<Vec<_>, _>>()?.into_iter();
             }
@@ -259,7 +259,7 @@ impl State {
         if old != new {
             let value = |mark: Option<_>| mark.map(|mark| BacklogRow::Mark(mark).encode(name).1);
             let (key, _) = BacklogRow::Mark(MessagePosition::END).encode(name);
-            self.replace_row(key, value(old), value(new));
+            self.rows.replace_row(key, value(old), value(new));
         }
     }
 
@@ -273,12 +273,12 @@ impl State {
             .interest
             .backlog_of(filter)
             .and_then(|backlog| backlog.contents().mark);
-        if !self.counts() || mark < Some(position) || self.layer.get(&message_key(position))?.is_none() {
+        if !self.counts() || mark < Some(position) || self.rows.get(&message_key(position))?.is_none() {
             return Ok(false);
         }
         self.write_appended();
         Ok(!has_entry([Some(filter.clone()), None], position, |key| {
-            self.layer.get(key)
+            self.rows.get(key)
         })?)
     }
 
@@ -292,7 +292,7 @@ impl State {
             return Ok(0);
         }
         self.write_appended();
-        let (snapshot, mut count, mut read_count) = (self.layer.settled_snapshot(), 0, 0);
+        let (snapshot, mut count, mut read_count) = (self.rows.layer().settled_snapshot(), 0, 0);
         for (filter, after) in holders {
             let (name, contents) = (
                 Some(filter.clone()),
@@ -333,7 +333,7 @@ impl State {
             .take(COUNTED_COMMON_MAX)
         {
             let (position, _) = entry?;
-            let Some(row) = self.layer.get(&message_key(position))? else {
+            let Some(row) = self.rows.get(&message_key(position))? else {
                 continue;
             };
             let Message { topic, audience, .. } = Message::parse(&row)?;
@@ -341,7 +341,7 @@ impl State {
             let waits = |(filter, after): &(TopicFilter, _)| *after < position && filter.matches(&topic);
             count += u64::from(audience.is_none() && holders.iter().any(waits));
         }
-        self.scratch.work.add(read_count * SMALL_WORK);
+        self.rows.add_work(read_count * SMALL_WORK);
         Ok(count)
     }
 
@@ -354,8 +354,9 @@ impl State {
     ) -> Result<VecDeque<(MessagePosition, Bytes)>, StoreError> {
         match ahead.get(RUN_ENTRIES) {
             Some(&(last, _)) if last.revision - first.revision <= 2 * RUN_ENTRIES as u64 => {
-                let (rows, _) =
-                    self.read_positions(|reader| reader.message_rows(first, last, 2 * RUN_ENTRIES, RUN_BYTES_MAX))?;
+                let (rows, _) = self
+                    .rows
+                    .read_positions(|reader| reader.message_rows(first, last, 2 * RUN_ENTRIES, RUN_BYTES_MAX))?;
                 Ok(rows.into())
             }
             _ => Ok(VecDeque::new()),
@@ -375,10 +376,10 @@ impl State {
 
     /// Stores the messages of a lower level again, with their entries.
     fn enter_former_messages(&mut self, allowance: &mut Allowance) -> Result<(), ApplyError> {
-        let Some(first) = self.position.trimmed_through.next() else {
+        let Some(first) = self.stored.trimmed_through.next() else {
             return Ok(());
         };
-        let (snapshot, (_, upper)) = (self.layer.settled_snapshot(), KeyKind::Message.range());
+        let (snapshot, (_, upper)) = (self.rows.layer().settled_snapshot(), KeyKind::Message.range());
         for row in snapshot.range(&message_key(first), Some(&upper), Direction::Ascending) {
             if !allowance.is_left() {
                 return Ok(());
@@ -387,7 +388,7 @@ impl State {
             let (position, message) = (message_of_key(&key)?, Message::parse(&row)?);
             allowance.spend(1, row.len());
             self.replace_message(position, Some(row), None);
-            self.position.trimmed_through = position;
+            self.stored.trimmed_through = position;
             let backlogs = self.interest.waiting(
                 &message.topic,
                 position,
@@ -398,7 +399,7 @@ impl State {
                 self.store_message(position, message, backlogs);
             }
         }
-        self.position.trimmed_through = MessagePosition::END;
+        self.stored.trimmed_through = MessagePosition::END;
         Ok(())
     }
 

@@ -83,7 +83,7 @@ impl State {
             };
             if has_waited
                 && !change.is_letter_of_sink(sink_name)
-                && !has_entry_for(sink_name, queue, position, |key| self.layer.get(key))?
+                && !has_entry_for(sink_name, queue, position, |key| self.rows.get(key))?
             {
                 add(losses.sinks.entry(sink_name.clone()).or_default());
             }
@@ -185,7 +185,7 @@ impl State {
         }
         let (position, fate) = (MessagePosition::first_of(revision), Fate::Dropped(DropCause::Late));
         for text in self.groups.matching(topic) {
-            self.scratch.work.add(ROW_WORK);
+            self.rows.add_work(ROW_WORK);
             self.count_for_group(&text, fate, 1);
         }
         if qos > 0 {
@@ -205,7 +205,7 @@ impl State {
             .partition(|name| self.definitions.sinks[name].input.sends_late);
         others.iter().for_each(|name| self.count_for_sink(name, fate, 1));
         if !sinks.is_empty() {
-            self.position.revision = revision;
+            self.rows.take_revision(revision);
             let message = self.message_of(topic, content(position));
             self.store_unannounced(position, message, Audience { sinks, is_late: true });
         }
@@ -254,8 +254,8 @@ impl State {
             Some(loss) => rows.insert(key, loss),
             None => rows.remove(&key),
         };
-        self.scratch.work.add(ROW_WORK + filter.as_bytes().len());
-        self.replace_row(
+        self.rows.add_work(ROW_WORK + filter.as_bytes().len());
+        self.rows.replace_row(
             loss_key(filter, position),
             former.map(Loss::encode),
             loss.map(Loss::encode),

@@ -22,13 +22,36 @@ use crate::feature::{ADDRESSES_SINKS, HAS_BACKLOGS};
 use crate::keyspace::backlog::BacklogEntry;
 use crate::keyspace::job::own_backlog;
 use crate::keyspace::message::message_key;
+use crate::keyspace::meta::StatePosition;
 use crate::keyspace::{Audience, Message, MessageContent, RecordHead};
 use crate::limits::MESSAGE_BACKLOGS_MAX;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::topics::TopicKey;
+use crate::state::rows::TopicKey;
 use crate::state::{ApplyError, Change, ChangeKind, State};
 use crate::topic::TopicName;
+
+/// The counts and bounds of the stored messages. [`StatePosition`] describes them.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::state) struct StoredMessages {
+    pub(in crate::state) message_count: u64,
+    pub(in crate::state) message_bytes: u64,
+    pub(in crate::state) held_bytes: u64,
+    pub(in crate::state) trimmed_through: MessagePosition,
+    pub(in crate::state) dropped_through: MessagePosition,
+}
+
+impl StoredMessages {
+    pub(in crate::state) const fn of(position: &StatePosition) -> Self {
+        Self {
+            message_count: position.message_count,
+            message_bytes: position.message_bytes,
+            held_bytes: position.held_bytes,
+            trimmed_through: position.trimmed_through,
+            dropped_through: position.dropped_through,
+        }
+    }
+}
 
 impl Change {
     /// The position of the change among all messages.
@@ -95,16 +118,16 @@ impl State {
     #[must_use]
     pub fn low_water(&self) -> Option<MessagePosition> {
         // No session waits for messages that retention has dropped, wherever its cursor is.
-        let gone_through = match self.position.feature_level >= HAS_BACKLOGS {
-            true => self.position.dropped_through,
-            false => self.position.trimmed_through,
+        let gone_through = match self.rows.level() >= HAS_BACKLOGS {
+            true => self.stored.dropped_through,
+            false => self.stored.trimmed_through,
         };
         Some(self.interest.first_cursor()?.max(gone_through))
     }
 
     /// Size of the stored messages that retention limits: all but those that only a delivery holds.
     pub(in crate::state) const fn waiting_bytes(&self) -> u64 {
-        self.position.message_bytes - self.position.held_bytes
+        self.stored.message_bytes - self.stored.held_bytes
     }
 
     /// Stores a new change if a session needs it, or a group (`is_shared`), unless the topic's record already contains it.
@@ -157,7 +180,7 @@ impl State {
             return Ok(());
         }
         let mut backlogs = Vec::new();
-        let is_awaited = if self.position.feature_level >= HAS_BACKLOGS {
+        let is_awaited = if self.rows.level() >= HAS_BACKLOGS {
             backlogs = self.interest.waiting(topic, position, true, self.marks());
             !backlogs.is_empty()
         } else {
@@ -187,16 +210,16 @@ impl State {
 
     /// The checks that are cheaper than a search of the filters.
     fn may_be_awaited(&self, head: &RecordHead) -> bool {
-        let is_kept = match self.position.feature_level >= ADDRESSES_SINKS {
+        let is_kept = match self.rows.level() >= ADDRESSES_SINKS {
             true => head.qos > 0 || !self.definitions.sinks.is_empty(),
-            false => head.qos > 0 && head.expires_at_us.is_none_or(|time| time > self.position.log_time_us),
+            false => head.qos > 0 && head.expires_at_us.is_none_or(|time| time > self.rows.log_time_us()),
         };
         is_kept && self.low_water().is_some_and(|low_water| head.position() > low_water)
     }
 
     /// The sinks that wait for a message of QoS 0, if there are any.
     fn audience_of_qos_0(&self, topic: &TopicName, position: MessagePosition) -> Option<Audience> {
-        let sinks = (self.position.feature_level >= ADDRESSES_SINKS).then(|| self.sinks_of(topic, position))?;
+        let sinks = (self.rows.level() >= ADDRESSES_SINKS).then(|| self.sinks_of(topic, position))?;
         (!sinks.is_empty() && !planted(Bug::Unstored)).then_some(Audience { sinks, is_late: false })
     }
 
@@ -207,13 +230,13 @@ impl State {
 
     /// Whether a message at `position` gets its entries in backlogs when it is stored.
     fn has_backlogs_at(&self, position: MessagePosition) -> bool {
-        self.position.feature_level >= HAS_BACKLOGS && position <= self.position.trimmed_through
+        self.rows.level() >= HAS_BACKLOGS && position <= self.stored.trimmed_through
     }
 
     /// A message for all subscribers that is stored now.
     pub(super) fn message_of(&self, topic: &TopicName, content: MessageContent) -> Message {
         Message {
-            kept_at_us: self.position.log_time_us,
+            kept_at_us: self.rows.log_time_us(),
             topic: topic.clone(),
             content,
             backlog_count: 0,
@@ -265,7 +288,7 @@ impl State {
             kept_at_us: message
                 .audience
                 .as_ref()
-                .map_or(message.kept_at_us, |_| self.position.log_time_us),
+                .map_or(message.kept_at_us, |_| self.rows.log_time_us()),
         };
         self.replace_message(position, None, Some(row));
         for backlog in backlogs {
@@ -278,14 +301,14 @@ impl State {
 
     /// Replaces the row of the message at `position`, and updates the counts.
     pub(super) fn replace_message(&mut self, position: MessagePosition, old: Option<Bytes>, new: Option<Bytes>) {
-        let counts = &mut self.position;
+        let counts = &mut self.stored;
         let is_trimmed = position <= counts.trimmed_through;
         let bytes = |row: Option<&Bytes>| row.map_or(0, |row| row.len() as u64);
         let held_bytes = |row: Option<&Bytes>| bytes(row.filter(|row| is_trimmed && Message::backlog_count(row) == 0));
         counts.message_count = counts.message_count + u64::from(new.is_some()) - u64::from(old.is_some());
         counts.message_bytes = counts.message_bytes + bytes(new.as_ref()) - bytes(old.as_ref());
         counts.held_bytes = counts.held_bytes + held_bytes(new.as_ref()) - held_bytes(old.as_ref());
-        self.replace_row(message_key(position), old, new);
+        self.rows.replace_row(message_key(position), old, new);
     }
 
     /// Holds the message at `position` for a delivery: it is stored until it has been released as often as it was held.
@@ -300,9 +323,9 @@ impl State {
     pub(in crate::state) fn release(&mut self, position: MessagePosition) -> Result<(), ApplyError> {
         // Sessions may still wait for messages after `trimmed_through`, and for those in a backlog.
         if self.interest.held.remove(position)
-            && position <= self.position.trimmed_through
-            && self.position.held_bytes > 0
-            && let Some(row) = self.layer.get(&message_key(position))?
+            && position <= self.stored.trimmed_through
+            && self.stored.held_bytes > 0
+            && let Some(row) = self.rows.get(&message_key(position))?
             && Message::backlog_count(&row) == 0
         {
             self.replace_message(position, Some(row), None);

@@ -14,4 +14,5 @@ pub(in crate::state) use self::backlog::entries_of;
 pub(super) use self::backlog::has_entry;
 pub use self::interest::BacklogSize;
 pub(in crate::state) use self::interest::{BacklogIndex, Interest, Wants};
+pub(in crate::state) use self::messages::StoredMessages;
 pub use self::trim::Retention;

@@ -43,7 +43,7 @@ impl State {
     /// Drops up to `limit` messages that no session waits for or that exceed `retention`, except held ones.
     pub(in crate::state) fn trim(&mut self, limit: u32, retention: Retention) -> Result<(), ApplyError> {
         let limit = limit.min(TRIM_CHUNK_MESSAGES_MAX);
-        if self.position.feature_level >= HAS_BACKLOGS {
+        if self.rows.level() >= HAS_BACKLOGS {
             self.trim_was_full = self.trim_backlogs(limit, retention)?;
             return Ok(());
         }
@@ -57,16 +57,16 @@ impl State {
         let through = *through;
         for (position, row) in rows {
             if self.interest.held.contains(position) {
-                self.position.held_bytes += row.len() as u64;
+                self.stored.held_bytes += row.len() as u64;
                 continue;
             }
             self.replace_message(position, Some(row), None);
         }
         if through > floor {
             // Even if all of them were held: a record up to here will not be stored when it is superseded.
-            self.position.dropped_through = through;
+            self.stored.dropped_through = through;
         }
-        self.position.trimmed_through = through;
+        self.stored.trimmed_through = through;
         Ok(())
     }
 
@@ -75,7 +75,7 @@ impl State {
     /// # Errors
     /// The store could not be read, or is damaged.
     pub fn trim_due(&self, retention: Retention) -> Result<bool, StoreError> {
-        if self.position.feature_level >= HAS_BACKLOGS {
+        if self.rows.level() >= HAS_BACKLOGS {
             return Ok(self.backlogs_due(retention));
         }
         match self.front(LOOK_AHEAD_ROWS, retention) {
@@ -94,7 +94,7 @@ impl State {
     /// No session waits for a message up to here.
     fn floor(&self) -> MessagePosition {
         self.low_water()
-            .unwrap_or(MessagePosition::end_of(self.position.revision))
+            .unwrap_or(MessagePosition::end_of(self.rows.revision()))
     }
 
     /// Up to `limit` rows after the trimmed ones. All rows up to the last one that must go are due: the earlier of two
@@ -109,18 +109,18 @@ impl State {
             return Ok(front);
         }
         let floor = self.floor();
-        let Some(first) = self.position.trimmed_through.next() else {
+        let Some(first) = self.stored.trimmed_through.next() else {
             return Ok(front);
         };
         let (_, upper) = KeyKind::Message.range();
         // Rows of this kind are never in the hash table of hot rows.
-        let snapshot = self.layer.settled_snapshot();
+        let snapshot = self.rows.layer().settled_snapshot();
         let range = snapshot.range(&message_key(first), Some(&upper), Direction::Ascending);
         let mut looked_bytes = 0;
         for row in range.take(limit as usize) {
             let (key, row) = row?;
             let position = message_of_key(&key)?;
-            let waited_us = self.position.log_time_us.saturating_sub(Message::kept_at_us(&row)?);
+            let waited_us = self.rows.log_time_us().saturating_sub(Message::kept_at_us(&row)?);
             let must_go = position <= floor || waiting_bytes > retention.keep_bytes || waited_us >= retention.keep_us;
             waiting_bytes -= row.len() as u64;
             looked_bytes += row.len();

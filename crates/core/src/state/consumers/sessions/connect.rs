@@ -33,8 +33,8 @@ impl State {
         if let Some(limit) = self.reached_limit(former.as_deref(), connect) {
             return Ok(Outcome::TooManySessions { limit });
         }
-        self.position.fence += 1;
-        let fence = self.position.fence;
+        self.fence += 1;
+        let fence = self.fence;
         let took_over = former.as_ref().is_some_and(|former| former.connection.is_some());
         if let Some(former) = &former {
             applied.closed.extend(closed(former, CloseReason::TakenOver));
@@ -65,14 +65,14 @@ impl State {
                 }
                 // A copy, which does not keep the log entry in memory.
                 let client_id = session_key(&connect.client_id).slice(1..);
-                Session::new(client_id, MessagePosition::end_of(self.position.revision))
+                Session::new(client_id, MessagePosition::end_of(self.rows.revision()))
             }
         };
         session.connection = Some(LiveConnection {
             fence,
             node_id: batch.node_id,
             incarnation: batch.incarnation,
-            since_us: self.position.log_time_us,
+            since_us: self.rows.log_time_us(),
             is_late: false,
         });
         let credential = connect.credential.as_ref();
@@ -80,7 +80,7 @@ impl State {
         if session_present && session.reads != connect.reads {
             read_anew(&mut session);
         }
-        if self.position.feature_level >= HAS_GROUP_POLICIES {
+        if self.rows.level() >= HAS_GROUP_POLICIES {
             // A worker that crashes may be back before its former connection has ended.
             session.give_up_shared();
         }
@@ -152,7 +152,7 @@ impl State {
     /// takeover, and an expired session counts as ended even if the leader has not removed it yet.
     fn is_resumable(&self, session: &Session) -> bool {
         match session.expires_at_us() {
-            Some(expires_at_us) => expires_at_us > self.position.log_time_us,
+            Some(expires_at_us) => expires_at_us > self.rows.log_time_us(),
             None => session.expiry_s > 0,
         }
     }
@@ -164,7 +164,7 @@ impl State {
             return Ok(None);
         }
         let will = self.take_will(&session.client_id)?;
-        let now_us = self.position.log_time_us;
+        let now_us = self.rows.log_time_us();
         let is_due = match session.will_due_us {
             Some(due_us) => due_us <= now_us,
             None => will.delay_s == 0 && session.will_grace_s == 0,

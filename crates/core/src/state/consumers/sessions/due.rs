@@ -30,8 +30,8 @@ impl State {
         for node_id in nodes {
             left = self.end_former_life(node_id, left, applied)?;
         }
-        let now_us = self.position.log_time_us;
-        while left > 0 && !self.is_item_full() {
+        let now_us = self.rows.log_time_us();
+        while left > 0 && !self.rows.is_item_full() {
             let due = self.sessions.first_due().filter(|(due_us, _)| *due_us <= now_us);
             let Some(session) = due.and_then(|(_, client_id)| self.sessions.get(client_id)) else {
                 break;
@@ -65,7 +65,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let mut left = limit.min(SESSION_CHUNK_MAX);
-        while left > 0 && !self.is_item_full() {
+        while left > 0 && !self.rows.is_item_full() {
             let Some(session) = self
                 .oldest_connection(node_id)
                 .filter(|(fence, _)| *fence <= through_fence)
@@ -87,7 +87,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<u32, ApplyError> {
         let mut left = limit;
-        while left > 0 && !self.is_item_full() {
+        while left > 0 && !self.rows.is_item_full() {
             let Some(session) = self.stale_session(node_id) else {
                 break;
             };
@@ -125,7 +125,7 @@ impl State {
     /// The last assigned fence; 0 before the first.
     #[must_use]
     pub const fn fence(&self) -> u64 {
-        self.position.fence
+        self.fence
     }
 }
 

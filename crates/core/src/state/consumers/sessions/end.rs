@@ -151,8 +151,7 @@ impl State {
     /// its session if that has changed.
     fn return_without_blame(&mut self, client_id: &Bytes) -> Result<Option<Arc<Session>>, ApplyError> {
         let session = self.sessions.get(client_id);
-        let Some(old) =
-            session.filter(|old| self.position.feature_level >= HAS_VERDICTS && old.shared_texts().next().is_some())
+        let Some(old) = session.filter(|old| self.rows.level() >= HAS_VERDICTS && old.shared_texts().next().is_some())
         else {
             return Ok(None);
         };
@@ -168,7 +167,7 @@ impl State {
     /// Ends the connection of `session`; `old` is the session before the change. The session ends too, or starts to
     /// expire; its will is published, or its delay starts.
     fn end_connection(&mut self, old: &Session, session: Session, applied: &mut Applied) -> Result<(), ApplyError> {
-        let now_us = self.position.log_time_us;
+        let now_us = self.rows.log_time_us();
         let grace_s = u32::from(session.will_grace_s);
         if session.expiry_s == 0 && session.has_will && grace_s > 0 {
             // The session ends now. An empty one, which has expired already, keeps the will.

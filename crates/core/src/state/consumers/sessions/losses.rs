@@ -73,7 +73,7 @@ impl State {
             .as_deref()
             .filter(|new| !index.losses.is_empty() && hold_cursor(new) > cursor)
         {
-            self.scratch.work.add(new.subscriptions.len() * SMALL_WORK);
+            self.rows.add_work(new.subscriptions.len() * SMALL_WORK);
             let stays = |row: &&SubscriptionRow| new.subscriptions.get(row.text()).and_then(waits_for).is_some();
             old.subscriptions
                 .values()
@@ -145,14 +145,15 @@ impl State {
             read_count += holders.len();
             let names = holders.iter().map(|(filter, ..)| Some((*filter).clone())).chain([None]);
             // A record has no entry until it is superseded.
-            let waits = has_entry(names, position, |key| self.layer.get(key))?
-                || self.layer.get(&message_key(position))?.is_none()
+            let waits = has_entry(names, position, |key| self.rows.get(key))?
+                || self.rows.get(&message_key(position))?.is_none()
                     && self
+                        .rows
                         .read_positions(|reader| reader.message_at(position))?
                         .is_some_and(|change| matches!(change.kind, ChangeKind::Put { .. }));
             count += u64::from(!waits);
         }
-        self.scratch.work.add((holders.len() + read_count) * SMALL_WORK);
+        self.rows.add_work((holders.len() + read_count) * SMALL_WORK);
         Ok(count)
     }
 

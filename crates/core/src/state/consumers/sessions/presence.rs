@@ -84,7 +84,7 @@ impl State {
             (row.former, row.swept_through) = (former, Some(String::new()));
         }
         self.store_presence(row);
-        let revision = self.next_revision();
+        let revision = self.rows.next_revision();
         self.sweep_presence(applied)?;
         Ok(Outcome::Applied { revision, created })
     }
@@ -110,7 +110,7 @@ impl State {
                 let (credential, took_over) = (session.credential.as_ref(), false);
                 self.announce(client_id, Attendance::Online { credential, took_over }, applied)?;
             }
-            if count == SESSION_CHUNK_MAX || self.is_item_full() {
+            if count == SESSION_CHUNK_MAX || self.rows.is_item_full() {
                 row.swept_through = Some(String::from_utf8_lossy(client_id).into_owned());
                 break;
             }
@@ -121,7 +121,7 @@ impl State {
     }
 
     fn store_presence(&mut self, row: PresenceRow) {
-        self.replace_row(
+        self.rows.replace_row(
             Bytes::from_static(PRESENCE_KEY),
             self.definitions.presence.encode(),
             row.encode(),
@@ -141,7 +141,7 @@ impl State {
         }
         let (row, nobody) = (Arc::clone(&self.definitions.presence), Subject::default());
         let by_client = |setting: &Option<Presence>| setting.as_ref()?.topic_of(client_id, &nobody);
-        let is_left_out = self.position.feature_level >= PLACES_PRESENCE && is_of_library(client_id);
+        let is_left_out = self.rows.level() >= PLACES_PRESENCE && is_of_library(client_id);
         // A library's connection can have a value from before the upgrade, which must end with it.
         let has_value = |state: &mut Self, topic: &TopicName| Ok::<_, ApplyError>(state.read(topic)?.is_some());
         if let Some(topic) = by_client(&row.former)
@@ -179,11 +179,11 @@ impl State {
     }
 
     fn place_of(&self, client_id: &[u8]) -> Result<Option<Place>, ApplyError> {
-        if self.position.feature_level < PLACES_PRESENCE {
+        if self.rows.level() < PLACES_PRESENCE {
             return Ok(None);
         }
         Ok(self
-            .layer
+            .rows
             .get(&Place::key(client_id))?
             .as_ref()
             .map(Place::parse)
@@ -207,7 +207,7 @@ impl State {
         let former = self.place_of(client_id)?;
         if former != place {
             let [old, new] = [&former, &place].map(|place| place.as_ref().map(Place::encode));
-            self.replace_row(Place::key(client_id), old, new);
+            self.rows.replace_row(Place::key(client_id), old, new);
             if let Some(place) = &place {
                 self.count_at(place, 1)?;
             }
@@ -231,14 +231,14 @@ impl State {
     /// Changes the number of clients with the topic of `place`, and returns the new one.
     fn count_at(&mut self, place: &Place, change: i32) -> Result<u32, ApplyError> {
         let key = Place::count_key(&place.topic);
-        let row = self.layer.get(&key)?;
+        let row = self.rows.get(&key)?;
         let count = row
             .as_ref()
             .map(parse_count)
             .transpose()?
             .unwrap_or(0)
             .saturating_add_signed(change);
-        self.replace_row(key, row, encode_count(count));
+        self.rows.replace_row(key, row, encode_count(count));
         Ok(count)
     }
 
@@ -253,7 +253,7 @@ impl State {
         let keep_s = self.definitions.presence.setting.as_ref().map(|setting| setting.keep_s);
         let put = Put {
             topic,
-            payload: attendance.payload(self.position.feature_level),
+            payload: attendance.payload(self.rows.level()),
             metadata: Metadata::of_json(),
             publisher: client_id.clone(),
             timestamp_us: None,
@@ -270,7 +270,7 @@ impl State {
     fn is_taken(&mut self, topic: &TopicName, client_id: &[u8]) -> Result<bool, ApplyError> {
         let row = Arc::clone(&self.definitions.presence);
         Ok(match &row.setting {
-            Some(setting) if setting.is_by_user() => self.layer.get(&Place::count_key(topic))?.is_some(),
+            Some(setting) if setting.is_by_user() => self.rows.get(&Place::count_key(topic))?.is_some(),
             Some(setting) if row.former.as_ref().is_some_and(Presence::is_by_user) => {
                 self.read(topic)?.is_some_and(|record| {
                     let owner = record.publisher().as_bytes();

@@ -26,7 +26,7 @@ impl State {
         progress: &Progress,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let end = MessagePosition::end_of(self.position.revision);
+        let end = MessagePosition::end_of(self.rows.revision());
         let mark = (!progress.sent.is_empty()).then(|| self.mark_of(client_id)).flatten();
         let done: BTreeSet<u16> = progress.done.iter().copied().collect();
         let received: BTreeSet<u16> = progress.received.iter().copied().collect();
@@ -50,7 +50,7 @@ impl State {
         if !(progress.sent.is_empty() && progress.undelivered.is_empty()) {
             own.add(Fate::Rescued, self.count_rescued(client_id, progress)?);
         }
-        let window_min = if self.position.feature_level >= HAS_VERDICTS {
+        let window_min = if self.rows.level() >= HAS_VERDICTS {
             1
         } else {
             GROUP_WINDOW_MIN
@@ -101,12 +101,12 @@ impl State {
 
     /// Advances the cursors of idle sessions. In a full entry, those with many subscriptions wait for the next such command.
     pub(in crate::state) fn caught_up(&mut self, caught_up: &CaughtUp) -> Result<Outcome, ApplyError> {
-        let cursor = caught_up.cursor.min(MessagePosition::end_of(self.position.revision));
+        let cursor = caught_up.cursor.min(MessagePosition::end_of(self.rows.revision()));
         for fence in &caught_up.fences {
             let session = self.sessions.client_of(*fence).and_then(|id| self.sessions.get(id));
             if let Some(old) = session
                 && old.cursor < cursor
-                && (old.subscriptions.len() <= EXACT_CURSOR_SUBSCRIPTIONS_MAX || !self.is_item_full())
+                && (old.subscriptions.len() <= EXACT_CURSOR_SUBSCRIPTIONS_MAX || !self.rows.is_item_full())
             {
                 let session = Session::clone(&old);
                 self.replace_session(Some(&old), Some(Session { cursor, ..session }))?;

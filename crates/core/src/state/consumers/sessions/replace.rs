@@ -14,7 +14,7 @@ use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
 use crate::keyspace::{Session, SubscriptionRow, Subscriptions};
 use crate::position::MessagePosition;
-use crate::state::rows::{ROW_WORK, RowSum, SMALL_WORK};
+use crate::state::rows::{ROW_WORK, SMALL_WORK};
 use crate::state::{ApplyError, State};
 use crate::topic::SubscriptionFilter;
 
@@ -37,16 +37,14 @@ impl State {
             .touched_sessions
             .entry(client_id.clone())
             .or_insert_with(|| old.map(Session::encode));
-        self.scratch
-            .work
-            .add(old.map_or(0, |old| visiting_work(old, new.as_deref())));
+        self.rows
+            .add_work(old.map_or(0, |old| visiting_work(old, new.as_deref())));
         for_each_difference(old, new.as_deref(), |filter, old, new| {
             // Each level is a branch in a tree of filters.
-            self.scratch
-                .work
-                .add(filter.len() + (1 + filter.split(|byte| *byte == b'/').count()) * ROW_WORK);
+            self.rows
+                .add_work(filter.len() + (1 + filter.split(|byte| *byte == b'/').count()) * ROW_WORK);
             let (old, new) = (old.map(SubscriptionRow::encode), new.map(SubscriptionRow::encode));
-            self.replace_row(subscription_key(&client_id, filter), old, new);
+            self.rows.replace_row(subscription_key(&client_id, filter), old, new);
         });
         let returned = returned(old, self.continued(old, new.as_deref()));
         let let_go = self.index_session(old, new.as_ref());
@@ -68,7 +66,7 @@ impl State {
     /// `new`, if it keeps the messages of groups that `old` has: its connection goes on. At lower levels, one that takes over keeps them too.
     fn continued<'a>(&self, old: Option<&Session>, new: Option<&'a Session>) -> Option<&'a Session> {
         let fence = |session: Option<&Session>| Some(session?.connection?.fence);
-        let is_replaced = self.position.feature_level >= HAS_GROUP_POLICIES && fence(old) != fence(new);
+        let is_replaced = self.rows.level() >= HAS_GROUP_POLICIES && fence(old) != fence(new);
         new.filter(|new| new.connection.is_some() && !is_replaced)
     }
 
@@ -157,21 +155,8 @@ impl State {
         while let Some((client_id, old)) = self.scratch.touched_sessions.pop_first() {
             let new = self.sessions.get(&client_id).map(|session| session.encode());
             if old != new {
-                self.replace_row(session_key(&client_id), old, new);
+                self.rows.replace_row(session_key(&client_id), old, new);
             }
-        }
-    }
-
-    /// Replaces a row in the layer and in the digest. It is not the record of a topic.
-    pub(in crate::state) fn replace_row(&mut self, key: impl AsRef<[u8]>, old: Option<Bytes>, new: Option<Bytes>) {
-        let key = key.as_ref();
-        self.position
-            .session_digest
-            .replace_row(key, old.as_deref(), new.as_deref());
-        match (old, new) {
-            (None, Some(new)) => self.layer.put_new(key, new),
-            (Some(_), Some(new)) => self.layer.put_cold(key, &new),
-            (_, None) => self.layer.delete(key),
         }
     }
 }

@@ -17,7 +17,7 @@ impl State {
         client_id: &Bytes,
         subscribe: &Subscribe,
     ) -> Result<Outcome, ApplyError> {
-        let revision = self.position.revision;
+        let revision = self.rows.revision();
         self.change_session(client_id, Outcome::Subscribed { revision }, |session| {
             let waited = session.waits;
             let mut may_wait = waited;

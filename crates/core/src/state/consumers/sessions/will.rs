@@ -26,7 +26,7 @@ impl State {
 
     /// Whether a new connection of the session's client arrives within the grace period of its will.
     pub(super) fn is_back_in_time(&self, session: &Session) -> bool {
-        let is_recent = |at_us| self.position.log_time_us < seconds_after(at_us, session.will_grace_s.into());
+        let is_recent = |at_us| self.rows.log_time_us() < seconds_after(at_us, session.will_grace_s.into());
         session.has_will && session.will_grace_s > 0 && session.disconnected_at_us.is_none_or(is_recent)
     }
 
@@ -39,18 +39,19 @@ impl State {
     pub(super) fn take_will(&mut self, client_id: &[u8]) -> Result<Will, ApplyError> {
         let row = self.will_row(client_id)?;
         let will = parse_will(&row)?;
-        self.scratch.work.add(row.len());
-        self.replace_row(will_key(client_id), Some(row), None);
+        self.rows.add_work(row.len());
+        self.rows.replace_row(will_key(client_id), Some(row), None);
         Ok(will)
     }
 
     /// Stores the will of a session that has none.
     pub(super) fn put_will(&mut self, client_id: &[u8], will: &Will) {
-        self.replace_row(will_key(client_id), None, Some(encode_will(will)));
+        self.rows
+            .replace_row(will_key(client_id), None, Some(encode_will(will)));
     }
 
     fn will_row(&self, client_id: &[u8]) -> Result<Bytes, ApplyError> {
-        let row = self.layer.get(&will_key(client_id))?;
+        let row = self.rows.get(&will_key(client_id))?;
         Ok(row.ok_or(FormatError::new("will", "is missing"))?)
     }
 
@@ -87,7 +88,7 @@ impl State {
             let client_id = Qualified::of_bytes(&client_id).name;
             self.definitions.directory.subject(credential, client_id)
         });
-        let publisher = match self.feature_level() >= SIGNS_MESSAGES {
+        let publisher = match self.rows.level() >= SIGNS_MESSAGES {
             true => publisher::sign(&client_id, credential.map(|credential| &*credential.user)),
             false => client_id,
         };
@@ -107,7 +108,7 @@ impl State {
                 condition: Condition::None,
                 metadata,
                 qos,
-                is_publish: self.feature_level() >= DELIVERS_EMPTY_RETAINED,
+                is_publish: self.rows.level() >= DELIVERS_EMPTY_RETAINED,
             }),
             (true, false) => Operation::Put(Put {
                 topic,

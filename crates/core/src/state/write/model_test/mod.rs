@@ -281,7 +281,7 @@ impl Checkpointed {
 }
 
 fn assert_equal(one: &mut State, other: &mut State) {
-    assert_eq!(one.position, other.position);
+    assert_eq!(one.position(), other.position());
     assert_eq!(one.origins, other.origins);
     assert_eq!(rows(one), rows(other));
 }

@@ -259,7 +259,7 @@ impl Run {
         verify_interest(&mut self.plain);
         let expected = rows(&mut self.plain);
         for state in [&mut self.frozen.0, reopened] {
-            assert_eq!(state.position, self.plain.position);
+            assert_eq!(state.position(), self.plain.position());
             assert_eq!(rows(state), expected);
             assert_eq!(state.sessions.contents(), self.plain.sessions.contents());
             assert_eq!(format!("{:?}", state.interest), format!("{:?}", self.plain.interest));
