@@ -153,7 +153,7 @@ mod tests {
                 None => state.apply_blank(id),
             }
         }
-        Some(RulesSeen(Arc::clone(&state.definitions().directory)))
+        Some(RulesSeen(Arc::clone(state.directory())))
     }
 
     #[test]

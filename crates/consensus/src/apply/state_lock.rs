@@ -131,7 +131,7 @@ impl StateLock {
     /// The definitions after the last complete entry.
     pub(crate) fn definitions(&self) -> Definitions {
         match &*self.slot.lock() {
-            StateSlot::Present(state) => state.definitions().clone(),
+            StateSlot::Present(state) => state.definitions(),
             StateSlot::Lent(before) => before.snapshot.definitions().clone(),
         }
     }

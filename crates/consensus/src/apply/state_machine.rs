@@ -15,8 +15,8 @@ use banyan_core::keep::KeepRules;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::security::Directory;
 use banyan_core::state::{
-    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, Definitions, LargeValues, OpenError, OriginOpened,
-    State, StateSnapshot,
+    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, LargeValues, OpenError, OriginOpened, State,
+    StateSnapshot,
 };
 use banyan_core::store::Store;
 use banyan_core::topic::TopicName;
@@ -179,18 +179,13 @@ impl SharedState {
         feature_level_max: FeatureLevel,
         fatal: Fatal,
     ) -> Arc<Self> {
-        let Definitions {
-            directory,
-            catalog,
-            keeps,
-            ..
-        } = state.definitions();
+        let (directory, catalog, keep_rules) = (state.directory(), state.catalog(), state.keep_rules());
         let shared = Self {
             feature_level: watch::Sender::new(state.feature_level()),
             directory: watch::Sender::new(Arc::clone(directory)),
             catalog: watch::Sender::new(Arc::clone(catalog)),
-            keep_rules: watch::Sender::new(Arc::clone(&keeps.rules)),
-            has_keep_rules: AtomicBool::new(!keeps.rules.0.is_empty()),
+            keep_rules: watch::Sender::new(Arc::clone(keep_rules)),
+            has_keep_rules: AtomicBool::new(!keep_rules.0.is_empty()),
             enforced_revision: Arc::new(AtomicU64::new(directory.enforced_revision())),
             feature_level_max,
             applied: watch::Sender::new(applied_of(&state)),
@@ -261,15 +256,10 @@ impl SharedState {
 
     /// Publishes users, roles, tokens, views and keep rules, before anything that follows them in the log.
     fn publish_definitions(&self, state: &State) {
-        let Definitions {
-            directory,
-            catalog,
-            keeps,
-            ..
-        } = state.definitions();
+        let (directory, catalog, keep_rules) = (state.directory(), state.catalog(), state.keep_rules());
         publish_if_replaced(&self.catalog, catalog);
-        publish_if_replaced(&self.keep_rules, &keeps.rules);
-        self.has_keep_rules.store(!keeps.rules.0.is_empty(), Ordering::Release);
+        publish_if_replaced(&self.keep_rules, keep_rules);
+        self.has_keep_rules.store(!keep_rules.0.is_empty(), Ordering::Release);
         publish_if_replaced(&self.directory, directory);
         // Afterwards: a reader of the new revision finds the new rules.
         let revision = directory.enforced_revision();

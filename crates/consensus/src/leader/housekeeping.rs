@@ -206,7 +206,7 @@ fn expire(state: &mut State, is_new: bool, now_us: u64, entry: &mut EntryBuilder
     if is_new && state.tending_due(now_us)? {
         entry.push_item(&Item::TendDatabases);
     }
-    if state.definitions().histories.need_trim(now_us, is_new) {
+    if state.histories().need_trim(now_us, is_new) {
         entry.push_item(&Item::TrimHistories);
     }
     Ok(())

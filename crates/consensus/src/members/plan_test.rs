@@ -41,7 +41,7 @@ impl Cluster {
         };
         self.index += 1;
         self.state.apply(id, &entry.finish(self.now.log_time_us)).unwrap();
-        self.now.members = Arc::clone(&self.state.definitions().members);
+        self.now.members = self.state.definitions().members;
     }
 
     fn goal(&mut self, node_id: NodeId, goal: MemberGoal) {

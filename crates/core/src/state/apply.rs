@@ -78,7 +78,7 @@ impl State {
                 Item::Batch(bytes) => self.apply_batch(&Batch::parse(bytes)?, &mut applied)?,
                 Item::OpenOrigin { node_id, nonce } => {
                     // The node was removed from the cluster but has not learned of it yet.
-                    if self.definitions.members.is_gone(node_id) {
+                    if self.members.is_gone(node_id) {
                         continue;
                     }
                     let opened = self.open_origin(node_id, nonce);
@@ -135,7 +135,7 @@ impl State {
         self.settle_groups()?;
         self.settle_sessions();
         self.settle_histories()?;
-        self.definitions.write_rows(&mut self.rows)?;
+        self.settle_subtrees()?;
         self.read_ahead.clear();
         applied.fates = std::mem::take(&mut self.scratch.fates);
         invariants::assert_entry(&before, &self.position(), &applied);
@@ -167,7 +167,7 @@ impl State {
             Ok(first) if self.rows.log_time_us() > batch.deadline_us() => {
                 self.apply_commands(batch, first, applied, Self::refuse_late)?
             }
-            Ok(first) if batch.rules() < self.definitions.directory.revoked() && !planted(Bug::P56) => {
+            Ok(first) if batch.rules() < self.directory.revoked() && !planted(Bug::P56) => {
                 Disposition::Taken(vec![Outcome::Reauthorize; batch.count().saturating_sub(first)])
             }
             Ok(first) => {

@@ -7,13 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::consumers::{GroupMarks, Groups, Interest, Sessions, StoredMessages};
+use super::consumers::{GroupMarks, Groups, Interest, Sessions, StoredMessages, read_presence};
 use super::rows::{Rows, StalePositions};
 use super::scratch::EntryScratch;
-use super::{AppliedId, Definitions, State, TombstoneBounds};
+use super::{
+    AppliedId, Databases, DefinitionTable, Histories, Keeps, Members, State, TombstoneBounds, access, jobs, views,
+};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, StatePosition};
 use crate::keyspace::origin::{origin_key, origin_of_key};
+use crate::keyspace::sync::Table;
 use crate::keyspace::{FormatError, KeyKind, OriginRow};
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use crate::store::{
@@ -129,7 +132,7 @@ impl State {
             let (key, value) = row?;
             origins.insert(origin_of_key(&key)?, OriginRow::parse(&value)?);
         }
-        let definitions = Definitions::read(&*snapshot)?;
+        let histories = Histories::read(&*snapshot)?;
         let mut state = Self {
             rows: Rows::open(base, &position),
             cached_records: super::topics::record_cache(0),
@@ -141,8 +144,19 @@ impl State {
             stored: StoredMessages::of(&position),
             origins: Arc::new(origins),
             receipts: super::receipt::read_totals(&*snapshot)?,
-            stored_histories: definitions.histories.clone(),
-            definitions,
+            stored_histories: histories.clone(),
+            members: Arc::new(Members::read(&*snapshot)?),
+            directory: Arc::new(access::read_directory(&*snapshot)?),
+            defaults: DefinitionTable::read(&*snapshot)?,
+            quotas: DefinitionTable::read(&*snapshot)?,
+            keeps: Keeps::read(&*snapshot)?,
+            catalog: views::read(&*snapshot)?,
+            databases: Databases::read(&*snapshot)?,
+            jobs: jobs::read_jobs(&*snapshot, Table::Job)?,
+            sinks: jobs::read_jobs(&*snapshot, Table::Sink)?,
+            sources: jobs::read_jobs(&*snapshot, Table::Source)?,
+            presence: Arc::new(read_presence(&*snapshot)?),
+            histories,
             membership,
             changed: Changed::default(),
             sessions: Sessions::default(),
@@ -189,7 +203,7 @@ impl State {
             applied: self.rows.applied(),
             layer,
             stale,
-            partitions: self.definitions.histories.stored_partitions(),
+            partitions: self.histories.stored_partitions(),
         }
     }
 

@@ -1,28 +1,19 @@
-//! The definitions of members, users, views, jobs and the like: a small part of the state, wholly in memory.
+//! The definitions of members, users, views, jobs and the like, as one value for readers.
 //!
-//! A new kind of definition is a field of [`Definitions`] and a line in its `read`. The state, its snapshots and the
-//! replica then all have it. A simple kind is a [`DefinitionTable`], with a line in `write_rows`. The module of any other
-//! kind changes the field together with its rows.
+//! Each kind is wholly in memory, in the part of the state that changes it. A simple kind is a [`DefinitionTable`]. With a field in
+//! [`Definitions`], snapshots and the replica have it too.
 
 use std::sync::Arc;
 
-use super::consumers::read_presence;
-use super::rows::Rows;
-use super::{
-    ApplyError, Databases, DefinitionTable, Histories, Jobs, Keeps, Members, OpenError, Sinks, Sources, State,
-    StateSnapshot, access, jobs, views,
-};
+use super::{Databases, DefinitionTable, Histories, Jobs, Keeps, Members, Sinks, Sources, State, StateSnapshot};
 use crate::command::{Defaults, Presence};
+use crate::keep::KeepRules;
 use crate::keyspace::catalog::Catalog;
 use crate::keyspace::presence::PresenceRow;
 use crate::keyspace::quota::QuotaRow;
-use crate::keyspace::sync::Table;
 use crate::security::Directory;
-use crate::store::StoreSnapshot;
 
 /// All definitions of a state. A clone allocates nothing, and later entries do not change it.
-///
-/// An entry that changes a field also writes its rows.
 #[derive(Clone)]
 pub struct Definitions {
     /// The desired members of the cluster, and the join tokens.
@@ -51,38 +42,48 @@ pub struct Definitions {
     pub presence: Arc<PresenceRow>,
 }
 
-impl Definitions {
-    /// Reads the rows when a state is opened.
-    pub(super) fn read(rows: &dyn StoreSnapshot) -> Result<Self, OpenError> {
-        Ok(Self {
-            members: Arc::new(Members::read(rows)?),
-            directory: Arc::new(access::read_directory(rows)?),
-            defaults: DefinitionTable::read(rows)?,
-            quotas: DefinitionTable::read(rows)?,
-            keeps: Keeps::read(rows)?,
-            catalog: views::read(rows)?,
-            databases: Databases::read(rows)?,
-            jobs: jobs::read_jobs(rows, Table::Job)?,
-            sinks: jobs::read_jobs(rows, Table::Sink)?,
-            sources: jobs::read_jobs(rows, Table::Source)?,
-            histories: Histories::read(rows)?,
-            presence: Arc::new(read_presence(rows)?),
-        })
-    }
-
-    /// Writes the rows of the tables that the current entry has changed.
-    pub(super) fn write_rows(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
-        self.defaults.write_rows(rows)?;
-        self.quotas.write_rows(rows)?;
-        self.keeps.table.write_rows(rows)
-    }
-}
-
 impl State {
     /// The current definitions.
     #[must_use]
-    pub const fn definitions(&self) -> &Definitions {
-        &self.definitions
+    pub fn definitions(&self) -> Definitions {
+        Definitions {
+            members: Arc::clone(&self.members),
+            directory: Arc::clone(&self.directory),
+            defaults: self.defaults.clone(),
+            quotas: self.quotas.clone(),
+            keeps: self.keeps.clone(),
+            catalog: Arc::clone(&self.catalog),
+            databases: self.databases.clone(),
+            jobs: self.jobs.clone(),
+            sinks: self.sinks.clone(),
+            sources: self.sources.clone(),
+            histories: self.histories.clone(),
+            presence: Arc::clone(&self.presence),
+        }
+    }
+
+    /// [`Definitions::directory`] alone.
+    #[must_use]
+    pub const fn directory(&self) -> &Arc<Directory> {
+        &self.directory
+    }
+
+    /// [`Definitions::catalog`] alone.
+    #[must_use]
+    pub const fn catalog(&self) -> &Arc<Catalog> {
+        &self.catalog
+    }
+
+    /// The rules of [`Definitions::keeps`] alone.
+    #[must_use]
+    pub const fn keep_rules(&self) -> &Arc<KeepRules> {
+        &self.keeps.rules
+    }
+
+    /// [`Definitions::histories`] alone.
+    #[must_use]
+    pub const fn histories(&self) -> &Histories {
+        &self.histories
     }
 }
 

@@ -60,6 +60,6 @@ impl State {
             through: revision,
         };
         self.groups_skip(gap);
-        self.definitions.histories.skip_revisions(gap);
+        self.histories.skip_revisions(gap);
     }
 }

@@ -168,18 +168,47 @@ pub use self::subtrees::Keeps;
 pub use self::sync::{Databases, SyncRefusal};
 pub use self::topics::{CacheLoad, LargeValues, Lookups, Search, TombstoneBounds};
 pub use self::write::{PatchError, Reverted, StepResult, Transacted};
+use crate::command::Defaults;
 use crate::feature::FeatureLevel;
+use crate::keyspace::catalog::Catalog;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::StatePosition;
+use crate::keyspace::presence::PresenceRow;
+use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::receipt::ReceiptTotals;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 use crate::keyspace::{OriginRow, TopicRecord};
+use crate::security::Directory;
 use crate::store::Notes;
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
 ///
 /// One thread applies entries; any number of threads read [snapshots](State::snapshot).
 pub struct State {
+    /// The setting of presence, and the progress of its last change.
+    presence: Arc<PresenceRow>,
+    /// The histories, with their sizes and horizons.
+    histories: Histories,
+    /// The sources, with their nodes and counts.
+    sources: Sources,
+    /// The sinks, with their nodes and cursors.
+    sinks: Sinks,
+    /// The jobs that replicate databases, with their nodes and progress.
+    jobs: Jobs,
+    /// The databases, with their settings and the positions of their documents.
+    databases: Databases,
+    /// The definitions of views. Each change replaces the [`Arc`].
+    catalog: Arc<Catalog>,
+    /// The keep rules, with their counts.
+    keeps: Keeps,
+    /// The quotas of subtrees, with their use.
+    quotas: DefinitionTable<QuotaRow>,
+    /// The defaults of subtrees, by the root of each.
+    defaults: DefinitionTable<Defaults>,
+    /// Users, roles, tokens, issuers, and whether their rules apply. Each change replaces the [`Arc`].
+    directory: Arc<Directory>,
+    /// The desired members of the cluster, and the join tokens.
+    members: Arc<Members>,
     /// The rows, with the position of the log that they reflect.
     rows: rows::Rows,
     /// The number of topics that hold a value.
@@ -202,8 +231,6 @@ pub struct State {
     membership: Option<Bytes>,
     /// The origins that have changed since the last freeze, and whether the membership has.
     changed: checkpoint::Changed,
-    /// Members, users, views and the other definitions.
-    definitions: Definitions,
     /// The histories as their rows have them. Those are written at the end of each entry.
     stored_histories: Histories,
     /// The number and size of the receipts. Their row is written with each change.

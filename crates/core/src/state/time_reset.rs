@@ -19,7 +19,7 @@ const PLAUSIBLE_LEAD_MAX_US: u64 = 2 * TIMESTAMP_AHEAD_MAX_US;
 impl State {
     pub(super) fn reset_time(&mut self, time_us: u64) {
         self.rows.set_log_time_us(time_us);
-        self.definitions.histories.reset_time(self.rows.revision(), time_us);
+        self.histories.reset_time(self.rows.revision(), time_us);
         self.reset_time_of_receipts();
     }
 

@@ -31,7 +31,7 @@ impl State {
             change,
         }: ChangeView,
     ) -> Outcome {
-        let mut catalog = Catalog::clone(&self.definitions.catalog);
+        let mut catalog = Catalog::clone(&self.catalog);
         let old = catalog.remove(&name);
         let current = old.as_ref().map(|view| view.latest().revision);
         if !condition.is_met(current) {
@@ -50,7 +50,7 @@ impl State {
         if catalog.len() > VIEWS_MAX || catalog.values().filter(has_function).count() > FUNCTION_VIEWS_MAX {
             return Outcome::TooMany(DefinitionKind::View);
         }
-        self.definitions.catalog = Arc::new(catalog);
+        self.catalog = Arc::new(catalog);
         self.rows.replace_row(
             key,
             old.as_ref().map(DefinedView::encode),

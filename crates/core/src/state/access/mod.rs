@@ -69,21 +69,16 @@ pub enum SecurityRefusal {
 
 impl State {
     pub(super) fn change_security(&mut self, request: &ChangeSecurity) -> Outcome {
-        if let Some(rows) = self
-            .definitions
-            .directory
-            .upkeep(&request.change, self.rows.log_time_us())
-        {
+        if let Some(rows) = self.directory.upkeep(&request.change, self.rows.log_time_us()) {
             return self.keep_up(&rows);
         }
-        let current = self.definitions.directory.revision_of(&request.change);
+        let current = self.directory.revision_of(&request.change);
         if !request.condition.is_met(current) {
             let current = current.unwrap_or(0);
             return Outcome::ConditionFailed { current };
         }
         let (revision, now_us) = (self.rows.revision() + 1, self.rows.log_time_us());
         let planned = match self
-            .definitions
             .directory
             .plan(&request.change, revision, now_us, self.rows.level())
         {
@@ -91,7 +86,7 @@ impl State {
             Ok(None) => return Outcome::NotFound,
             Err(refusal) => return Outcome::SecurityRefused(refusal),
         };
-        let former = Arc::clone(&self.definitions.directory);
+        let former = Arc::clone(&self.directory);
         let mut next = Directory::clone(&former);
         planned.rows.iter().for_each(|row| next.set_row(row));
         let is_enforced = next.mode() == Mode::Enforce;
@@ -126,7 +121,7 @@ impl State {
         self.rows.replace_row(settings.key(), old.flatten(), settings.value());
         self.store_login_secret(&request.change, &former, &next);
         self.rows.take_revision(revision);
-        self.definitions.directory = Arc::new(next);
+        self.directory = Arc::new(next);
         Outcome::SecurityChanged { revision, revokes }
     }
 

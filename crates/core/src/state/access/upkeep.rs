@@ -9,14 +9,14 @@ use crate::state::{Outcome, State};
 
 impl State {
     pub(super) fn keep_up(&mut self, rows: &[SecurityRow]) -> Outcome {
-        let mut next = Directory::clone(&self.definitions.directory);
+        let mut next = Directory::clone(&self.directory);
         for row in rows {
             self.rows.replace_row(row.key(), next.row(row), row.value());
             next.set_row(row);
         }
-        self.definitions.directory = Arc::new(next);
+        self.directory = Arc::new(next);
         Outcome::SecurityChanged {
-            revision: self.definitions.directory.revision(),
+            revision: self.directory.revision(),
             revokes: false,
         }
     }

@@ -143,7 +143,6 @@ impl State {
     ) -> Result<(), ApplyError> {
         let now_us = self.rows.log_time_us();
         let expired: Vec<TokenHash> = self
-            .definitions
             .members
             .tokens
             .iter()
@@ -158,9 +157,7 @@ impl State {
                 replaces,
             } => {
                 expired.iter().for_each(|hash| self.set_token(*hash, None));
-                if !self.definitions.members.tokens.contains_key(token)
-                    && self.definitions.members.tokens.len() < JOIN_TOKENS_MAX
-                {
+                if !self.members.tokens.contains_key(token) && self.members.tokens.len() < JOIN_TOKENS_MAX {
                     let row = TokenRow {
                         voter: *voter,
                         expires_at_us: now_us.saturating_add(*lifetime_us),
@@ -176,16 +173,13 @@ impl State {
                 nonce,
                 address,
             } => {
-                if let Ok(Admission::Enters(row)) = self.definitions.members.admit(token, *node_id, *nonce, now_us) {
+                if let Ok(Admission::Enters(row)) = self.members.admit(token, *node_id, *nonce, now_us) {
                     self.enter(token, row, (*node_id, *nonce), address);
                 }
             }
             MemberChange::SetGoal { node_id, goal } => self.set_goal(*node_id, *goal),
             MemberChange::Replace { old, new } => {
-                if !self.definitions.members.is_leaving(*old)
-                    && !self.definitions.members.is_leaving(*new)
-                    && old != new
-                {
+                if !self.members.is_leaving(*old) && !self.members.is_leaving(*new) && old != new {
                     self.set_goal(*new, MemberGoal::Voter);
                     self.clear_replaces(*old);
                     self.change_member(*new, |row| row.replaces = Some(*old));
@@ -206,7 +200,7 @@ impl State {
         );
         let replaces = row
             .replaces
-            .filter(|old| *old != node_id && !self.definitions.members.is_leaving(*old));
+            .filter(|old| *old != node_id && !self.members.is_leaving(*old));
         if let Some(old) = replaces {
             self.clear_replaces(old);
         }
@@ -226,7 +220,7 @@ impl State {
     }
 
     fn set_goal(&mut self, node_id: u64, goal: MemberGoal) {
-        if self.definitions.members.is_leaving(node_id) || self.definitions.members.goal(node_id) == Some(goal) {
+        if self.members.is_leaving(node_id) || self.members.goal(node_id) == Some(goal) {
             return;
         }
         if goal >= MemberGoal::Leaves {
@@ -245,7 +239,6 @@ impl State {
     /// Removes `old` as the node that others replace.
     fn clear_replaces(&mut self, old: u64) {
         let heirs: Vec<u64> = self
-            .definitions
             .members
             .rows()
             .filter(|(_, row)| row.replaces == Some(old))
@@ -259,7 +252,7 @@ impl State {
     /// Deletes the state of a node that leaves: its connections, and after the last one its origin row. Later batches
     /// of the node are refused.
     fn remove_node(&mut self, node_id: u64, applied: &mut Applied) -> Result<(), ApplyError> {
-        if self.definitions.members.goal(node_id) != Some(MemberGoal::Leaves) {
+        if self.members.goal(node_id) != Some(MemberGoal::Leaves) {
             return Ok(());
         }
         self.lose_node(node_id, self.fence, SESSION_CHUNK_MAX, applied)?;
@@ -277,7 +270,7 @@ impl State {
     }
 
     fn change_member(&mut self, node_id: u64, change: impl FnOnce(&mut MemberRow)) {
-        let mut row = self.definitions.members.get(node_id).cloned().unwrap_or(MemberRow {
+        let mut row = self.members.get(node_id).cloned().unwrap_or(MemberRow {
             goal: MemberGoal::Learner,
             since_us: 0,
             nonce: 0,
@@ -290,7 +283,7 @@ impl State {
 
     fn set_member(&mut self, node_id: u64, row: MemberRow) {
         let new = Some(row.encode());
-        let old = Arc::make_mut(&mut self.definitions.members)
+        let old = Arc::make_mut(&mut self.members)
             .rows
             .insert(node_id, row)
             .map(|row| row.encode());
@@ -300,7 +293,7 @@ impl State {
     }
 
     fn set_token(&mut self, hash: TokenHash, row: Option<TokenRow>) {
-        let tokens = &mut Arc::make_mut(&mut self.definitions.members).tokens;
+        let tokens = &mut Arc::make_mut(&mut self.members).tokens;
         let old = match row {
             Some(row) => tokens.insert(hash, row),
             None => tokens.remove(&hash),

@@ -26,7 +26,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let (name, end) = (change.job.name.clone(), MessagePosition::end_of(self.rows.revision()));
-        let old = self.definitions.sinks.get(&name).cloned();
+        let old = self.sinks.get(&name).cloned();
         let former_cursor = old.as_ref().map(|old| old.input.cursor);
         let mut queue = old.as_ref().map_or_else(
             || SinkQueue {
@@ -60,7 +60,7 @@ impl State {
         if queue.former.len() > SINK_FORMER_FILTERS_MAX {
             return Ok(SyncRefusal::Conflict.into());
         }
-        let has_room = self.definitions.sinks.len() < SINKS_MAX;
+        let has_room = self.sinks.len() < SINKS_MAX;
         match self.changed_job(old, change.job, has_room, &sink_secret_key(&name), SinkQueue::default()) {
             Ok(new) => {
                 self.store_sink(name.clone(), new.map(|new| Sink { input: queue, ..new }));
@@ -75,7 +75,7 @@ impl State {
 
     /// Lets a sink of the latest values begin a new pass.
     pub(in crate::state) fn start_sink_over(&mut self, name: &str) {
-        if let Some(sink) = self.definitions.sinks.get(name).cloned() {
+        if let Some(sink) = self.sinks.get(name).cloned() {
             let revision = self.rows.next_revision();
             self.store_sink(
                 name.to_owned(),
@@ -91,7 +91,7 @@ impl State {
 
     /// The names of the sinks that have yet to send the message of `topic` at `position`, by their filters.
     pub(in crate::state) fn sinks_of(&self, topic: &TopicName, position: MessagePosition) -> Vec<String> {
-        let sinks = self.definitions.sinks.iter();
+        let sinks = self.sinks.iter();
         let waiting = sinks.filter(|(_, sink)| sink.input.cursor < position && sink.input.matches(topic, position));
         waiting.map(|(name, _)| name.clone()).collect()
     }
@@ -104,7 +104,7 @@ impl State {
 
     /// Changes the queue of the sink `name`, apart from its filters and its cursor.
     pub(in crate::state) fn annotate_sink(&mut self, name: &str, change: impl FnOnce(&mut SinkQueue)) {
-        let Some(sink) = self.definitions.sinks.get_mut(name) else {
+        let Some(sink) = self.sinks.get_mut(name) else {
             return;
         };
         let old = sink.to_row();
@@ -117,7 +117,7 @@ impl State {
 
     /// Gives each sink the gap that the marks of its filters stand for. From now on, those marks are not set for sinks.
     pub(in crate::state) fn begin_counting(&mut self) {
-        for (name, sink) in self.definitions.sinks.clone() {
+        for (name, sink) in self.sinks.clone() {
             if let Some(mark) = self.interest.index.mark_after(&sink.input, self.stored.dropped_through) {
                 self.annotate_sink(&name, |queue| queue.lost_through = mark);
             }
@@ -125,16 +125,16 @@ impl State {
     }
 
     pub(in crate::state) fn store_sink(&mut self, name: String, new: Option<Sink>) {
-        let old = self.definitions.sinks.remove(&name);
+        let old = self.sinks.remove(&name);
         self.rows
             .replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
         self.interest.replace_sink(&name, old.as_ref(), new.as_ref());
-        self.definitions.sinks.extend(new.map(|sink| (name, sink)));
+        self.sinks.extend(new.map(|sink| (name, sink)));
     }
 
     /// Adds the holders of a state that is being opened.
     pub(in crate::state) fn open_sinks(&mut self) {
-        for (name, sink) in &self.definitions.sinks {
+        for (name, sink) in &self.sinks {
             self.interest.replace_sink(name, None, Some(sink));
         }
     }

@@ -218,7 +218,7 @@ fn skipped_and_deleted_values_are_hidden_at_once_and_then_dropped() {
     assert!(!node.state.snapshot().past(Some(&[filter("a/#")])).unwrap().is_partial());
     node.items(&[Item::TrimHistories]);
     assert_eq!(row_count(&mut node), 3);
-    assert_eq!(node.state.definitions.histories.named("h").unwrap().changes, 1);
+    assert_eq!(node.state.definitions().histories.named("h").unwrap().changes, 1);
     node.batch(&["h", "other"].map(|name| {
         ChangeHistory {
             definition: None,
@@ -227,7 +227,7 @@ fn skipped_and_deleted_values_are_hidden_at_once_and_then_dropped() {
         .into()
     }));
     node.items(&[Item::TrimHistories]);
-    assert!(row_count(&mut node) == 0 && !node.state.definitions.histories.need_trim(u64::MAX, true));
+    assert!(row_count(&mut node) == 0 && !node.state.definitions().histories.need_trim(u64::MAX, true));
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn size_is_bounded_without_housekeeping_and_age_with_it() {
     }
     for _ in 0..5 {
         node.run(put("a", &"x".repeat(20_000)));
-        assert!(node.state.definitions.histories.named("h").unwrap().bytes <= 52_000);
+        assert!(node.state.definitions().histories.named("h").unwrap().bytes <= 52_000);
     }
     for (passed_us, is_empty) in [(3_599_000_000, false), (1_000_000, true)] {
         node.now_us += passed_us;

@@ -159,7 +159,7 @@ impl State {
             definition,
         }: ChangeHistory,
     ) -> Outcome {
-        let former = self.definitions.histories.named(&name);
+        let former = self.histories.named(&name);
         let current = former.map(|former| former.revision);
         match (former, &definition) {
             _ if !condition.is_met(current) => {
@@ -175,15 +175,12 @@ impl State {
             }
             _ => {}
         }
-        if let Some(Err(refusal)) = definition
-            .as_ref()
-            .map(|new| self.definitions.histories.check(former, new))
-        {
+        if let Some(Err(refusal)) = definition.as_ref().map(|new| self.histories.check(former, new)) {
             return Outcome::HistoryRefused(refusal);
         }
         let (id, now_us) = (former.map(|former| former.id), self.rows.log_time_us());
         let revision = self.rows.next_revision();
-        let histories = self.definitions.histories.change();
+        let histories = self.histories.change();
         match (histories.iter_mut().find(|history| Some(history.id) == id), definition) {
             (None, definition) => histories.extend(definition.map(|new| new_history(&name, *new, revision, now_us))),
             (Some(history), Some(new)) => {
@@ -208,15 +205,12 @@ impl State {
     /// Ends an entry: writes the rows of the histories that it has changed.
     pub(super) fn settle_histories(&mut self) -> Result<(), ApplyError> {
         self.write_journals();
-        if Arc::ptr_eq(&self.definitions.histories.0, &self.stored_histories.0) {
+        if Arc::ptr_eq(&self.histories.0, &self.stored_histories.0) {
             return Ok(());
         }
         self.trim_overflows()?;
-        (0..self.definitions.histories.0.len()).for_each(|at| self.drop_partitions(at));
-        let (before, after) = (
-            std::mem::take(&mut self.stored_histories),
-            self.definitions.histories.clone(),
-        );
+        (0..self.histories.0.len()).for_each(|at| self.drop_partitions(at));
+        let (before, after) = (std::mem::take(&mut self.stored_histories), self.histories.clone());
         let is_needed = |history: &History| !history.is_deleted || history.changes > 0;
         // An entry only appends to the list.
         for (at, new) in after.0.iter().enumerate() {
@@ -227,8 +221,8 @@ impl State {
             }
         }
         drop(after);
-        self.definitions.histories.change().retain(is_needed);
-        self.stored_histories = self.definitions.histories.clone();
+        self.histories.change().retain(is_needed);
+        self.stored_histories = self.histories.clone();
         Ok(())
     }
 }

@@ -77,12 +77,11 @@ impl Histories {
 impl State {
     /// The partition for the next versions of the history with the index `at`: its last, or a new one. `None` if it is small.
     pub(super) fn open_partition(&mut self, at: usize) -> Option<PartitionId> {
-        let is_large =
-            self.definitions.histories.0[at].bytes >= HISTORY_BYTES_MIN || cfg!(debug_assertions) && IS_FORCED.get();
+        let is_large = self.histories.0[at].bytes >= HISTORY_BYTES_MIN || cfg!(debug_assertions) && IS_FORCED.get();
         if !is_large || self.rows.level() < PARTITIONS_HISTORIES {
             return None;
         }
-        let (history, since_us) = (&mut self.definitions.histories.change()[at], self.rows.log_time_us());
+        let (history, since_us) = (&mut self.histories.change()[at], self.rows.log_time_us());
         let number = match history.partitions.list.last() {
             Some(last) if !history.has_filled(last, since_us) => last.number,
             _ => {
@@ -109,7 +108,7 @@ impl State {
     /// Counts `change` for the last partition. `digest` is the share of the versions that it has stored there.
     pub(super) fn count_in_partition(&mut self, at: usize, change: &JournalChange, digest: u128) {
         self.replace_history_hash(at, None, Some(digest));
-        let list = &mut self.definitions.histories.change()[at].partitions.list;
+        let list = &mut self.histories.change()[at].partitions.list;
         let partition = list.last_mut().expect("a partition was opened for the change");
         partition.changes += 1;
         partition.bytes += change.bytes();
@@ -123,8 +122,8 @@ impl State {
             let oldest = history.partitions.list.first();
             oldest.is_some_and(|oldest| history.changes == 0 || oldest.through <= history.trimmed_through)
         };
-        while is_gone(&self.definitions.histories.0[at]) {
-            let partitions = &mut self.definitions.histories.change()[at].partitions;
+        while is_gone(&self.histories.0[at]) {
+            let partitions = &mut self.histories.change()[at].partitions;
             let oldest = partitions.list.remove(0);
             partitions.copy.take_if(|_| oldest.is_unswept);
             self.replace_history_hash(at, Some(oldest.digest), None);
@@ -133,10 +132,10 @@ impl State {
 
     /// Continues to copy the first unswept partition, and takes the rows from `left`. At its end, the copy replaces it.
     pub(super) fn sweep_partition(&mut self, at: usize, left: &mut usize) -> Result<(), ApplyError> {
-        let Some(index) = self.definitions.histories.0[at].first_unswept() else {
+        let Some(index) = self.histories.0[at].first_unswept() else {
             return Ok(());
         };
-        let history = &mut self.definitions.histories.change()[at];
+        let history = &mut self.histories.change()[at];
         let mut copy = history.partitions.copy.take().unwrap_or_else(|| PartitionCopy {
             number: history.partitions.take_number(),
             ..PartitionCopy::default()
@@ -148,7 +147,7 @@ impl State {
         let (store, revision) = (&store, self.rows.revision());
         for row in (Versions { store, revision }).of_partition(source, (&after, &[u8::MAX]), Direction::Ascending) {
             if *left == 0 || self.rows.is_item_full() {
-                self.definitions.histories.change()[at].partitions.copy = Some(copy);
+                self.histories.change()[at].partitions.copy = Some(copy);
                 return Ok(());
             }
             let (past, value) = row?;
@@ -159,7 +158,7 @@ impl State {
             self.rows.add_work(past.len() + value.len());
             (*left, copy.last) = (*left - 1, past);
         }
-        let partition = &mut self.definitions.histories.change()[at].partitions.list[index];
+        let partition = &mut self.histories.change()[at].partitions.list[index];
         let former = std::mem::replace(&mut partition.digest, copy.digest);
         (partition.number, partition.is_unswept) = (copy.number, false);
         self.replace_history_hash(at, Some(former), Some(copy.digest));

@@ -43,7 +43,7 @@ fn write(node: &mut Harness, name: &str, values: std::ops::Range<u32>) {
 }
 
 fn history(node: &Harness) -> &History {
-    node.state.definitions.histories.named("h").unwrap()
+    node.state.histories().named("h").unwrap()
 }
 
 /// The keys of partitions in the store, after a checkpoint.
@@ -55,7 +55,7 @@ fn stored_keys(node: &mut Harness) -> Vec<Bytes> {
 }
 
 fn trim(node: &mut Harness) {
-    while node.state.definitions.histories.need_trim(node.now_us, true) {
+    while node.state.definitions().histories.need_trim(node.now_us, true) {
         node.items(&[Item::TrimHistories]);
     }
 }

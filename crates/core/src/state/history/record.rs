@@ -23,12 +23,12 @@ impl State {
         current: &Current,
         version: impl FnOnce() -> Version,
     ) -> Result<bool, ApplyError> {
-        let Some(at) = self.definitions.histories.covering(topic) else {
+        let Some(at) = self.histories.covering(topic) else {
             return Ok(false);
         };
         let version = version();
         if current.timestamp_us() != self.plausible_timestamp_us(current) {
-            self.definitions.histories.change()[at].unordered_through = version.revision();
+            self.histories.change()[at].unordered_through = version.revision();
         }
         let old = current.value_revision().map(|_| self.record(key)).transpose()?;
         let replaced = old.map(|record| Version {
@@ -48,7 +48,7 @@ impl State {
         version: impl FnOnce(MessagePosition) -> Version,
     ) -> Result<Outcome, ApplyError> {
         // It has the revision for itself: the steps of a transaction have no timestamps.
-        if let (Outcome::Superseded { .. }, Some(at)) = (&outcome, self.definitions.histories.covering(topic)) {
+        if let (Outcome::Superseded { .. }, Some(at)) = (&outcome, self.histories.covering(topic)) {
             let version = Version {
                 is_late: true,
                 ..version(MessagePosition::first_of(revision))
@@ -65,7 +65,7 @@ impl State {
     fn has_twin(&mut self, at: usize, topic: &TopicName, version: &Version) -> Result<bool, ApplyError> {
         let (store, time_us) = (self.rows.appended_snapshot(), version.stamp.timestamp_us);
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
-        let (store, revision, history) = (&store, self.rows.revision(), &self.definitions.histories.0[at]);
+        let (store, revision, history) = (&store, self.rows.revision(), &self.histories.0[at]);
         let others = Versions { store, revision }.of_topic(history, topic, stamps, Direction::Descending);
         for other in others.take(TWINS_MAX) {
             let other = other?;
@@ -118,7 +118,7 @@ impl State {
     pub(super) fn write_journals(&mut self) {
         for (at, changes) in std::mem::take(&mut self.scratch.unwritten_changes) {
             debug_assert!(changes.is_sorted_by_key(|change| change.stamp.position));
-            let history = &mut self.definitions.histories.change()[at];
+            let history = &mut self.histories.change()[at];
             if history.changes == 0 {
                 history.oldest_us = self.rows.log_time_us();
             }
@@ -132,14 +132,14 @@ impl State {
 
     /// Stores a page, unless it is empty, and adds it to the digests with its versions.
     pub(super) fn put_page(&mut self, at: usize, changes: &[JournalChange]) {
-        if let Some((key, value)) = encode_page(self.definitions.histories.0[at].id, changes) {
+        if let Some((key, value)) = encode_page(self.histories.0[at].id, changes) {
             self.replace_history_hash(at, None, Some(page_hash(&key, &value, changes)));
             self.rows.put_new_undigested(&key, value);
         }
     }
 
     pub(super) fn replace_history_hash(&mut self, at: usize, old: Option<u128>, new: Option<u128>) {
-        self.definitions.histories.change()[at].digest.replace_hash(old, new);
+        self.histories.change()[at].digest.replace_hash(old, new);
         self.rows.replace_hash(old, new);
     }
 }

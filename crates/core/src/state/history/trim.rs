@@ -93,9 +93,8 @@ impl State {
         let now_us = self.rows.log_time_us();
         let has_work = |history: &&History| history.is_unswept() || history.exceeded(now_us).is_some();
         // Equal shares, so that a busy history does not delay the others.
-        let share =
-            HISTORY_CHUNK_CHANGES_MAX.div_ceil(self.definitions.histories.0.iter().filter(has_work).count().max(1));
-        for at in 0..self.definitions.histories.0.len() {
+        let share = HISTORY_CHUNK_CHANGES_MAX.div_ceil(self.histories.0.iter().filter(has_work).count().max(1));
+        for at in 0..self.histories.0.len() {
             let mut left = share;
             self.trim_history(at, &mut left)?;
             self.sweep_history(at, &mut left)?;
@@ -108,7 +107,7 @@ impl State {
     /// Trims each history that overflows by at least the bytes that the entry has added. A lowered bound is left to housekeeping.
     pub(super) fn trim_overflows(&mut self) -> Result<(), ApplyError> {
         for at in 0..self.stored_histories.0.len() {
-            let (before, after) = (&self.stored_histories.0[at], &self.definitions.histories.0[at]);
+            let (before, after) = (&self.stored_histories.0[at], &self.histories.0[at]);
             let added_bytes = after.bytes.saturating_sub(before.bytes) as usize;
             if added_bytes > 0 && after.overflows() {
                 self.trim_history(at, &mut READ_CHANGES.max(added_bytes / JournalChange::FIXED_BYTES))?;
@@ -119,8 +118,8 @@ impl State {
 
     fn trim_history(&mut self, at: usize, left: &mut usize) -> Result<(), ApplyError> {
         let now_us = self.rows.log_time_us();
-        while *left > 0 && self.definitions.histories.0[at].exceeded(now_us).is_some() {
-            for page in self.pages_after(at, self.definitions.histories.0[at].trimmed_through, left)? {
+        while *left > 0 && self.histories.0[at].exceeded(now_us).is_some() {
+            for page in self.pages_after(at, self.histories.0[at].trimmed_through, left)? {
                 if self.drop_changes(at, page, |history, change| history.move_horizon(change, now_us)) > 0 {
                     return Ok(());
                 }
@@ -132,7 +131,7 @@ impl State {
     /// Drops the changes of skipped topics.
     fn sweep_history(&mut self, at: usize, left: &mut usize) -> Result<(), ApplyError> {
         while *left > 0
-            && let Some((after, through)) = self.definitions.histories.0[at].unswept
+            && let Some((after, through)) = self.histories.0[at].unswept
         {
             let mut unswept = None;
             for page in self.pages_after(at, after, left)? {
@@ -141,14 +140,14 @@ impl State {
                     !history.definition.covers(&change.topic)
                 });
             }
-            self.definitions.histories.change()[at].unswept = unswept;
+            self.histories.change()[at].unswept = unswept;
         }
         Ok(())
     }
 
     /// The next pages, whose changes are taken from `left`. The snapshot ends before they are deleted, so that the layer is not copied.
     fn pages_after(&self, at: usize, after: MessagePosition, left: &mut usize) -> Result<Vec<Page>, ApplyError> {
-        let (lower, upper) = journal_range(self.definitions.histories.0[at].id, after);
+        let (lower, upper) = journal_range(self.histories.0[at].id, after);
         let store = self.rows.layer().settled_snapshot();
         let mut rows = store.range(&lower, Some(&upper), Direction::Ascending);
         let (mut pages, mut count) = (Vec::new(), 0);
@@ -171,7 +170,7 @@ impl State {
         mut page: Page,
         mut must_go: impl FnMut(&mut History, &JournalChange) -> bool,
     ) -> usize {
-        let (history, count) = (&mut self.definitions.histories.change()[at], page.changes.len());
+        let (history, count) = (&mut self.histories.change()[at], page.changes.len());
         page.changes.retain(|change| {
             if !must_go(history, change) {
                 return true;

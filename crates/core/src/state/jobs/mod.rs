@@ -38,8 +38,8 @@ pub(in crate::state) fn read_jobs<S: Row + Clone>(
 
 impl State {
     pub(super) fn change_job(&mut self, database: &TopicName, job: ChangeJob) -> Outcome {
-        let (name, has_room) = (job.name.clone(), self.definitions.jobs.len() < JOBS_MAX);
-        let old = self.definitions.jobs.get(&name).cloned();
+        let (name, has_room) = (job.name.clone(), self.jobs.len() < JOBS_MAX);
+        let old = self.jobs.get(&name).cloned();
         match self.changed_job(old, job, has_room, &secret_key(&name), database.detach()) {
             Ok(new) => self.store_job(name, new),
             Err(refusal) => return refusal.into(),
@@ -100,16 +100,16 @@ impl State {
 
     /// The copy of a cluster must not write to the partners and targets of the original, or take the messages of its sources.
     pub(in crate::state) fn pause_restored_jobs(&mut self) {
-        for (name, job) in self.definitions.jobs.clone() {
+        for (name, job) in self.jobs.clone() {
             self.store_job(name, Some(self.restored(job)));
         }
-        for (name, sink) in self.definitions.sinks.clone() {
+        for (name, sink) in self.sinks.clone() {
             let mut sink = self.restored(sink);
             // The count of delivered messages is in the report.
             sink.input.tally = Tally::default();
             self.store_sink(name, Some(sink));
         }
-        for (name, source) in self.definitions.sources.clone() {
+        for (name, source) in self.sources.clone() {
             self.store_source(name, Some(self.restored(source)));
         }
     }
@@ -126,10 +126,10 @@ impl State {
     }
 
     fn store_job(&mut self, name: String, new: Option<Job>) {
-        let old = self.definitions.jobs.remove(&name);
+        let old = self.jobs.remove(&name);
         self.rows
             .replace(Table::Job.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
-        self.definitions.jobs.extend(new.map(|job| (name, job)));
+        self.jobs.extend(new.map(|job| (name, job)));
     }
 }
 

@@ -17,8 +17,8 @@ pub type Sources = Jobs<SourceOffset>;
 
 impl State {
     pub(in crate::state) fn change_source(&mut self, ChangeSource(job): ChangeSource) -> Outcome {
-        let (name, has_room) = (job.name.clone(), self.definitions.sources.len() < SOURCES_MAX);
-        let old = self.definitions.sources.get(&name).cloned();
+        let (name, has_room) = (job.name.clone(), self.sources.len() < SOURCES_MAX);
+        let old = self.sources.get(&name).cloned();
         let offset = old.as_ref().map(|old| old.input).unwrap_or_default();
         match self.changed_job(old, job, has_room, &source_secret_key(&name), offset) {
             Ok(new) => self.store_source(name, new),
@@ -30,7 +30,7 @@ impl State {
     /// Writes the first messages of `import`, as far as the entry has room. If the first is refused, that is the outcome.
     pub(in crate::state) fn import(&mut self, import: Import, applied: &mut Applied) -> Result<Outcome, ApplyError> {
         let is_current = |source: &&SourceJob| (source.revision, source.node_id) == (import.revision, import.node_id);
-        let Some(mut source) = self.definitions.sources.get(&import.name).filter(is_current).cloned() else {
+        let Some(mut source) = self.sources.get(&import.name).filter(is_current).cloned() else {
             return Ok(SyncRefusal::Conflict.into());
         };
         let offset = &mut source.input;
@@ -82,10 +82,10 @@ impl State {
     }
 
     pub(super) fn store_source(&mut self, name: String, new: Option<SourceJob>) {
-        let old = self.definitions.sources.remove(&name);
+        let old = self.sources.remove(&name);
         self.rows
             .replace(Table::Source.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
-        self.definitions.sources.extend(new.map(|source| (name, source)));
+        self.sources.extend(new.map(|source| (name, source)));
     }
 }
 

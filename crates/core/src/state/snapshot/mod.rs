@@ -106,7 +106,7 @@ impl State {
             receipts: self.receipts,
             position: self.position(),
             origins: Arc::clone(&self.origins),
-            definitions: self.definitions.clone(),
+            definitions: self.definitions(),
             earlier: None,
             has_names: self.unindexed.is_none(),
             membership: self.membership.clone(),

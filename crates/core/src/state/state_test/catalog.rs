@@ -46,7 +46,7 @@ fn only_the_latest_working_replacement_becomes_active() {
         change(&mut harness, "v", step.clone());
         harness.checkpoint();
         harness.state = open(&harness.store);
-        let view = &harness.state.definitions.catalog["v"];
+        let view = &harness.state.definitions().catalog["v"];
         let next = view.replacement.as_ref().map(|next| next.revision);
         assert_eq!(
             (view.active.revision, view.active_since, next),
@@ -55,7 +55,7 @@ fn only_the_latest_working_replacement_becomes_active() {
         );
     }
     harness.restore();
-    assert_eq!(harness.state.definitions.catalog["v"].active.text, "c");
+    assert_eq!(harness.state.definitions().catalog["v"].active.text, "c");
 }
 
 #[test]

@@ -16,7 +16,7 @@ const LATE: Fate = Fate::Dropped(DropCause::Late);
 
 impl Harness {
     fn change_sink(&mut self, name: &str, change: JobChange, alter: impl FnOnce(&mut ChangeSink)) {
-        let revision = self.state.definitions.sinks.get(name).map_or(0, |sink| sink.revision);
+        let revision = self.state.definitions().sinks.get(name).map_or(0, |sink| sink.revision);
         let mut change = ChangeSink::new(
             ChangeJob {
                 name: name.to_owned(),
@@ -75,7 +75,7 @@ impl Harness {
     }
 
     fn of_sink(&self, name: &str) -> Tally {
-        self.state.definitions.sinks[name].input.tally
+        self.state.definitions().sinks[name].input.tally
     }
 
     fn of_session(&mut self, client: &str) -> Tally {
@@ -199,7 +199,7 @@ fn former_filters_apply_to_the_messages_before_their_change() {
     assert_eq!(
         (
             h.state.message_count(),
-            h.state.definitions.sinks["s"].input.former.len()
+            h.state.definitions().sinks["s"].input.former.len()
         ),
         (0, 0)
     );
@@ -324,7 +324,7 @@ fn a_report_waits_until_its_node_has_seen_all_losses() {
     let end = MessagePosition::end_of(h.state.revision());
     for (seen, is_moved) in [(0, false), (1, true)] {
         h.report("s", |report| (report.hold.cursor, report.seen_lost) = (end, Some(seen)));
-        assert_eq!(h.state.definitions.sinks["s"].input.cursor == end, is_moved);
+        assert_eq!(h.state.definitions().sinks["s"].input.cursor == end, is_moved);
     }
 }
 

@@ -37,7 +37,10 @@ impl Harness {
     }
 
     fn admit(&self, token: &TokenHash, node_id: u64, nonce: u64) -> Result<Admission, EnterRefusal> {
-        self.state.definitions.members.admit(token, node_id, nonce, self.now_us)
+        self.state
+            .definitions()
+            .members
+            .admit(token, node_id, nonce, self.now_us)
     }
 }
 
@@ -46,11 +49,11 @@ fn a_token_lets_one_node_in_and_the_same_node_again() {
     let mut node = Harness::new();
     assert_eq!(node.admit(&TOKEN, 9, 5), Err(EnterRefusal::Unknown));
     node.change(enter(TOKEN, 9, 5));
-    assert_eq!(node.state.definitions.members.get(9), None);
+    assert_eq!(node.state.definitions().members.get(9), None);
     node.change(issue(TOKEN));
     assert!(matches!(node.admit(&TOKEN, 9, 5), Ok(Admission::Enters(_))));
     node.change(enter(TOKEN, 9, 5));
-    let row = node.state.definitions.members.get(9).unwrap().clone();
+    let row = node.state.definitions().members.get(9).unwrap().clone();
     assert_eq!(
         (row.goal, row.nonce, &row.address[..]),
         (MemberGoal::Voter, 5, &b"127.0.0.1:7409"[..])
@@ -62,7 +65,7 @@ fn a_token_lets_one_node_in_and_the_same_node_again() {
     node.change(enter(TOKEN, 10, 6));
     node.change(enter(TOKEN, 9, 5));
     assert_eq!(
-        (node.state.definitions.members.get(10), node.state.digest()),
+        (node.state.definitions().members.get(10), node.state.digest()),
         (None, digest)
     );
 }
@@ -84,7 +87,7 @@ fn an_admitted_node_can_repeat_its_request_after_its_token_is_removed() {
     node.change(enter(TOKEN, 9, 5));
     node.now_us += HOUR_US;
     node.change(issue([2; 32]));
-    assert_eq!(node.state.definitions.members.tokens().count(), 1);
+    assert_eq!(node.state.definitions().members.tokens().count(), 1);
     assert_eq!(node.admit(&TOKEN, 9, 5), Ok(Admission::HasEntered));
     assert_eq!(node.admit(&TOKEN, 9, 6), Err(EnterRefusal::Unknown));
     assert_eq!(node.admit(&TOKEN, 10, 5), Err(EnterRefusal::Unknown));
@@ -98,13 +101,13 @@ fn tokens_expire_and_are_bounded() {
     for byte in 0..=JOIN_TOKENS_MAX as u8 {
         node.change(issue([byte; 32]));
     }
-    assert_eq!(node.state.definitions.members.tokens().count(), JOIN_TOKENS_MAX);
+    assert_eq!(node.state.definitions().members.tokens().count(), JOIN_TOKENS_MAX);
     node.now_us += HOUR_US;
     assert_eq!(node.admit(&TOKEN, 9, 5), Err(EnterRefusal::Expired));
     node.change(enter(TOKEN, 9, 5));
-    assert_eq!(node.state.definitions.members.get(9), None);
+    assert_eq!(node.state.definitions().members.get(9), None);
     node.change(issue([0xFF; 32]));
-    assert_eq!(node.state.definitions.members.tokens().count(), 1);
+    assert_eq!(node.state.definitions().members.tokens().count(), 1);
     assert_eq!(node.admit(&TOKEN, 9, 5), Err(EnterRefusal::Unknown));
 }
 
@@ -116,11 +119,11 @@ fn removing_a_node_removes_its_origin_and_connections_for_good() {
     // Commands of its clients are accepted until the node is removed.
     node.subscribe(connection, "x", 1);
     node.change(goal(NODE, MemberGoal::Voter));
-    assert_eq!(node.state.definitions.members.goal(NODE), Some(MemberGoal::Leaves));
+    assert_eq!(node.state.definitions().members.goal(NODE), Some(MemberGoal::Leaves));
     node.checkpoint();
     let applied = node.items(&[Item::MemberChange(MemberChange::Forget { node_id: NODE })]);
     assert_eq!(applied.closed.len(), 1);
-    assert!(node.state.definitions.members.is_gone(NODE));
+    assert!(node.state.definitions().members.is_gone(NODE));
     assert!(node.state.origin(NODE).unwrap().is_none());
     assert!(node.session("a").is_none());
     // Afterwards its commands are refused, and it cannot return.
@@ -153,8 +156,8 @@ fn removing_a_node_removes_its_origin_and_connections_for_good() {
     node.checkpoint();
     let reopened = open(&node.store);
     assert_eq!(
-        (reopened.digest(), &reopened.definitions.members),
-        (node.state.digest(), &node.state.definitions.members)
+        (reopened.digest(), &reopened.definitions().members),
+        (node.state.digest(), &node.state.definitions().members)
     );
     assert!(reopened.origin(NODE).unwrap().is_none());
 }
@@ -163,7 +166,7 @@ fn removing_a_node_removes_its_origin_and_connections_for_good() {
 fn only_leaving_members_are_removed() {
     let mut node = Harness::new();
     node.change(MemberChange::Forget { node_id: NODE });
-    assert_eq!(node.state.definitions.members.get(NODE), None);
+    assert_eq!(node.state.definitions().members.get(NODE), None);
     assert!(node.state.origin(NODE).unwrap().is_some());
 }
 
@@ -171,13 +174,13 @@ fn only_leaving_members_are_removed() {
 fn one_node_takes_the_place_of_another_until_that_leaves() {
     let mut node = Harness::new();
     node.change(MemberChange::Replace { old: 3, new: 4 });
-    let row = node.state.definitions.members.get(4).unwrap();
+    let row = node.state.definitions().members.get(4).unwrap().clone();
     assert_eq!((row.goal, row.replaces), (MemberGoal::Voter, Some(3)));
     node.change(MemberChange::Replace { old: 3, new: 5 });
-    assert_eq!(node.state.definitions.members.get(4).unwrap().replaces, None);
-    assert_eq!(node.state.definitions.members.get(5).unwrap().replaces, Some(3));
+    assert_eq!(node.state.definitions().members.get(4).unwrap().replaces, None);
+    assert_eq!(node.state.definitions().members.get(5).unwrap().replaces, Some(3));
     node.change(goal(3, MemberGoal::Leaves));
-    assert_eq!(node.state.definitions.members.get(5).unwrap().replaces, None);
+    assert_eq!(node.state.definitions().members.get(5).unwrap().replaces, None);
     // A token can also name the node to replace.
     node.change(MemberChange::IssueToken {
         token: TOKEN,
@@ -186,7 +189,7 @@ fn one_node_takes_the_place_of_another_until_that_leaves() {
         replaces: Some(4),
     });
     node.change(enter(TOKEN, 9, 5));
-    assert_eq!(node.state.definitions.members.get(9).unwrap().replaces, Some(4));
+    assert_eq!(node.state.definitions().members.get(9).unwrap().replaces, Some(4));
 }
 
 fn any_change() -> impl Strategy<Value = MemberChange> {
@@ -227,7 +230,7 @@ proptest! {
         for change in changes {
             node.now_us += 500_000;
             node.change(change.clone());
-            let (digest, members) = (node.state.digest(), Arc::clone(&node.state.definitions.members));
+            let (digest, members) = (node.state.digest(), Arc::clone(&node.state.definitions().members));
             node.change(change);
             prop_assert_eq!(node.state.digest(), digest);
             for id in &gone {
@@ -250,7 +253,7 @@ proptest! {
         }
         node.checkpoint();
         let reopened = open(&node.store);
-        prop_assert_eq!(&reopened.definitions.members, &node.state.definitions.members);
+        prop_assert_eq!(&reopened.definitions().members, &node.state.definitions().members);
         prop_assert_eq!(reopened.digest(), node.state.digest());
     }
 }

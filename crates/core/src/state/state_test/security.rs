@@ -42,7 +42,7 @@ impl Harness {
     }
 
     fn named(&self, user: &str) -> Option<Credential> {
-        self.state.definitions.directory.credential(user, None)
+        self.state.definitions().directory.credential(user, None)
     }
 
     fn put_authorized_by(&mut self, rules: u64, payload: &str) -> Outcome {
@@ -163,17 +163,17 @@ fn what_takes_rights_away_is_known() {
     assert!(node.secure(user("ann", &["plant"], None)));
     node.secure(role("limits", &["deny put plant/1"]));
     assert!(node.secure(user("ann", &["plant", "limits"], None)));
-    let rights = node.state.definitions.directory.rights_revision();
+    let rights = node.state.definitions().directory.rights_revision();
     assert!(!node.secure(token("t", "ann")));
     assert!(!node.secure(user("bob", &["plant"], None)));
     assert_eq!(
-        node.state.definitions.directory.rights_revision(),
+        node.state.definitions().directory.rights_revision(),
         rights,
         "existing rights are unchanged"
     );
     assert!(node.secure(SecurityChange::DeleteUser("ann".into())));
     assert!(
-        node.state.definitions.directory.token("t").is_none(),
+        node.state.definitions().directory.token("t").is_none(),
         "deleted with its user"
     );
     node.secure(SecurityChange::SetMode(Mode::Open));
@@ -198,7 +198,7 @@ fn a_new_password_takes_rights_away_from_its_level_on() {
         node.secure(sign_in);
         assert!(!node.secure(with_salt("seriesAAAAAA2")), "only rotated");
         assert_eq!(node.secure(with_salt("seriesBBBBBB1")), ends);
-        let exists = |id| node.state.definitions.directory.token(id).is_some();
+        let exists = |id| node.state.definitions().directory.token(id).is_some();
         assert_eq!((exists("plain"), exists("sign-in")), (true, !ends));
     }
 }
@@ -207,14 +207,14 @@ fn a_new_password_takes_rights_away_from_its_level_on() {
 fn the_use_of_a_token_is_recorded_without_a_revision() {
     let mut node = secured();
     node.secure(token("t", "root"));
-    let directory = Arc::clone(&node.state.definitions.directory);
+    let directory = Arc::clone(&node.state.definitions().directory);
     assert_eq!(directory.token("t").unwrap().last_used_us, None);
     let condition = Condition::None;
     let change = SecurityChange::UseTokens(vec!["gone".into(), "t".into()]);
     node.batch(&[Operation::Security(Box::new(ChangeSecurity { condition, change }))]);
-    let used = node.state.definitions.directory.token("t").unwrap().last_used_us;
+    let used = node.state.definitions().directory.token("t").unwrap().last_used_us;
     assert_eq!(used, Some(node.state.log_time_us()));
-    assert_eq!(node.state.definitions.directory.revision(), directory.revision());
+    assert_eq!(node.state.definitions().directory.revision(), directory.revision());
 }
 
 #[test]
@@ -230,7 +230,7 @@ fn an_issuer_keeps_its_denied_names_unless_they_are_replaced_or_cleared() {
             clears_denied,
             login_secret: String::new(),
         });
-        let denied = &node.state.definitions.directory.issuer("idp").unwrap().denied;
+        let denied = &node.state.directory().issuer("idp").unwrap().denied;
         denied.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
     assert_eq!(denied_after(&["a"], false), ["a"]);
@@ -266,7 +266,7 @@ fn an_issuer_gives_existing_roles() {
         roles: ["plant".into()].into(),
         ..Claims::default()
     };
-    let ann = node.state.definitions.directory.vouched("idp", "ann", claims);
+    let ann = node.state.definitions().directory.vouched("idp", "ann", claims);
     assert!(matches!(node.login("x", ann.clone(), None), Outcome::Connected { .. }));
     let stored = node.session("x").unwrap().credential.clone().unwrap();
     assert_eq!(Some(&stored.user), ann.as_ref().map(|ann| &ann.user));
@@ -276,13 +276,13 @@ fn an_issuer_gives_existing_roles() {
     );
     assert!(node.secure(put("everyone")), "a change can take rights away");
     assert!(node.secure(SecurityChange::DeleteIssuer("idp".into())));
-    assert!(!node.state.definitions.directory.knows(&ann.unwrap()));
+    assert!(!node.state.definitions().directory.knows(&ann.unwrap()));
 }
 
 #[test]
 fn a_batch_authorized_by_older_rules_goes_back() {
     let mut node = secured();
-    let former = node.state.definitions.directory.revoked();
+    let former = node.state.definitions().directory.revoked();
     node.secure(role("plant", &["allow put a"]));
     assert!(matches!(node.put_authorized_by(former, "1"), Outcome::Applied { .. }));
     node.secure(role("plant", &[]));
@@ -349,7 +349,13 @@ fn a_new_user_does_not_inherit_a_session() {
     node.login_as("ann", None);
     node.secure(SecurityChange::DeleteUser("ann".into()));
     node.secure(user("ann", &[], None));
-    assert!(node.state.definitions.directory.rights(former.as_ref(), "x").is_none());
+    assert!(
+        node.state
+            .definitions()
+            .directory
+            .rights(former.as_ref(), "x")
+            .is_none()
+    );
     for user in ["ann", "root"] {
         let Outcome::Connected { session_present, .. } = node.login_as(user, None) else {
             panic!("{user} is kept out by a user who does not exist")
@@ -391,14 +397,14 @@ fn users_and_tokens_are_stored() {
     let mut node = secured();
     node.secure(token("t", "root"));
     node.checkpoint();
-    let revision = node.state.definitions.directory.revision();
+    let revision = node.state.definitions().directory.revision();
     let state = State::open(Arc::new(node.store.clone())).unwrap();
-    let directory = &state.definitions.directory;
+    let directory = &state.definitions().directory;
     assert_eq!((directory.mode(), directory.revision()), (Mode::Enforce, revision));
     assert!(directory.token("t").is_some() && directory.administrators().len() == 1);
     node.restore();
     assert_eq!(
-        node.state.definitions.directory.mode(),
+        node.state.definitions().directory.mode(),
         Mode::Enforce,
         "a backup contains them"
     );
@@ -449,7 +455,7 @@ fn upkeep_never_undoes_a_later_change() {
     for change in [put_imported("ann"), put_imported("ann"), put_issuer("idp", "new")] {
         node.secure(change);
     }
-    let before = Arc::clone(&node.state.definitions.directory);
+    let before = Arc::clone(&node.state.definitions().directory);
     let current = before.user("ann").unwrap().revision;
     for (revision, url, expected) in [
         (current - 1, "old", ("$6$salt$hash", "")),
@@ -466,7 +472,7 @@ fn upkeep_never_undoes_a_later_change() {
             keys: "keys".to_owned(),
         };
         node.batch(&[rehash.into(), keys.into()]);
-        let after = &node.state.definitions.directory;
+        let after = &node.state.definitions().directory;
         assert_eq!(
             (
                 after.user("ann").unwrap().password.as_deref().unwrap(),

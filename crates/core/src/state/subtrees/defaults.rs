@@ -21,7 +21,7 @@ fn expiry_s(defaults: &DefinitionTable<Defaults>, topic: &TopicName) -> Option<u
 
 impl State {
     pub(in crate::state) fn set_defaults(&mut self, SetDefaults { topic, defaults }: SetDefaults) -> Outcome {
-        match self.definitions.defaults.set(topic.as_str(), defaults) {
+        match self.defaults.set(topic.as_str(), defaults) {
             Ok(_) => Outcome::DefaultsChanged {
                 revision: self.rows.next_revision(),
             },
@@ -31,7 +31,7 @@ impl State {
 
     /// The expiry of a value of `topic` that is written without one, seconds.
     pub(in crate::state) fn default_expiry_s(&self, topic: &TopicName) -> Option<u32> {
-        expiry_s(&self.definitions.defaults, topic)
+        expiry_s(&self.defaults, topic)
     }
 }
 

@@ -70,7 +70,7 @@ fn kept_form(rule: &KeepRule, mut message: Event, timestamp_us: Option<u64>) -> 
 
 impl State {
     pub(in crate::state) fn set_keep(&mut self, SetKeep { name, rule }: SetKeep) -> Outcome {
-        let Keeps { table, rules } = &mut self.definitions.keeps;
+        let Keeps { table, rules } = &mut self.keeps;
         if rule.is_some() && rule.as_ref() == rules.0.get(&name) {
             let revision = self.rows.revision();
             return Outcome::Unchanged { revision };
@@ -94,7 +94,7 @@ impl State {
         operation: Operation,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        if self.definitions.keeps.rules.0.is_empty() {
+        if self.keeps.rules.0.is_empty() {
             return self.write_within_quotas(operation, applied);
         }
         let (is_blind, operation) = match operation {
@@ -105,7 +105,7 @@ impl State {
             Operation::Attributed(attributed) => (attributed.subject, attributed.message),
             other => (Subject::default(), other),
         };
-        let rules = Arc::clone(&self.definitions.keeps.rules);
+        let rules = Arc::clone(&self.keeps.rules);
         let matching = match &operation {
             Operation::Put(Put { topic, .. }) | Operation::Event(Event { topic, .. }) => {
                 rules.matching(topic).collect()
@@ -236,7 +236,7 @@ impl State {
     }
 
     fn count_kept(&mut self, name: &str, kept: Kept, topic: &TopicName) {
-        let Some(KeepRow { counts, .. }) = self.definitions.keeps.table.get_mut(name) else {
+        let Some(KeepRow { counts, .. }) = self.keeps.table.get_mut(name) else {
             return;
         };
         match kept {

@@ -87,7 +87,7 @@ impl Current {
 
 impl State {
     pub(in crate::state) fn set_quota(&mut self, SetQuota { topic, quota }: SetQuota) -> Result<Outcome, ApplyError> {
-        let (root, quotas) = (topic.as_str(), &mut self.definitions.quotas);
+        let (root, quotas) = (topic.as_str(), &mut self.quotas);
         let row = quota.map(|quota| match quotas.get(root) {
             Some(former) => QuotaRow {
                 quota,
@@ -112,11 +112,7 @@ impl State {
     }
 
     fn uncounted_quotas(&self) -> impl Iterator<Item = TopicName> {
-        let uncounted = self
-            .definitions
-            .quotas
-            .iter()
-            .filter(|(_, row)| row.uncounted.is_some());
+        let uncounted = self.quotas.iter().filter(|(_, row)| row.uncounted.is_some());
         uncounted.filter_map(|(root, _)| TopicName::parse(root).ok())
     }
 
@@ -137,7 +133,7 @@ impl State {
     }
 
     fn count_for_quota(&mut self, root: &TopicName) -> Result<(), ApplyError> {
-        let row = self.definitions.quotas.get(root.as_str());
+        let row = self.quotas.get(root.as_str());
         let Some(lower) = row.and_then(|row| row.uncounted.clone()) else {
             return Ok(());
         };
@@ -154,7 +150,7 @@ impl State {
             bytes += key.len() as u64 - 1 + TopicRecord::parse(value)?.head().content_bytes();
             topics += 1;
         }
-        if let Some(row) = self.definitions.quotas.get_mut(root.as_str()) {
+        if let Some(row) = self.quotas.get_mut(root.as_str()) {
             (row.bytes, row.topics, row.uncounted) = (row.bytes + bytes, row.topics + topics, uncounted);
         }
         Ok(())
@@ -168,14 +164,14 @@ impl State {
         current: &Current,
         head: Option<&RecordHead>,
     ) {
-        if self.definitions.quotas.is_empty() {
+        if self.quotas.is_empty() {
             return;
         }
         let growth @ [bytes, topics] = growth(topic, current.content_bytes(), head.map(RecordHead::content_bytes));
         for root in roots_of(topic).filter(|_| growth != [0; 2]) {
             let is_counted = |row: &QuotaRow| row.uncounted.as_ref().is_none_or(|next| key.bytes < next);
-            if self.definitions.quotas.get(root).is_some_and(is_counted)
-                && let Some(row) = self.definitions.quotas.get_mut(root)
+            if self.quotas.get(root).is_some_and(is_counted)
+                && let Some(row) = self.quotas.get_mut(root)
             {
                 row.bytes = counter::add_signed(row.bytes, bytes);
                 row.topics = counter::add_signed(row.topics, topics);
@@ -200,7 +196,7 @@ impl State {
         &mut self,
         planned: impl FnOnce() -> Vec<Planned<'a>>,
     ) -> Result<Option<Outcome>, ApplyError> {
-        let quotas = &self.definitions.quotas;
+        let quotas = &self.quotas;
         if quotas.is_empty() {
             return Ok(None);
         }
@@ -246,7 +242,7 @@ impl State {
             })
         });
         let Some(over) = over else { return Ok(None) };
-        if let Some(row) = self.definitions.quotas.get_mut(&over.root) {
+        if let Some(row) = self.quotas.get_mut(&over.root) {
             row.refusals += 1;
         }
         Ok(Some(Outcome::OverQuota(Box::new(over))))

@@ -81,12 +81,12 @@ impl State {
         settings: DatabaseSettings,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let current = self.definitions.databases.get(name).map(|database| database.revision);
+        let current = self.databases.get(name).map(|database| database.revision);
         if !condition.is_met(current) {
             let current = current.unwrap_or(0);
             return Ok(Outcome::ConditionFailed { current });
         }
-        let database = match self.definitions.databases.overlapping(name).cloned() {
+        let database = match self.databases.overlapping(name).cloned() {
             Some(dropped) if dropped.phase != Phase::Open => {
                 self.sweep(&dropped.name, applied)?;
                 return Ok(Outcome::Deferred);
@@ -94,7 +94,7 @@ impl State {
             Some(other) if other.name != *name => return Ok(SyncRefusal::Overlaps.into()),
             Some(old) if old.settings == settings => return Ok(Outcome::Unchanged { revision: old.revision }),
             Some(old) => self.set_database(old, settings),
-            None if self.definitions.databases.0.len() >= DATABASES_MAX => {
+            None if self.databases.0.len() >= DATABASES_MAX => {
                 return Ok(SyncRefusal::TooManyDatabases.into());
             }
             None => self.new_database(name, settings),
@@ -151,7 +151,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let is_meant = |database: &&Database| database.instance == instance;
-        if let Some(mut database) = self.definitions.databases.get(name).filter(is_meant).cloned() {
+        if let Some(mut database) = self.databases.get(name).filter(is_meant).cloned() {
             database.phase = if deletes_topics {
                 Phase::DeletingTopics
             } else {
@@ -162,13 +162,13 @@ impl State {
             self.store_database(database);
         }
         self.sweep(name, applied)?;
-        let remains = self.definitions.databases.0.get(name).filter(is_meant).is_some();
+        let remains = self.databases.0.get(name).filter(is_meant).is_some();
         Ok(if remains { Outcome::Deferred } else { Outcome::Synced })
     }
 
     /// Makes new instances of the databases of a restored state, so that clients compare everything again.
     pub(in crate::state) fn restart_databases(&mut self) {
-        for mut database in self.definitions.databases.clone().iter().cloned() {
+        for mut database in self.databases.clone().iter().cloned() {
             (database.instance, database.revision) = (self.rows.revision(), self.rows.revision());
             database.started_at_us = self.rows.log_time_us();
             if database.rolled_back_at_us == Database::ROLLS_BACK {
@@ -179,14 +179,14 @@ impl State {
     }
 
     pub(in crate::state) fn store_database(&mut self, database: Database) {
-        let old = self.definitions.databases.0.get(&database.name).cloned();
+        let old = self.databases.0.get(&database.name).cloned();
         self.rows
             .replace(Table::Database.key_of(&database.name), old.as_ref(), Some(&database));
-        self.definitions.databases.0.insert(database.name.clone(), database);
+        self.databases.0.insert(database.name.clone(), database);
     }
 
     pub(super) fn remove_database(&mut self, name: &TopicName) {
-        let old = self.definitions.databases.0.remove(name);
+        let old = self.databases.0.remove(name);
         self.rows.replace(Table::Database.key_of(name), old.as_ref(), None);
     }
 }

@@ -74,7 +74,7 @@ impl State {
             return Ok(Outcome::Deferred);
         }
         let ChangeSync { topic, change } = sync;
-        match (change, self.definitions.databases.enclosing(&topic).cloned()) {
+        match (change, self.databases.enclosing(&topic).cloned()) {
             (SyncChange::PutDatabase { condition, settings }, _) => {
                 self.put_database(&topic, condition, settings, applied)
             }

@@ -42,14 +42,14 @@ impl State {
 
     /// Revises the document of a tombstone that is about to be dropped. Returns `false` if that must wait for another entry.
     pub(in crate::state) fn revise_deleted(&mut self, stored_topic: &[u8]) -> Result<bool, ApplyError> {
-        if self.definitions.databases.0.is_empty() {
+        if self.databases.0.is_empty() {
             return Ok(true);
         }
         topic_of_stored(stored_topic).map_or(Ok(true), |topic| self.revise_topic(topic, Urgency::Now))
     }
 
     fn revise_topic(&mut self, topic: TopicName, urgency: Urgency) -> Result<bool, ApplyError> {
-        let Some(database) = self.definitions.databases.holding(&topic).cloned() else {
+        let Some(database) = self.databases.holding(&topic).cloned() else {
             return Ok(true);
         };
         if self.is_entry_exhausted() {

@@ -65,8 +65,7 @@ impl State {
 
     fn next_to_sweep(&self) -> Option<TopicName> {
         let has_work = |database: &&Database| database.sweep.is_some() || database.phase != Phase::Open;
-        self.definitions
-            .databases
+        self.databases
             .0
             .values()
             .find(has_work)
@@ -78,17 +77,12 @@ impl State {
         if self.rows.level() >= BOUNDS_WORK && !self.sweep_topics(name, applied)? {
             return Ok(());
         }
-        let mut next = self
-            .definitions
-            .databases
-            .0
-            .get(name)
-            .and_then(|database| database.sweep.clone());
+        let mut next = self.databases.0.get(name).and_then(|database| database.sweep.clone());
         if let Some(lower) = next {
             let (_, upper) = Table::Document.range_beneath(name);
             next = self.visit_rows((lower, upper), |state, key, _| state.tend_document(&key))?;
         }
-        let Some(mut database) = self.definitions.databases.0.get(name).cloned() else {
+        let Some(mut database) = self.databases.0.get(name).cloned() else {
             return Ok(());
         };
         database.sweep = next;
@@ -109,10 +103,9 @@ impl State {
     /// Meanwhile its `sweep` is the key of the last topic that was examined.
     fn sweep_topics(&mut self, name: &TopicName, applied: &mut Applied) -> Result<bool, ApplyError> {
         let is_deleting = |database: &&Database| database.phase == Phase::DeletingTopics;
-        let (Some(mut database), Some(filter)) = (
-            self.definitions.databases.0.get(name).filter(is_deleting).cloned(),
-            topics_of(name),
-        ) else {
+        let (Some(mut database), Some(filter)) =
+            (self.databases.0.get(name).filter(is_deleting).cloned(), topics_of(name))
+        else {
             return Ok(true);
         };
         let after = database.sweep.as_ref().and_then(topic_of_key);
@@ -162,10 +155,7 @@ impl State {
     /// Brings the document with `key` up to date with the time and with its database.
     fn tend_document(&mut self, key: &[u8]) -> Result<(), ApplyError> {
         let topic = Table::Document.topic_of(key)?;
-        let Some(database) = topic
-            .ancestors()
-            .find_map(|name| self.definitions.databases.0.get(&name).cloned())
-        else {
+        let Some(database) = topic.ancestors().find_map(|name| self.databases.0.get(&name).cloned()) else {
             return Err(StoreError(format!("the document {topic} has no database")).into());
         };
         let is_wanted = database.phase == Phase::Open && database.holds(&topic);

@@ -44,7 +44,7 @@ impl State {
         let is_resolution = matches!(write, DocumentWrite::Resolve { .. });
         let last = write.revs().last().filter(|last| planted(Bug::P41) && last.is_live);
         let planted_winner = last.map(|last| last.rev.clone());
-        let unwritten = (!self.definitions.quotas.is_empty()).then(|| draft.clone());
+        let unwritten = (!self.quotas.is_empty()).then(|| draft.clone());
         draft.add(write, self.rows.log_time_us());
         let planted_winner = planted_winner.filter(|rev| draft.document.tree.leaf(rev).is_some());
         let winner = planted_winner.or_else(|| draft.live_winner());

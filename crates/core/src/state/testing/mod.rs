@@ -201,7 +201,7 @@ impl Harness {
 
     /// As [`batch`](Self::batch), with a deadline.
     pub(super) fn commands_until(&mut self, deadline_us: u64, commands: &[Command]) -> (Vec<Outcome>, Applied) {
-        self.commands_authorized_by(self.state.definitions.directory.revoked(), deadline_us, commands)
+        self.commands_authorized_by(self.state.definitions().directory.revoked(), deadline_us, commands)
     }
 
     /// As [`commands_until`](Self::commands_until), authorized by these rules instead of the present ones.

@@ -210,7 +210,7 @@ impl State {
         for topic in &topics {
             let key = TopicKey::of(topic);
             if let Current::Record(stored) = self.current(&key)?
-                && (self.definitions.histories.covering(topic).is_some() || self.is_awaited(topic, &stored.head))
+                && (self.histories.covering(topic).is_some() || self.is_awaited(topic, &stored.head))
             {
                 bytes += self.record(&key)?.payload_bytes().len();
                 if bytes > TRANSACTION_COPIED_BYTES_MAX {

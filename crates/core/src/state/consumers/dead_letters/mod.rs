@@ -131,11 +131,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let change = self.rows.read_positions(|reader| reader.message_at(position))?;
-        let keeps_latest = self
-            .definitions
-            .sinks
-            .get(name)
-            .is_some_and(|sink| sink.input.filters.is_empty());
+        let keeps_latest = self.sinks.get(name).is_some_and(|sink| sink.input.filters.is_empty());
         // An earlier copy of this command has counted it.
         if !keeps_latest && position <= cursor {
             return Ok(());
@@ -191,7 +187,7 @@ impl State {
     ) -> Result<Outcome, ApplyError> {
         let sink = match &retry.owner {
             LetterOwner::Group(_) => None,
-            LetterOwner::Sink(name) => match self.definitions.sinks.get(name) {
+            LetterOwner::Sink(name) => match self.sinks.get(name) {
                 Some(sink) => Some((name, sink.input.filters.is_empty())),
                 None => return Ok(Outcome::NotFound),
             },

@@ -261,7 +261,7 @@ impl State {
     /// Whether there are sinks, or policies of groups.
     #[must_use]
     pub fn has_defined_consumers(&self) -> bool {
-        !self.definitions.sinks.is_empty() || !self.groups.policies.is_empty()
+        !self.sinks.is_empty() || !self.groups.policies.is_empty()
     }
 
     /// Whether an `Assign` would find a waiting message and a member with room.

@@ -65,12 +65,7 @@ impl State {
         let (change, audience) = change_of(position, Message::parse(row)?);
         let is_of = |filter: &TopicFilter| name.as_ref().is_none_or(|name| name == filter);
         let add = |(last, count): &mut (MessagePosition, u64)| (*last, *count) = (position, *count + 1);
-        for (sink_name, sink) in self
-            .definitions
-            .sinks
-            .iter()
-            .filter(|(_, sink)| sink.input.cursor < position)
-        {
+        for (sink_name, sink) in self.sinks.iter().filter(|(_, sink)| sink.input.cursor < position) {
             let queue = &sink.input;
             let has_waited = match &audience {
                 Some(audience) => {
@@ -201,8 +196,8 @@ impl State {
                 );
             }
         }
-        let (sinks, others): (Vec<_>, _) = (self.sinks_of(topic, position).into_iter())
-            .partition(|name| self.definitions.sinks[name].input.sends_late);
+        let (sinks, others): (Vec<_>, _) =
+            (self.sinks_of(topic, position).into_iter()).partition(|name| self.sinks[name].input.sends_late);
         others.iter().for_each(|name| self.count_for_sink(name, fate, 1));
         if !sinks.is_empty() {
             self.rows.take_revision(revision);

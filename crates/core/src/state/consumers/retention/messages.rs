@@ -211,7 +211,7 @@ impl State {
     /// The checks that are cheaper than a search of the filters.
     fn may_be_awaited(&self, head: &RecordHead) -> bool {
         let is_kept = match self.rows.level() >= ADDRESSES_SINKS {
-            true => head.qos > 0 || !self.definitions.sinks.is_empty(),
+            true => head.qos > 0 || !self.sinks.is_empty(),
             false => head.qos > 0 && head.expires_at_us.is_none_or(|time| time > self.rows.log_time_us()),
         };
         is_kept && self.low_water().is_some_and(|low_water| head.position() > low_water)

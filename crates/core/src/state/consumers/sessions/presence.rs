@@ -74,7 +74,7 @@ impl State {
         SetPresence(setting): SetPresence,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let mut row = PresenceRow::clone(&self.definitions.presence);
+        let mut row = PresenceRow::clone(&self.presence);
         let former = std::mem::replace(&mut row.setting, setting);
         let created = former.is_none();
         if former.as_ref().map(|former| &former.topic) != row.setting.as_ref().map(|setting| &setting.topic) {
@@ -92,11 +92,11 @@ impl State {
     /// Whether a [`SweepPresence`](crate::command::Item::SweepPresence) has work.
     #[must_use]
     pub fn is_presence_changing(&self) -> bool {
-        self.definitions.presence.swept_through.is_some()
+        self.presence.swept_through.is_some()
     }
 
     pub(in crate::state) fn sweep_presence(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
-        let mut row = PresenceRow::clone(&self.definitions.presence);
+        let mut row = PresenceRow::clone(&self.presence);
         let Some(after) = row.swept_through.take() else {
             return Ok(());
         };
@@ -121,12 +121,9 @@ impl State {
     }
 
     fn store_presence(&mut self, row: PresenceRow) {
-        self.rows.replace_row(
-            Bytes::from_static(PRESENCE_KEY),
-            self.definitions.presence.encode(),
-            row.encode(),
-        );
-        self.definitions.presence = Arc::new(row);
+        self.rows
+            .replace_row(Bytes::from_static(PRESENCE_KEY), self.presence.encode(), row.encode());
+        self.presence = Arc::new(row);
     }
 
     /// Writes the topic of a client, with the client as the publisher.
@@ -136,10 +133,10 @@ impl State {
         attendance: Attendance<'_>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        if self.definitions.presence.setting.is_none() && self.definitions.presence.former.is_none() {
+        if self.presence.setting.is_none() && self.presence.former.is_none() {
             return Ok(());
         }
-        let (row, nobody) = (Arc::clone(&self.definitions.presence), Subject::default());
+        let (row, nobody) = (Arc::clone(&self.presence), Subject::default());
         let by_client = |setting: &Option<Presence>| setting.as_ref()?.topic_of(client_id, &nobody);
         let is_left_out = self.rows.level() >= PLACES_PRESENCE && is_of_library(client_id);
         // A library's connection can have a value from before the upgrade, which must end with it.
@@ -173,7 +170,7 @@ impl State {
     fn new_place(&self, setting: &Presence, client_id: &[u8], credential: Option<&Credential>) -> Option<Place> {
         let name = Qualified::of(str::from_utf8(client_id).ok()?).name;
         Some(Place {
-            topic: setting.topic_of(client_id, &self.definitions.directory.subject(credential, name))?,
+            topic: setting.topic_of(client_id, &self.directory.subject(credential, name))?,
             template: xxh3_64(setting.topic.as_bytes()),
         })
     }
@@ -192,7 +189,7 @@ impl State {
 
     /// Whether the present template has given `place`.
     fn is_current(&self, place: &Place) -> bool {
-        let setting = self.definitions.presence.setting.as_ref();
+        let setting = self.presence.setting.as_ref();
         setting.is_some_and(|setting| xxh3_64(setting.topic.as_bytes()) == place.template)
     }
 
@@ -250,7 +247,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let is_online = matches!(attendance, Attendance::Online { .. });
-        let keep_s = self.definitions.presence.setting.as_ref().map(|setting| setting.keep_s);
+        let keep_s = self.presence.setting.as_ref().map(|setting| setting.keep_s);
         let put = Put {
             topic,
             payload: attendance.payload(self.rows.level()),
@@ -268,7 +265,7 @@ impl State {
 
     /// Whether a topic of the former template shows another client under the present one, as after a change between `a/%c` and `a/%u`.
     fn is_taken(&mut self, topic: &TopicName, client_id: &[u8]) -> Result<bool, ApplyError> {
-        let row = Arc::clone(&self.definitions.presence);
+        let row = Arc::clone(&self.presence);
         Ok(match &row.setting {
             Some(setting) if setting.is_by_user() => self.rows.get(&Place::count_key(topic))?.is_some(),
             Some(setting) if row.former.as_ref().is_some_and(Presence::is_by_user) => {

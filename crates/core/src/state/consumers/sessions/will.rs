@@ -64,14 +64,10 @@ impl State {
         will: Will,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        if self.definitions.directory.mode() == Mode::Enforce && !planted(Bug::P27) {
+        if self.directory.mode() == Mode::Enforce && !planted(Bug::P27) {
             let client_id = Qualified::of_bytes(&client_id).name;
             let action = Action::of_will(&will);
-            if !self
-                .definitions
-                .directory
-                .permits(credential, client_id, action, &will.topic)
-            {
+            if !self.directory.permits(credential, client_id, action, &will.topic) {
                 return Ok(());
             }
         }
@@ -84,9 +80,9 @@ impl State {
             delay_s: _,
             expiry_s,
         } = will;
-        let subject = self.definitions.keeps.rules.matching(&topic).next().map(|_| {
+        let subject = self.keeps.rules.matching(&topic).next().map(|_| {
             let client_id = Qualified::of_bytes(&client_id).name;
-            self.definitions.directory.subject(credential, client_id)
+            self.directory.subject(credential, client_id)
         });
         let publisher = match self.rows.level() >= SIGNS_MESSAGES {
             true => publisher::sign(&client_id, credential.map(|credential| &*credential.user)),

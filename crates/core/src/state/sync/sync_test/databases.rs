@@ -14,7 +14,7 @@ const KINDS: [LocalKind; 3] = [LocalKind::Own, LocalKind::Reader, LocalKind::Sha
 
 impl Harness {
     fn home(&self) -> Database {
-        self.state.definitions.databases.get(&topic("home")).unwrap().clone()
+        self.state.definitions().databases.get(&topic("home")).unwrap().clone()
     }
 
     fn totals(&mut self, subtree: &str) -> Subtree {

@@ -213,7 +213,7 @@ fn lowest_branches_beyond_the_limit_are_closed_and_counted() {
     assert_eq!(
         cluster
             .state
-            .definitions
+            .definitions()
             .databases
             .iter()
             .next()
@@ -242,7 +242,7 @@ fn restless(seconds: u64, pace_s: u32) -> (u64, [usize; 2]) {
         // As a node does, which proposes nothing for a document that waits already.
         let position = cluster
             .state
-            .definitions
+            .definitions()
             .databases
             .iter()
             .next()

@@ -12,7 +12,7 @@ fn change(harness: &mut Harness, name: &str, change: JobChange, cursor: u64) -> 
         name.to_owned(),
         harness
             .state
-            .definitions
+            .definitions()
             .sinks
             .get(name)
             .map_or(0, |sink| sink.revision),
@@ -87,7 +87,7 @@ fn a_restored_sink_is_paused_and_keeps_its_messages_but_not_its_secret() {
     assert!(harness.state.snapshot().sink_secret("s").unwrap().is_some());
     harness.restore();
     assert_eq!(stored(&mut harness, u64::MAX), [2]);
-    let (sink, snapshot) = (harness.state.definitions.sinks["s"].clone(), harness.state.snapshot());
+    let (sink, snapshot) = (harness.state.definitions().sinks["s"].clone(), harness.state.snapshot());
     assert!(sink.is_paused && snapshot.sink_secret("s") == Ok(None) && snapshot.dropped_of(&sink.input).is_none());
     assert!(stored(&mut harness, 0).is_empty());
     let snapshot = harness.state.snapshot();
