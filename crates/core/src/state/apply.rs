@@ -1,5 +1,7 @@
 //! Applying log entries.
 
+use std::ops::ControlFlow;
+
 use bytes::Bytes;
 
 use super::rows::{ROW_WORK, is_interruption_forced};
@@ -78,10 +80,10 @@ impl State {
                 Item::Batch(bytes) => self.apply_batch(&Batch::parse(bytes)?, &mut applied)?,
                 Item::OpenOrigin { node_id, nonce } => {
                     // The node was removed from the cluster but has not learned of it yet.
-                    if self.members.is_gone(node_id) {
+                    if self.cluster.members().is_gone(node_id) {
                         continue;
                     }
-                    let opened = self.open_origin(node_id, nonce);
+                    let opened = self.cluster.open_origin(&mut self.rows, node_id, nonce);
                     applied.origins.push(opened);
                     // If there are more, `EndDue` ends the rest.
                     self.end_former_life(node_id, SESSION_CHUNK_MAX, &mut applied)?;
@@ -108,7 +110,7 @@ impl State {
                     self.end_idle_groups()?;
                     self.assign(limit, &mut applied.assigned)?;
                 }
-                Item::DropReceipts { limit } => self.drop_receipts(limit)?,
+                Item::DropReceipts { limit } => self.receipts.drop_receipts(&mut self.rows, limit)?,
                 Item::TendDatabases => self.tend_databases(&mut applied)?,
                 Item::TrimHistories => self.trim_histories()?,
                 Item::SweepPresence => self.sweep_presence(&mut applied)?,
@@ -156,18 +158,17 @@ impl State {
     /// As [`apply`](Self::apply).
     pub fn set_membership(&mut self, id: AppliedId, encoded: Bytes) {
         self.rows.advance(id);
-        self.membership = Some(encoded);
-        self.changed.membership = true;
+        self.cluster.set_membership(encoded);
     }
 
     fn apply_batch(&mut self, batch: &Batch, applied: &mut Applied) -> Result<(), ApplyError> {
-        let disposition = match self.take_batch(batch.id()) {
+        let disposition = match self.cluster.take_batch(&mut self.rows, batch.id()) {
             Err(disposition) => disposition,
             // The sequence advances, so that later batches are accepted.
             Ok(first) if self.rows.log_time_us() > batch.deadline_us() => {
                 self.apply_commands(batch, first, applied, Self::refuse_late)?
             }
-            Ok(first) if batch.rules() < self.directory.revoked() && !planted(Bug::P56) => {
+            Ok(first) if batch.rules() < self.access.directory().revoked() && !planted(Bug::P56) => {
                 Disposition::Taken(vec![Outcome::Reauthorize; batch.count().saturating_sub(first)])
             }
             Ok(first) => {
@@ -202,7 +203,7 @@ impl State {
             if self.rows.is_batch_full(&command.operation)
                 || is_interruption_forced(self.rows.level(), self.rows.log_time_us(), index)
             {
-                self.interrupt_batch(batch.id(), index);
+                self.cluster.interrupt_batch(&mut self.rows, batch.id(), index);
                 let left_count = batch.count() - index;
                 return Ok(Disposition::Interrupted { outcomes, left_count });
             }
@@ -232,10 +233,16 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let Command { sender, operation, key } = command;
-        match key {
-            None => self.apply_operation(sender, operation, batch, applied),
-            Some(key) => self.apply_once(&key, |state| state.apply_operation(sender, operation, batch, applied)),
-        }
+        let Some(key) = key else {
+            return self.apply_operation(sender, operation, batch, applied);
+        };
+        let receipt = match self.receipts.look_up_receipt(&mut self.rows, &key)? {
+            ControlFlow::Break(outcome) => return Ok(outcome),
+            ControlFlow::Continue(receipt) => receipt,
+        };
+        let outcome = self.apply_operation(sender, operation, batch, applied)?;
+        self.receipts.store_receipt(&mut self.rows, &key, receipt, &outcome)?;
+        Ok(outcome)
     }
 
     fn apply_operation(
@@ -251,11 +258,11 @@ impl State {
                 Operation::CaughtUp(caught_up) => self.caught_up(&caught_up),
                 Operation::Kick(kick) => self.kick(&kick, applied),
                 Operation::Shed(shed) => self.shed(&shed, applied),
-                Operation::Security(change) => Ok(self.change_security(&change)),
+                Operation::Security(change) => Ok(self.access.change_security(&mut self.rows, &change)),
                 Operation::SetDefaults(set) => Ok(self.set_defaults(set)),
                 Operation::SetQuota(set) => self.set_quota(set),
                 Operation::SetKeep(set) => Ok(self.set_keep(*set)),
-                Operation::ChangeView(change) => Ok(self.change_view(change)),
+                Operation::ChangeView(change) => Ok(self.views.change_view(&mut self.rows, change)),
                 Operation::ChangeHistory(change) => Ok(self.change_history(change)),
                 Operation::SetPresence(set) => self.set_presence(set, applied),
                 Operation::ChangeGroup(change) => self.change_group(*change, applied),

@@ -4,20 +4,21 @@
 //! the state at [`State::applied`], and the log continues from there. Only the partitions of a history may have later
 //! rows too: reads ignore those, and the log writes them again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::access::Access;
+use super::cluster::Cluster;
 use super::consumers::{GroupMarks, Groups, Interest, Sessions, StoredMessages, read_presence};
+use super::receipt::Receipts;
 use super::rows::{Rows, StalePositions};
 use super::scratch::EntryScratch;
-use super::{
-    AppliedId, Databases, DefinitionTable, Histories, Keeps, Members, State, TombstoneBounds, access, jobs, views,
-};
+use super::views::Views;
+use super::{AppliedId, Databases, DefinitionTable, Histories, Keeps, State, TombstoneBounds, jobs};
 use crate::feature::{FeatureLevel, UnknownLevel};
-use crate::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY, StatePosition};
-use crate::keyspace::origin::{origin_key, origin_of_key};
+use crate::keyspace::FormatError;
+use crate::keyspace::meta::{POSITION_KEY, StatePosition};
 use crate::keyspace::sync::Table;
-use crate::keyspace::{FormatError, KeyKind, OriginRow};
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use crate::store::{
     Direction, FrozenLayer, PARTITION_KIND, PartitionId, SortedChanges, Store, StoreError, TakeRow, WriteBatch,
@@ -39,13 +40,6 @@ pub enum OpenError {
     /// There are rows without a position: no checkpoint has written them.
     #[error("storage contains rows without a position; it is damaged or does not belong to Banyan")]
     NoPosition,
-}
-
-/// Changes that [`State::freeze`] must write in addition to the rows in the layer.
-#[derive(Debug, Default)]
-pub(super) struct Changed {
-    pub(super) origins: BTreeSet<u64>,
-    pub(super) membership: bool,
 }
 
 /// A checkpoint that is being written to the store. Cheap to clone.
@@ -125,16 +119,13 @@ impl State {
             },
         };
         position.feature_level.check(FeatureLevel::KNOWN)?;
-        let membership = snapshot.get(&MEMBERSHIP_KEY)?;
-        let mut origins = BTreeMap::new();
-        let (lower, upper) = KeyKind::Origin.range();
-        for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
-            let (key, value) = row?;
-            origins.insert(origin_of_key(&key)?, OriginRow::parse(&value)?);
-        }
         let histories = Histories::read(&*snapshot)?;
         let mut state = Self {
             rows: Rows::open(base, &position),
+            cluster: Cluster::open(&*snapshot)?,
+            receipts: Receipts::open(&*snapshot)?,
+            views: Views::open(&*snapshot)?,
+            access: Access::open(&*snapshot)?,
             cached_records: super::topics::record_cache(0),
             large_values: super::LargeValues::default(),
             read_ahead: BTreeMap::new(),
@@ -142,23 +133,16 @@ impl State {
             tombstone_count: position.tombstone_count,
             fence: position.fence,
             stored: StoredMessages::of(&position),
-            origins: Arc::new(origins),
-            receipts: super::receipt::read_totals(&*snapshot)?,
             stored_histories: histories.clone(),
-            members: Arc::new(Members::read(&*snapshot)?),
-            directory: Arc::new(access::read_directory(&*snapshot)?),
             defaults: DefinitionTable::read(&*snapshot)?,
             quotas: DefinitionTable::read(&*snapshot)?,
             keeps: Keeps::read(&*snapshot)?,
-            catalog: views::read(&*snapshot)?,
             databases: Databases::read(&*snapshot)?,
             jobs: jobs::read_jobs(&*snapshot, Table::Job)?,
             sinks: jobs::read_jobs(&*snapshot, Table::Sink)?,
             sources: jobs::read_jobs(&*snapshot, Table::Source)?,
             presence: Arc::new(read_presence(&*snapshot)?),
             histories,
-            membership,
-            changed: Changed::default(),
             sessions: Sessions::default(),
             scratch: EntryScratch::default(),
             unindexed: super::topics::read_unindexed(&*snapshot)?,
@@ -187,17 +171,7 @@ impl State {
     pub fn freeze(&mut self) -> FrozenState {
         self.write_appended();
         self.rows.put_undigested(&POSITION_KEY, self.position().encode());
-        for node_id in std::mem::take(&mut self.changed.origins) {
-            match self.origins.get(&node_id) {
-                Some(row) => self.rows.put_undigested(&origin_key(node_id), row.encode()),
-                None => self.rows.delete_undigested(&origin_key(node_id)),
-            }
-        }
-        if std::mem::take(&mut self.changed.membership)
-            && let Some(membership) = &self.membership
-        {
-            self.rows.put_undigested(&MEMBERSHIP_KEY, membership.clone());
-        }
+        self.cluster.write_rows(&mut self.rows);
         let (layer, stale) = self.rows.freeze();
         FrozenState {
             applied: self.rows.applied(),

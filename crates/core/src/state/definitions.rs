@@ -47,12 +47,12 @@ impl State {
     #[must_use]
     pub fn definitions(&self) -> Definitions {
         Definitions {
-            members: Arc::clone(&self.members),
-            directory: Arc::clone(&self.directory),
+            members: Arc::clone(&self.cluster.members()),
+            directory: Arc::clone(&self.access.directory()),
             defaults: self.defaults.clone(),
             quotas: self.quotas.clone(),
             keeps: self.keeps.clone(),
-            catalog: Arc::clone(&self.catalog),
+            catalog: Arc::clone(&self.views.catalog()),
             databases: self.databases.clone(),
             jobs: self.jobs.clone(),
             sinks: self.sinks.clone(),
@@ -65,13 +65,13 @@ impl State {
     /// [`Definitions::directory`] alone.
     #[must_use]
     pub const fn directory(&self) -> &Arc<Directory> {
-        &self.directory
+        &self.access.directory()
     }
 
     /// [`Definitions::catalog`] alone.
     #[must_use]
     pub const fn catalog(&self) -> &Arc<Catalog> {
-        &self.catalog
+        &self.views.catalog()
     }
 
     /// The rules of [`Definitions::keeps`] alone.

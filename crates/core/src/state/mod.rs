@@ -170,15 +170,12 @@ pub use self::topics::{CacheLoad, LargeValues, Lookups, Search, TombstoneBounds}
 pub use self::write::{PatchError, Reverted, StepResult, Transacted};
 use crate::command::Defaults;
 use crate::feature::FeatureLevel;
-use crate::keyspace::catalog::Catalog;
+use crate::keyspace::TopicRecord;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::presence::PresenceRow;
 use crate::keyspace::quota::QuotaRow;
-use crate::keyspace::receipt::ReceiptTotals;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
-use crate::keyspace::{OriginRow, TopicRecord};
-use crate::security::Directory;
 use crate::store::Notes;
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
@@ -197,20 +194,18 @@ pub struct State {
     jobs: Jobs,
     /// The databases, with their settings and the positions of their documents.
     databases: Databases,
-    /// The definitions of views. Each change replaces the [`Arc`].
-    catalog: Arc<Catalog>,
     /// The keep rules, with their counts.
     keeps: Keeps,
     /// The quotas of subtrees, with their use.
     quotas: DefinitionTable<QuotaRow>,
     /// The defaults of subtrees, by the root of each.
     defaults: DefinitionTable<Defaults>,
-    /// Users, roles, tokens, issuers, and whether their rules apply. Each change replaces the [`Arc`].
-    directory: Arc<Directory>,
-    /// The desired members of the cluster, and the join tokens.
-    members: Arc<Members>,
     /// The rows, with the position of the log that they reflect.
     rows: rows::Rows,
+    cluster: cluster::Cluster,
+    receipts: receipt::Receipts,
+    views: views::Views,
+    access: access::Access,
     /// The number of topics that hold a value.
     topic_count: u64,
     /// The number of tombstones.
@@ -225,16 +220,8 @@ pub struct State {
     large_values: LargeValues,
     /// The topics that were read for the next entry, by their stored form.
     read_ahead: BTreeMap<Bytes, topics::Current>,
-    /// The incarnation and sequence of each origin, by node id. Only [`State::freeze`] writes their rows.
-    origins: Arc<BTreeMap<u64, OriginRow>>,
-    /// Raft's membership, in the encoding of its adapter. Only [`State::freeze`] writes its row.
-    membership: Option<Bytes>,
-    /// The origins that have changed since the last freeze, and whether the membership has.
-    changed: checkpoint::Changed,
     /// The histories as their rows have them. Those are written at the end of each entry.
     stored_histories: Histories,
-    /// The number and size of the receipts. Their row is written with each change.
-    receipts: ReceiptTotals,
     /// The first key whose name may be missing from the index of names. Its row is written with each change.
     unindexed: Option<Bytes>,
     /// The sessions, with their connections and deadlines.
@@ -337,7 +324,7 @@ impl State {
     /// The membership that was set last, unchanged.
     #[must_use]
     pub fn membership(&self) -> Option<Bytes> {
-        self.membership.clone()
+        self.cluster.membership().clone()
     }
 
     /// Approximate memory used by changes since the last freeze, bytes.
@@ -357,7 +344,7 @@ impl std::fmt::Debug for State {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("State")
             .field("position", &self.position())
-            .field("origins", &self.origins)
+            .field("origins", self.cluster.origins())
             .finish_non_exhaustive()
     }
 }

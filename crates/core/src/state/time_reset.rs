@@ -20,7 +20,7 @@ impl State {
     pub(super) fn reset_time(&mut self, time_us: u64) {
         self.rows.set_log_time_us(time_us);
         self.histories.reset_time(self.rows.revision(), time_us);
-        self.reset_time_of_receipts();
+        self.receipts.reset_time_of_receipts(&mut self.rows);
     }
 
     /// The timestamp of `current`, unless it is so far ahead that it must be from before a reset.

@@ -4,27 +4,41 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{OpenError, Outcome, State};
+use super::rows::Rows;
+use super::{OpenError, Outcome};
 use crate::command::{ChangeView, ViewChange};
 use crate::keyspace::catalog::{Catalog, DefinedView, StoredDefinition, catalog_key};
 use crate::keyspace::{DefinitionKind, KeyKind};
 use crate::limits::{FUNCTION_VIEWS_MAX, VIEWS_MAX};
 use crate::store::{Direction, StoreSnapshot};
 
-/// Reads the rows when a state is opened.
-pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Arc<Catalog>, OpenError> {
-    let (lower, upper) = KeyKind::Catalog.range();
-    let mut catalog = Catalog::new();
-    for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
-        let (key, value) = row?;
-        catalog.extend([DefinedView::parse(&key, &value)?]);
-    }
-    Ok(Arc::new(catalog))
+/// The definitions of views.
+pub(super) struct Views {
+    /// The definitions of views. Each change replaces the [`Arc`].
+    catalog: Arc<Catalog>,
 }
 
-impl State {
+impl Views {
+    pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        let (lower, upper) = KeyKind::Catalog.range();
+        let mut catalog = Catalog::new();
+        for row in store.range(&lower, Some(&upper), Direction::Ascending) {
+            let (key, value) = row?;
+            catalog.extend([DefinedView::parse(&key, &value)?]);
+        }
+        let catalog = Arc::new(catalog);
+        Ok(Self { catalog })
+    }
+
+    pub(super) const fn catalog(&self) -> &Arc<Catalog> {
+        &self.catalog
+    }
+}
+
+impl Views {
     pub(super) fn change_view(
         &mut self,
+        rows: &mut Rows,
         ChangeView {
             name,
             condition,
@@ -39,7 +53,7 @@ impl State {
                 current: current.unwrap_or(0),
             };
         }
-        let revision = self.rows.revision() + 1;
+        let revision = rows.revision() + 1;
         let new = changed(old.clone(), change, revision);
         if new == old {
             return current.map_or(Outcome::NotFound, |revision| Outcome::Unchanged { revision });
@@ -51,12 +65,12 @@ impl State {
             return Outcome::TooMany(DefinitionKind::View);
         }
         self.catalog = Arc::new(catalog);
-        self.rows.replace_row(
+        rows.replace_row(
             key,
             old.as_ref().map(DefinedView::encode),
             new.as_ref().map(DefinedView::encode),
         );
-        self.rows.next_revision();
+        rows.next_revision();
         new.map_or(Outcome::Deleted { revision }, |view| Outcome::Applied {
             revision: view.latest().revision,
             created: old.is_none(),

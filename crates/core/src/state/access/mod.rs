@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::rows::ROW_WORK;
-use super::{OpenError, Outcome, State, StateSnapshot};
+use super::rows::{ROW_WORK, Rows};
+use super::{OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeSecurity, SecurityChange};
 use crate::keyspace::KeyKind;
 use crate::keyspace::job::login_secret_key;
@@ -23,6 +23,23 @@ use crate::limits::{
 use crate::planted::{Bug, planted};
 use crate::security::{Directory, Mode};
 use crate::store::{Direction, StoreError, StoreSnapshot};
+
+/// Users, roles, tokens and issuers.
+pub(super) struct Access {
+    /// Users, roles, tokens, issuers, and whether their rules apply. Each change replaces the [`Arc`].
+    directory: Arc<Directory>,
+}
+
+impl Access {
+    pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        let directory = Arc::new(read_directory(store)?);
+        Ok(Self { directory })
+    }
+
+    pub(super) const fn directory(&self) -> &Arc<Directory> {
+        &self.directory
+    }
+}
 
 /// Why a change of security is not possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -67,21 +84,18 @@ pub enum SecurityRefusal {
     NameOfIssuer,
 }
 
-impl State {
-    pub(super) fn change_security(&mut self, request: &ChangeSecurity) -> Outcome {
-        if let Some(rows) = self.directory.upkeep(&request.change, self.rows.log_time_us()) {
-            return self.keep_up(&rows);
+impl Access {
+    pub(super) fn change_security(&mut self, rows: &mut Rows, request: &ChangeSecurity) -> Outcome {
+        if let Some(changed) = self.directory.upkeep(&request.change, rows.log_time_us()) {
+            return self.keep_up(rows, &changed);
         }
         let current = self.directory.revision_of(&request.change);
         if !request.condition.is_met(current) {
             let current = current.unwrap_or(0);
             return Outcome::ConditionFailed { current };
         }
-        let (revision, now_us) = (self.rows.revision() + 1, self.rows.log_time_us());
-        let planned = match self
-            .directory
-            .plan(&request.change, revision, now_us, self.rows.level())
-        {
+        let (revision, now_us) = (rows.revision() + 1, rows.log_time_us());
+        let planned = match self.directory.plan(&request.change, revision, now_us, rows.level()) {
             Ok(Some(planned)) => planned,
             Ok(None) => return Outcome::NotFound,
             Err(refusal) => return Outcome::SecurityRefused(refusal),
@@ -112,21 +126,21 @@ impl State {
             .filter(|row| !matches!(row, SecurityRow::Settings(_)))
         {
             let key = row.key();
-            self.rows.add_work(ROW_WORK);
+            rows.add_work(ROW_WORK);
             let old = former.row(row);
-            self.rows.replace_row(key, old, row.value());
+            rows.replace_row(key, old, row.value());
         }
         let settings = SecurityRow::Settings(next.settings());
         let old = (former.revision() > 0).then(|| SecurityRow::Settings(former.settings()).value());
-        self.rows.replace_row(settings.key(), old.flatten(), settings.value());
-        self.store_login_secret(&request.change, &former, &next);
-        self.rows.take_revision(revision);
+        rows.replace_row(settings.key(), old.flatten(), settings.value());
+        self.store_login_secret(rows, &request.change, &former, &next);
+        rows.take_revision(revision);
         self.directory = Arc::new(next);
         Outcome::SecurityChanged { revision, revokes }
     }
 
     /// An issuer has a secret only as long as it has a login service.
-    fn store_login_secret(&mut self, change: &SecurityChange, former: &Directory, next: &Directory) {
+    fn store_login_secret(&mut self, rows: &mut Rows, change: &SecurityChange, former: &Directory, next: &Directory) {
         let (name, secret) = match change {
             SecurityChange::PutIssuer { name, login_secret, .. } => (name, login_secret.as_str()),
             SecurityChange::DeleteIssuer(name) => (name, ""),
@@ -134,8 +148,8 @@ impl State {
         };
         let has_service = |directory: &Directory| directory.issuer(name).is_some_and(|issuer| issuer.login.is_some());
         match (has_service(former), has_service(next)) {
-            (_, true) if !secret.is_empty() => self.rows.store_secret(&login_secret_key(name), secret.as_bytes()),
-            (true, false) => self.rows.store_secret(&login_secret_key(name), &[]),
+            (_, true) if !secret.is_empty() => rows.store_secret(&login_secret_key(name), secret.as_bytes()),
+            (true, false) => rows.store_secret(&login_secret_key(name), &[]),
             _ => {}
         }
     }
@@ -152,7 +166,7 @@ impl StateSnapshot {
 }
 
 /// Reads the rows when a state is opened.
-pub(super) fn read_directory(snapshot: &dyn StoreSnapshot) -> Result<Directory, OpenError> {
+fn read_directory(snapshot: &dyn StoreSnapshot) -> Result<Directory, OpenError> {
     let (lower, upper) = KeyKind::Security.range();
     let mut directory = Directory::default();
     for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {

@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 
+use super::Access;
 use crate::command::{Rehash, SecurityChange};
 use crate::keyspace::security::SecurityRow;
 use crate::security::{Directory, Issuer, Token, User, is_imported_hash};
-use crate::state::{Outcome, State};
+use crate::state::Outcome;
+use crate::state::rows::Rows;
 
-impl State {
-    pub(super) fn keep_up(&mut self, rows: &[SecurityRow]) -> Outcome {
+impl Access {
+    pub(super) fn keep_up(&mut self, rows: &mut Rows, changed: &[SecurityRow]) -> Outcome {
         let mut next = Directory::clone(&self.directory);
-        for row in rows {
-            self.rows.replace_row(row.key(), next.row(row), row.value());
+        for row in changed {
+            rows.replace_row(row.key(), next.row(row), row.value());
             next.set_row(row);
         }
         self.directory = Arc::new(next);

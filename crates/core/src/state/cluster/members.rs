@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::Cluster;
 use crate::command::{MemberChange, MemberGoal, TokenHash};
 use crate::keyspace::KeyKind;
 use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_key, member_of_key, token_key};
 use crate::keyspace::origin::origin_key;
 use crate::limits::{JOIN_TOKENS_MAX, SESSION_CHUNK_MAX};
+use crate::state::rows::Rows;
 use crate::state::{Applied, ApplyError, OpenError, State};
 use crate::store::{Direction, StoreSnapshot};
 
@@ -135,6 +137,123 @@ impl Members {
     }
 }
 
+impl Cluster {
+    fn enter(
+        &mut self,
+        rows: &mut Rows,
+        token: &TokenHash,
+        row: TokenRow,
+        (node_id, nonce): (u64, u64),
+        address: &Bytes,
+    ) {
+        self.set_token(
+            rows,
+            *token,
+            Some(TokenRow {
+                used_by: Some((node_id, nonce)),
+                ..row
+            }),
+        );
+        let replaces = row
+            .replaces
+            .filter(|old| *old != node_id && !self.members.is_leaving(*old));
+        if let Some(old) = replaces {
+            self.clear_replaces(rows, old);
+        }
+        let member = MemberRow {
+            goal: if row.voter {
+                MemberGoal::Voter
+            } else {
+                MemberGoal::Learner
+            },
+            since_us: rows.log_time_us(),
+            nonce,
+            replaces,
+            // A copy, which does not keep the log entry in memory.
+            address: Bytes::copy_from_slice(address),
+        };
+        self.set_member(rows, node_id, member);
+    }
+
+    fn set_goal(&mut self, rows: &mut Rows, node_id: u64, goal: MemberGoal) {
+        if self.members.is_leaving(node_id) || self.members.goal(node_id) == Some(goal) {
+            return;
+        }
+        if goal >= MemberGoal::Leaves {
+            self.clear_replaces(rows, node_id);
+        }
+        let now_us = rows.log_time_us();
+        self.change_member(rows, node_id, |row| {
+            row.goal = goal;
+            row.since_us = now_us;
+            if goal != MemberGoal::Voter {
+                row.replaces = None;
+            }
+        });
+    }
+
+    /// Removes `old` as the node that others replace.
+    fn clear_replaces(&mut self, rows: &mut Rows, old: u64) {
+        let heirs: Vec<u64> = self
+            .members
+            .rows()
+            .filter(|(_, row)| row.replaces == Some(old))
+            .map(|(id, _)| id)
+            .collect();
+        for heir in heirs {
+            self.change_member(rows, heir, |row| row.replaces = None);
+        }
+    }
+
+    fn change_member(&mut self, rows: &mut Rows, node_id: u64, change: impl FnOnce(&mut MemberRow)) {
+        let mut row = self.members.get(node_id).cloned().unwrap_or(MemberRow {
+            goal: MemberGoal::Learner,
+            since_us: 0,
+            nonce: 0,
+            replaces: None,
+            address: Bytes::new(),
+        });
+        change(&mut row);
+        self.set_member(rows, node_id, row);
+    }
+
+    fn set_member(&mut self, rows: &mut Rows, node_id: u64, row: MemberRow) {
+        let new = Some(row.encode());
+        let old = Arc::make_mut(&mut self.members)
+            .rows
+            .insert(node_id, row)
+            .map(|row| row.encode());
+        if old != new {
+            rows.replace_row(member_key(node_id), old, new);
+        }
+    }
+
+    fn set_token(&mut self, rows: &mut Rows, hash: TokenHash, row: Option<TokenRow>) {
+        let tokens = &mut Arc::make_mut(&mut self.members).tokens;
+        let old = match row {
+            Some(row) => tokens.insert(hash, row),
+            None => tokens.remove(&hash),
+        };
+        if old != row {
+            rows.replace_row(
+                token_key(&hash),
+                old.map(|row| row.encode()),
+                row.map(|row| row.encode()),
+            );
+        }
+    }
+
+    /// Removes the row of an origin.
+    fn remove_origin(&mut self, rows: &mut Rows, node_id: u64) {
+        let Some(row) = Arc::make_mut(&mut self.origins).remove(&node_id) else {
+            return;
+        };
+        let key = origin_key(node_id);
+        rows.replace_origin_hash(&key, Some(&row.encode()), None);
+        self.changed_origins.insert(node_id);
+    }
+}
+
 impl State {
     pub(in crate::state) fn change_members(
         &mut self,
@@ -143,6 +262,7 @@ impl State {
     ) -> Result<(), ApplyError> {
         let now_us = self.rows.log_time_us();
         let expired: Vec<TokenHash> = self
+            .cluster
             .members
             .tokens
             .iter()
@@ -156,15 +276,19 @@ impl State {
                 voter,
                 replaces,
             } => {
-                expired.iter().for_each(|hash| self.set_token(*hash, None));
-                if !self.members.tokens.contains_key(token) && self.members.tokens.len() < JOIN_TOKENS_MAX {
+                expired
+                    .iter()
+                    .for_each(|hash| self.cluster.set_token(&mut self.rows, *hash, None));
+                if !self.cluster.members.tokens.contains_key(token)
+                    && self.cluster.members.tokens.len() < JOIN_TOKENS_MAX
+                {
                     let row = TokenRow {
                         voter: *voter,
                         expires_at_us: now_us.saturating_add(*lifetime_us),
                         replaces: *replaces,
                         used_by: None,
                     };
-                    self.set_token(*token, Some(row));
+                    self.cluster.set_token(&mut self.rows, *token, Some(row));
                 }
             }
             MemberChange::Enter {
@@ -173,16 +297,18 @@ impl State {
                 nonce,
                 address,
             } => {
-                if let Ok(Admission::Enters(row)) = self.members.admit(token, *node_id, *nonce, now_us) {
-                    self.enter(token, row, (*node_id, *nonce), address);
+                if let Ok(Admission::Enters(row)) = self.cluster.members.admit(token, *node_id, *nonce, now_us) {
+                    self.cluster
+                        .enter(&mut self.rows, token, row, (*node_id, *nonce), address);
                 }
             }
-            MemberChange::SetGoal { node_id, goal } => self.set_goal(*node_id, *goal),
+            MemberChange::SetGoal { node_id, goal } => self.cluster.set_goal(&mut self.rows, *node_id, *goal),
             MemberChange::Replace { old, new } => {
-                if !self.members.is_leaving(*old) && !self.members.is_leaving(*new) && old != new {
-                    self.set_goal(*new, MemberGoal::Voter);
-                    self.clear_replaces(*old);
-                    self.change_member(*new, |row| row.replaces = Some(*old));
+                if !self.cluster.members.is_leaving(*old) && !self.cluster.members.is_leaving(*new) && old != new {
+                    self.cluster.set_goal(&mut self.rows, *new, MemberGoal::Voter);
+                    self.cluster.clear_replaces(&mut self.rows, *old);
+                    self.cluster
+                        .change_member(&mut self.rows, *new, |row| row.replaces = Some(*old));
                 }
             }
             MemberChange::Forget { node_id } => self.remove_node(*node_id, applied)?,
@@ -190,130 +316,23 @@ impl State {
         Ok(())
     }
 
-    fn enter(&mut self, token: &TokenHash, row: TokenRow, (node_id, nonce): (u64, u64), address: &Bytes) {
-        self.set_token(
-            *token,
-            Some(TokenRow {
-                used_by: Some((node_id, nonce)),
-                ..row
-            }),
-        );
-        let replaces = row
-            .replaces
-            .filter(|old| *old != node_id && !self.members.is_leaving(*old));
-        if let Some(old) = replaces {
-            self.clear_replaces(old);
-        }
-        let member = MemberRow {
-            goal: if row.voter {
-                MemberGoal::Voter
-            } else {
-                MemberGoal::Learner
-            },
-            since_us: self.rows.log_time_us(),
-            nonce,
-            replaces,
-            // A copy, which does not keep the log entry in memory.
-            address: Bytes::copy_from_slice(address),
-        };
-        self.set_member(node_id, member);
-    }
-
-    fn set_goal(&mut self, node_id: u64, goal: MemberGoal) {
-        if self.members.is_leaving(node_id) || self.members.goal(node_id) == Some(goal) {
-            return;
-        }
-        if goal >= MemberGoal::Leaves {
-            self.clear_replaces(node_id);
-        }
-        let now_us = self.rows.log_time_us();
-        self.change_member(node_id, |row| {
-            row.goal = goal;
-            row.since_us = now_us;
-            if goal != MemberGoal::Voter {
-                row.replaces = None;
-            }
-        });
-    }
-
-    /// Removes `old` as the node that others replace.
-    fn clear_replaces(&mut self, old: u64) {
-        let heirs: Vec<u64> = self
-            .members
-            .rows()
-            .filter(|(_, row)| row.replaces == Some(old))
-            .map(|(id, _)| id)
-            .collect();
-        for heir in heirs {
-            self.change_member(heir, |row| row.replaces = None);
-        }
-    }
-
     /// Deletes the state of a node that leaves: its connections, and after the last one its origin row. Later batches
     /// of the node are refused.
     fn remove_node(&mut self, node_id: u64, applied: &mut Applied) -> Result<(), ApplyError> {
-        if self.members.goal(node_id) != Some(MemberGoal::Leaves) {
+        if self.cluster.members.goal(node_id) != Some(MemberGoal::Leaves) {
             return Ok(());
         }
         self.lose_node(node_id, self.fence, SESSION_CHUNK_MAX, applied)?;
         if self.sessions.fences_of(node_id).next().is_some() {
             return Ok(());
         }
-        self.remove_origin(node_id);
+        self.cluster.remove_origin(&mut self.rows, node_id);
         let now_us = self.rows.log_time_us();
-        self.change_member(node_id, |row| {
+        self.cluster.change_member(&mut self.rows, node_id, |row| {
             row.goal = MemberGoal::Gone;
             row.since_us = now_us;
             row.address = Bytes::new();
         });
         Ok(())
-    }
-
-    fn change_member(&mut self, node_id: u64, change: impl FnOnce(&mut MemberRow)) {
-        let mut row = self.members.get(node_id).cloned().unwrap_or(MemberRow {
-            goal: MemberGoal::Learner,
-            since_us: 0,
-            nonce: 0,
-            replaces: None,
-            address: Bytes::new(),
-        });
-        change(&mut row);
-        self.set_member(node_id, row);
-    }
-
-    fn set_member(&mut self, node_id: u64, row: MemberRow) {
-        let new = Some(row.encode());
-        let old = Arc::make_mut(&mut self.members)
-            .rows
-            .insert(node_id, row)
-            .map(|row| row.encode());
-        if old != new {
-            self.rows.replace_row(member_key(node_id), old, new);
-        }
-    }
-
-    fn set_token(&mut self, hash: TokenHash, row: Option<TokenRow>) {
-        let tokens = &mut Arc::make_mut(&mut self.members).tokens;
-        let old = match row {
-            Some(row) => tokens.insert(hash, row),
-            None => tokens.remove(&hash),
-        };
-        if old != row {
-            self.rows.replace_row(
-                token_key(&hash),
-                old.map(|row| row.encode()),
-                row.map(|row| row.encode()),
-            );
-        }
-    }
-
-    /// Removes the row of an origin.
-    fn remove_origin(&mut self, node_id: u64) {
-        let Some(row) = Arc::make_mut(&mut self.origins).remove(&node_id) else {
-            return;
-        };
-        let key = origin_key(node_id);
-        self.rows.replace_origin_hash(&key, Some(&row.encode()), None);
-        self.changed.origins.insert(node_id);
     }
 }

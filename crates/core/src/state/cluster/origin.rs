@@ -3,24 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::Cluster;
 use crate::command::BatchId;
 use crate::keyspace::OriginRow;
 use crate::keyspace::origin::origin_key_bytes;
+use crate::state::rows::Rows;
 use crate::state::{Disposition, OriginOpened, State};
 use crate::store::StoreError;
 
-impl State {
-    /// The position of the origin `node_id`.
-    ///
-    /// # Errors
-    /// None at present: the rows are in memory.
-    pub fn origin(&self, node_id: u64) -> Result<Option<OriginRow>, StoreError> {
-        Ok(self.origins.get(&node_id).copied())
-    }
-
+impl Cluster {
     /// Opens the next incarnation of a node, whose batches start at 1 again. With the nonce of the current incarnation
     /// nothing changes, so that a node may repeat the request after a missed answer.
-    pub(in crate::state) fn open_origin(&mut self, node_id: u64, nonce: u64) -> OriginOpened {
+    pub(in crate::state) fn open_origin(&mut self, rows: &mut Rows, node_id: u64, nonce: u64) -> OriginOpened {
         let row = match self.origins.get(&node_id) {
             Some(row) if row.nonce == nonce => *row,
             former => {
@@ -31,7 +25,7 @@ impl State {
                     next_sequence: 1,
                     applied_count: 0,
                 };
-                self.set_origin(node_id, row);
+                self.set_origin(rows, node_id, row);
                 row
             }
         };
@@ -50,7 +44,7 @@ impl State {
 
     /// Accepts the batch `id` if it is the next of its origin, and returns the number of its commands that are applied already.
     /// Otherwise returns the reason for skipping it.
-    pub(in crate::state) fn take_batch(&mut self, id: BatchId) -> Result<usize, Disposition> {
+    pub(in crate::state) fn take_batch(&mut self, rows: &mut Rows, id: BatchId) -> Result<usize, Disposition> {
         let Some(row) = self.origins.get(&id.node_id).copied() else {
             return Err(Disposition::Fenced { incarnation: 0 });
         };
@@ -68,6 +62,7 @@ impl State {
             });
         }
         self.set_origin(
+            rows,
             id.node_id,
             OriginRow {
                 next_sequence: id.sequence + 1,
@@ -79,21 +74,31 @@ impl State {
     }
 
     /// Expects the batch `id`, which was just taken, once more, and will then skip its first `applied_count` commands.
-    pub(in crate::state) fn interrupt_batch(&mut self, id: BatchId, applied_count: usize) {
+    pub(in crate::state) fn interrupt_batch(&mut self, rows: &mut Rows, id: BatchId, applied_count: usize) {
         let row = OriginRow {
             next_sequence: id.sequence,
             applied_count: applied_count as u16,
             ..self.origins[&id.node_id]
         };
-        self.set_origin(id.node_id, row);
+        self.set_origin(rows, id.node_id, row);
     }
 
-    fn set_origin(&mut self, node_id: u64, row: OriginRow) {
+    fn set_origin(&mut self, rows: &mut Rows, node_id: u64, row: OriginRow) {
         // Copies the map only while a snapshot shares it; it has one entry per node.
         let origins: &mut BTreeMap<_, _> = Arc::make_mut(&mut self.origins);
         let old = origins.insert(node_id, row).map(|old| old.encode());
         let key = origin_key_bytes(node_id);
-        self.rows.replace_origin_hash(&key, old.as_deref(), Some(&row.encode()));
-        self.changed.origins.insert(node_id);
+        rows.replace_origin_hash(&key, old.as_deref(), Some(&row.encode()));
+        self.changed_origins.insert(node_id);
+    }
+}
+
+impl State {
+    /// The position of the origin `node_id`.
+    ///
+    /// # Errors
+    /// None at present: the rows are in memory.
+    pub fn origin(&self, node_id: u64) -> Result<Option<OriginRow>, StoreError> {
+        Ok(self.cluster.origins.get(&node_id).copied())
     }
 }

@@ -5,11 +5,12 @@
 
 use bytes::Bytes;
 
-use super::writer;
+use super::{Receipts, writer};
 use crate::keyspace::receipt::{OF_WRITER, ReceiptTotals, party_key};
 use crate::limits::{RECEIPT_BYTES_MAX, RECEIPTS_MAX};
 use crate::share::has_room;
-use crate::state::{ApplyError, State};
+use crate::state::ApplyError;
+use crate::state::rows::Rows;
 
 /// The size for which `receipt` counts. That of a writer grows, and counts with its final size from the beginning.
 pub(super) fn charged_bytes(receipt: &[u8]) -> u64 {
@@ -19,32 +20,33 @@ pub(super) fn charged_bytes(receipt: &[u8]) -> u64 {
     }
 }
 
-impl State {
+impl Receipts {
     /// Whether a further receipt may be stored for `party`.
-    pub(super) fn has_room_for_receipt(&self, party: Option<u64>) -> Result<bool, ApplyError> {
-        let ReceiptTotals { count, bytes, .. } = self.receipts;
+    pub(super) fn has_room_for_receipt(&self, rows: &Rows, party: Option<u64>) -> Result<bool, ApplyError> {
+        let ReceiptTotals { count, bytes, .. } = self.totals;
         let is_full = count >= RECEIPTS_MAX || bytes >= RECEIPT_BYTES_MAX;
         let Some(party) = party.filter(|_| is_full) else {
             return Ok(!is_full);
         };
-        let own = self.receipts_of(party)?;
+        let own = self.receipts_of(rows, party)?;
         Ok(has_room(own.count, count, RECEIPTS_MAX) && has_room(own.bytes, bytes, RECEIPT_BYTES_MAX))
     }
 
-    fn receipts_of(&self, party: u64) -> Result<ReceiptTotals, ApplyError> {
-        let row: Option<Bytes> = self.rows.get(&party_key(party))?;
+    fn receipts_of(&self, rows: &Rows, party: u64) -> Result<ReceiptTotals, ApplyError> {
+        let row: Option<Bytes> = rows.get(&party_key(party))?;
         Ok(row.as_ref().map(ReceiptTotals::parse).transpose()?.unwrap_or_default())
     }
 
     pub(super) fn change_share(
         &mut self,
+        rows: &mut Rows,
         party: u64,
         change: impl FnOnce(&mut ReceiptTotals),
     ) -> Result<(), ApplyError> {
-        let old = self.receipts_of(party)?;
+        let old = self.receipts_of(rows, party)?;
         let mut new = old;
         change(&mut new);
-        self.rows.replace_row(party_key(party), old.encode(), new.encode());
+        rows.replace_row(party_key(party), old.encode(), new.encode());
         Ok(())
     }
 }

@@ -103,13 +103,13 @@ impl State {
     pub fn snapshot(&mut self) -> StateSnapshot {
         self.write_appended();
         StateSnapshot {
-            receipts: self.receipts,
+            receipts: self.receipts.totals(),
             position: self.position(),
-            origins: Arc::clone(&self.origins),
+            origins: Arc::clone(&self.cluster.origins()),
             definitions: self.definitions(),
             earlier: None,
             has_names: self.unindexed.is_none(),
-            membership: self.membership.clone(),
+            membership: self.cluster.membership().clone(),
             sessions: self.sessions.by_client(),
             sessions_by_user: self.sessions.by_user().clone(),
             connection_count: self.sessions.connection_count(),

@@ -20,8 +20,8 @@ fn busy_node() -> Harness {
 fn assert_same(one: &mut State, mut other: State) {
     let other = &mut other;
     assert_eq!(one.position(), other.position());
-    assert_eq!(one.origins, other.origins);
-    assert_eq!(one.membership, other.membership);
+    assert_eq!(one.cluster.origins(), other.cluster.origins());
+    assert_eq!(one.membership(), other.membership());
     assert_eq!(rows(one), rows(other));
     verify(other);
 }

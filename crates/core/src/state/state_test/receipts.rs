@@ -54,7 +54,7 @@ fn every_outcome_is_repeated_from_the_store_without_effects() {
         harness.commands(&[keyed(0, 8, put("a", "other"))]).0,
         [Outcome::KeyReused]
     );
-    assert_eq!(harness.state.receipts.count, commands.len() as u64);
+    assert_eq!(harness.state.receipts.totals().count, commands.len() as u64);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn receipts_last_ten_minutes_and_leave_no_rows() {
     harness.now_us += RECEIPT_AGE_US;
     for left in [1, 0] {
         harness.items(&[Item::DropReceipts { limit: 1 }]);
-        assert_eq!(harness.state.receipts.count, left);
+        assert_eq!(harness.state.receipts.totals().count, left);
     }
     assert!(!harness.state.receipts_due(u64::MAX, Duration::MAX));
     assert_eq!(rows(&mut harness.state), before);
@@ -88,7 +88,8 @@ fn at_a_limit_new_keys_are_refused_and_known_ones_answered() {
         let mut harness = Harness::new();
         let commands = [keyed(1, 0, event("e")), keyed(2, 0, event("e"))];
         harness.commands(&commands[..1]);
-        (harness.state.receipts.count, harness.state.receipts.bytes) = (count, bytes);
+        let totals = harness.state.receipts.totals_mut();
+        (totals.count, totals.bytes) = (count, bytes);
         assert!(harness.state.receipts_due(u64::MAX, Duration::ZERO));
         assert_eq!(
             harness.commands(&commands).0,
@@ -134,9 +135,15 @@ fn a_writer_has_one_receipt_with_its_latest_outcomes() {
         harness.commands(&[numbered(1, 199, event("e"))]).0,
         [Outcome::NumberOvertaken]
     );
-    assert_eq!((harness.state.receipts.count, harness.state.receipts.bytes), (1, 841));
+    assert_eq!(
+        (
+            harness.state.receipts.totals().count,
+            harness.state.receipts.totals().bytes
+        ),
+        (1, 841)
+    );
 
-    harness.state.receipts.count = RECEIPTS_MAX / 2 * 3;
+    harness.state.receipts.totals_mut().count = RECEIPTS_MAX / 2 * 3;
     let (outcomes, _) = harness.commands(&[numbered(1, 201, event("e")), numbered(2, 1, event("e"))]);
     assert!(matches!(
         outcomes[..],
@@ -155,12 +162,15 @@ fn the_receipt_of_a_writer_lasts_from_its_last_use() {
     harness.checkpoint();
     harness.now_us += RECEIPT_AGE_US - 1;
     harness.items(&[Item::DropReceipts { limit: 10 }]);
-    assert_eq!(harness.state.receipts.count, 1);
+    assert_eq!(harness.state.receipts.totals().count, 1);
     assert!(!harness.state.receipts_due(harness.now_us, Duration::MAX));
     assert_eq!(harness.commands(&last).0, [Outcome::Published { revision: 3 }]);
     harness.now_us += RECEIPT_AGE_US;
     harness.items(&[Item::DropReceipts { limit: 10 }]);
-    assert_eq!((harness.state.receipts.bytes, rows(&mut harness.state)), (0, before));
+    assert_eq!(
+        (harness.state.receipts.totals().bytes, rows(&mut harness.state)),
+        (0, before)
+    );
 }
 
 #[test]
@@ -175,7 +185,7 @@ fn at_a_limit_only_the_users_with_many_receipts_are_refused() {
         harness.commands(&Vec::from_iter((0..10).map(|id| of(2, id))));
         // The rest of the reserve has room for five receipts. These totals are not those of the rows.
         harness.verifies = false;
-        let receipts = &mut harness.state.receipts;
+        let receipts = harness.state.receipts.totals_mut();
         match is_by_count {
             true => receipts.count = RECEIPTS_MAX / 2 * 3 - 5,
             false => receipts.bytes = RECEIPT_BYTES_MAX / 2 * 3 - receipts.bytes / 2,

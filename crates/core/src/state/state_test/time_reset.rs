@@ -60,6 +60,6 @@ fn rows_of_the_wrong_time_hold_up_no_housekeeping() {
         Item::Compact { limit: 9 },
         Item::Expire { limit: 9 },
     ]);
-    assert_eq!(node.state.receipts.count, 0);
+    assert_eq!(node.state.receipts.totals().count, 0);
     assert!(node.tombstone("b").is_none() && node.get("c").is_none());
 }

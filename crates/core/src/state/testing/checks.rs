@@ -332,7 +332,7 @@ pub(in crate::state) fn verify_image(state: &mut State, chunk_bytes: usize) {
     assert_eq!(sum.session_count, snapshot.session_count() as u64);
     let mut founded = founded(batch, *snapshot.position());
     assert_eq!(founded.snapshot().full_digest().unwrap(), snapshot.digest());
-    assert_eq!(founded.origins, state.origins);
+    assert_eq!(founded.cluster.origins(), state.cluster.origins());
     assert_eq!(rows(&mut founded), rows(state));
 }
 

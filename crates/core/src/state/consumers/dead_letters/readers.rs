@@ -22,8 +22,9 @@ impl State {
             return String::new();
         };
         let (name, policy) = (group.filter.group(), group.policy().cloned().unwrap_or_default());
-        let is_guarded =
-            self.rows.level() >= SCOPES_POLICIES && self.directory.mode() == Mode::Enforce && !policy.is_shared;
+        let is_guarded = self.rows.level() >= SCOPES_POLICIES
+            && self.access.directory().mode() == Mode::Enforce
+            && !policy.is_shared;
         let Some(letter) = policy.dead_letter_topic(name, change.position()).filter(|_| is_guarded) else {
             return policy.dead_letters_of(name);
         };
@@ -56,7 +57,11 @@ impl State {
                 ..credential
             });
             let (credential, client_id) = (user.as_ref(), Qualified::of_bytes(&session.client_id).name);
-            test(&|topic| self.directory.permits(credential, client_id, Action::Read, topic))
+            test(&|topic| {
+                self.access
+                    .directory()
+                    .permits(credential, client_id, Action::Read, topic)
+            })
         })
     }
 }

@@ -114,10 +114,10 @@ impl State {
     /// The limit of the user's sessions, if `connect` would add one beyond it.
     fn reached_limit(&self, former: Option<&Session>, connect: &Connect) -> Option<u64> {
         let credential = connect.credential.as_ref()?;
-        let limit = self.directory.limits(credential).sessions?.get();
+        let limit = self.access.directory().limits(credential).sessions?.get();
         let user = credential.user_key();
         let owner = former.and_then(|former| former.credential.as_ref());
-        let is_reached = self.directory.mode() == Mode::Enforce
+        let is_reached = self.access.directory().mode() == Mode::Enforce
             && owner.is_none_or(|owner| owner.user_key() != user)
             && self.sessions.by_user().get(&user).is_some_and(|count| *count >= limit);
         is_reached.then_some(limit)
@@ -128,7 +128,7 @@ impl State {
         let identity = |credential: &Credential| (Arc::clone(&credential.user), credential.created);
         let owner = session.credential.as_ref().map(identity);
         let user = connect.credential.as_ref().map(identity);
-        self.directory.mode() != Mode::Enforce || owner.is_none() || owner == user || planted(Bug::P59)
+        self.access.directory().mode() != Mode::Enforce || owner.is_none() || owner == user || planted(Bug::P59)
     }
 
     /// Whether a connecting client may take over or end the session: the session is its own or has ended, its user was deleted,
@@ -137,13 +137,13 @@ impl State {
         let is_prescribed = || {
             let client_id = Qualified::of_bytes(&connect.client_id).name;
             let credential = connect.credential.as_ref();
-            credential.is_some_and(|credential| self.directory.names_client(credential, client_id))
+            credential.is_some_and(|credential| self.access.directory().names_client(credential, client_id))
         };
         self.is_owned(session, connect)
             || session
                 .credential
                 .as_ref()
-                .is_some_and(|owner| !self.directory.knows(owner))
+                .is_some_and(|owner| !self.access.directory().knows(owner))
             || (session.connection.is_none() && !self.is_resumable(session))
             || is_prescribed()
     }

@@ -13,7 +13,8 @@ impl State {
     pub fn next_due_us(&self) -> Option<u64> {
         let due_us = self.sessions.first_due().map(|(due_us, _)| due_us);
         match self
-            .origins
+            .cluster
+            .origins()
             .keys()
             .any(|node_id| self.stale_session(*node_id).is_some())
         {
@@ -26,7 +27,7 @@ impl State {
     /// of nodes' earlier incarnations. A session with many subscriptions counts for more.
     pub(in crate::state) fn end_due(&mut self, limit: u32, applied: &mut Applied) -> Result<(), ApplyError> {
         let mut left = limit.min(SESSION_CHUNK_MAX);
-        let nodes: Vec<u64> = self.origins.keys().copied().collect();
+        let nodes: Vec<u64> = self.cluster.origins().keys().copied().collect();
         for node_id in nodes {
             left = self.end_former_life(node_id, left, applied)?;
         }
@@ -101,7 +102,7 @@ impl State {
     /// the oldest needs checking.
     fn stale_session(&self, node_id: u64) -> Option<Arc<Session>> {
         let (_, session) = self.oldest_connection(node_id)?;
-        let incarnation = self.origins.get(&node_id)?.incarnation;
+        let incarnation = self.cluster.origins().get(&node_id)?.incarnation;
         let connection = session.connection?;
         (connection.incarnation != incarnation).then_some(session)
     }
@@ -116,7 +117,7 @@ impl State {
     /// [`LoseNode`](crate::command::Item::LoseNode) decided now may end.
     #[must_use]
     pub fn holders(&self) -> Vec<(u64, u64)> {
-        let nodes = self.origins.keys();
+        let nodes = self.cluster.origins().keys();
         nodes
             .filter_map(|node_id| Some((*node_id, self.sessions.fences_of(*node_id).next_back()?)))
             .collect()

@@ -170,7 +170,7 @@ impl State {
     fn new_place(&self, setting: &Presence, client_id: &[u8], credential: Option<&Credential>) -> Option<Place> {
         let name = Qualified::of(str::from_utf8(client_id).ok()?).name;
         Some(Place {
-            topic: setting.topic_of(client_id, &self.directory.subject(credential, name))?,
+            topic: setting.topic_of(client_id, &self.access.directory().subject(credential, name))?,
             template: xxh3_64(setting.topic.as_bytes()),
         })
     }

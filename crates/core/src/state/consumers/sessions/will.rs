@@ -64,10 +64,14 @@ impl State {
         will: Will,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        if self.directory.mode() == Mode::Enforce && !planted(Bug::P27) {
+        if self.access.directory().mode() == Mode::Enforce && !planted(Bug::P27) {
             let client_id = Qualified::of_bytes(&client_id).name;
             let action = Action::of_will(&will);
-            if !self.directory.permits(credential, client_id, action, &will.topic) {
+            if !self
+                .access
+                .directory()
+                .permits(credential, client_id, action, &will.topic)
+            {
                 return Ok(());
             }
         }
@@ -82,7 +86,7 @@ impl State {
         } = will;
         let subject = self.keeps.rules.matching(&topic).next().map(|_| {
             let client_id = Qualified::of_bytes(&client_id).name;
-            self.directory.subject(credential, client_id)
+            self.access.directory().subject(credential, client_id)
         });
         let publisher = match self.rows.level() >= SIGNS_MESSAGES {
             true => publisher::sign(&client_id, credential.map(|credential| &*credential.user)),

@@ -282,7 +282,7 @@ impl Checkpointed {
 
 fn assert_equal(one: &mut State, other: &mut State) {
     assert_eq!(one.position(), other.position());
-    assert_eq!(one.origins, other.origins);
+    assert_eq!(one.cluster.origins(), other.cluster.origins());
     assert_eq!(rows(one), rows(other));
 }
 

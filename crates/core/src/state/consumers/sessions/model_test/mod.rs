@@ -86,7 +86,7 @@ impl Run {
             Step::Batch { node, late, orders } => {
                 let commands: Vec<Command> = orders.iter().map(|order| self.command(order)).collect();
                 let node_id = NODES[*node];
-                let row = self.plain.origins[&node_id];
+                let row = self.plain.cluster.origins()[&node_id];
                 let id = BatchId {
                     node_id,
                     incarnation: row.incarnation,
