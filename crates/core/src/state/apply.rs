@@ -93,7 +93,9 @@ impl State {
                     self.expire(limit, &mut applied.changes)?;
                     self.published(&applied.changes[from..], &mut applied.assigned)?;
                 }
-                Item::Compact { limit } => self.compact(limit)?,
+                Item::Compact { limit } => self.topics.compact(&mut self.rows, limit, |rows, topics, stored| {
+                    self.sync.revise_deleted(rows, topics, stored)
+                })?,
                 Item::Trim {
                     limit,
                     keep_bytes,
@@ -114,7 +116,7 @@ impl State {
                 Item::TendDatabases => self.tend_databases(&mut applied)?,
                 Item::TrimHistories => self.trim_histories()?,
                 Item::SweepPresence => self.sweep_presence(&mut applied)?,
-                Item::IndexNames => self.index_names()?,
+                Item::IndexNames => self.topics.index_names(&mut self.rows)?,
                 Item::CountQuotas => self.count_quotas()?,
                 Item::ResetTime => {
                     self.reset_time(entry.time_us());
@@ -122,13 +124,13 @@ impl State {
                 }
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
-                    let counted = self.counts();
+                    let counted = self.rows.counts_messages();
                     self.rows.raise_level(level);
-                    if self.counts() && !counted {
+                    if self.rows.counts_messages() && !counted {
                         self.begin_counting();
                     }
                     self.begin_backlogs();
-                    self.begin_names();
+                    self.topics.begin_names(&mut self.rows);
                 }
                 Item::MemberChange(change) => self.change_members(&change, &mut applied)?,
             }
@@ -138,7 +140,7 @@ impl State {
         self.settle_sessions();
         self.settle_histories()?;
         self.settle_subtrees()?;
-        self.read_ahead.clear();
+        self.topics.end_entry();
         applied.fates = std::mem::take(&mut self.scratch.fates);
         invariants::assert_entry(&before, &self.position(), &applied);
         Ok(applied)
@@ -172,7 +174,7 @@ impl State {
                 Disposition::Taken(vec![Outcome::Reauthorize; batch.count().saturating_sub(first)])
             }
             Ok(first) => {
-                self.preload(batch);
+                self.topics.preload(&self.rows, batch);
                 applied.changes.reserve(batch.count());
                 self.apply_commands(batch, first, applied, |state, command, id, applied| {
                     let outcome = state.apply_command(command, id, applied)?;

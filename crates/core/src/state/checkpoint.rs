@@ -4,7 +4,6 @@
 //! the state at [`State::applied`], and the log continues from there. Only the partitions of a history may have later
 //! rows too: reads ignore those, and the log writes them again.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::access::Access;
@@ -13,8 +12,10 @@ use super::consumers::{GroupMarks, Groups, Interest, Sessions, StoredMessages, r
 use super::receipt::Receipts;
 use super::rows::{Rows, StalePositions};
 use super::scratch::EntryScratch;
+use super::sync::SyncState;
+use super::topics::Topics;
 use super::views::Views;
-use super::{AppliedId, Databases, DefinitionTable, Histories, Keeps, State, TombstoneBounds, jobs};
+use super::{AppliedId, DefinitionTable, Histories, Keeps, State, TombstoneBounds, jobs};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::FormatError;
 use crate::keyspace::meta::{POSITION_KEY, StatePosition};
@@ -122,22 +123,18 @@ impl State {
         let histories = Histories::read(&*snapshot)?;
         let mut state = Self {
             rows: Rows::open(base, &position),
+            sync: SyncState::open(&*snapshot)?,
+            topics: Topics::open(&*snapshot, &position, tombstone_bounds)?,
             cluster: Cluster::open(&*snapshot)?,
             receipts: Receipts::open(&*snapshot)?,
             views: Views::open(&*snapshot)?,
             access: Access::open(&*snapshot)?,
-            cached_records: super::topics::record_cache(0),
-            large_values: super::LargeValues::default(),
-            read_ahead: BTreeMap::new(),
-            topic_count: position.topic_count,
-            tombstone_count: position.tombstone_count,
             fence: position.fence,
             stored: StoredMessages::of(&position),
             stored_histories: histories.clone(),
             defaults: DefinitionTable::read(&*snapshot)?,
             quotas: DefinitionTable::read(&*snapshot)?,
             keeps: Keeps::read(&*snapshot)?,
-            databases: Databases::read(&*snapshot)?,
             jobs: jobs::read_jobs(&*snapshot, Table::Job)?,
             sinks: jobs::read_jobs(&*snapshot, Table::Sink)?,
             sources: jobs::read_jobs(&*snapshot, Table::Source)?,
@@ -145,14 +142,11 @@ impl State {
             histories,
             sessions: Sessions::default(),
             scratch: EntryScratch::default(),
-            unindexed: super::topics::read_unindexed(&*snapshot)?,
             groups: Groups::default(),
             group_marks: GroupMarks::default(),
             interest: Interest::default(),
             appended: super::consumers::Appended::default(),
-            fronts: super::topics::Fronts::default(),
             trim_was_full: false,
-            tombstone_bounds,
         };
         state.set_topic_cache_bytes(TOPIC_CACHE_BYTES_DEFAULT);
         state.open_sessions(&*snapshot)?;

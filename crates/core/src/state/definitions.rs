@@ -53,7 +53,7 @@ impl State {
             quotas: self.quotas.clone(),
             keeps: self.keeps.clone(),
             catalog: Arc::clone(&self.views.catalog()),
-            databases: self.databases.clone(),
+            databases: self.sync.databases().clone(),
             jobs: self.jobs.clone(),
             sinks: self.sinks.clone(),
             sources: self.sources.clone(),

@@ -53,7 +53,7 @@ impl State {
             time_us => time_us.max(former + 1),
         };
         self.rows.restart_at(revision);
-        self.restart_databases();
+        self.sync.restart_databases(&mut self.rows);
         self.pause_restored_jobs();
         let gap = RevisionGap {
             after: former,

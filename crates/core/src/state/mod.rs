@@ -137,7 +137,6 @@ mod state_test;
 #[cfg(test)]
 mod testing;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -170,13 +169,11 @@ pub use self::topics::{CacheLoad, LargeValues, Lookups, Search, TombstoneBounds}
 pub use self::write::{PatchError, Reverted, StepResult, Transacted};
 use crate::command::Defaults;
 use crate::feature::FeatureLevel;
-use crate::keyspace::TopicRecord;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::presence::PresenceRow;
 use crate::keyspace::quota::QuotaRow;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
-use crate::store::Notes;
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
 ///
@@ -192,8 +189,6 @@ pub struct State {
     sinks: Sinks,
     /// The jobs that replicate databases, with their nodes and progress.
     jobs: Jobs,
-    /// The databases, with their settings and the positions of their documents.
-    databases: Databases,
     /// The keep rules, with their counts.
     keeps: Keeps,
     /// The quotas of subtrees, with their use.
@@ -202,28 +197,18 @@ pub struct State {
     defaults: DefinitionTable<Defaults>,
     /// The rows, with the position of the log that they reflect.
     rows: rows::Rows,
+    sync: sync::SyncState,
+    topics: topics::Topics,
     cluster: cluster::Cluster,
     receipts: receipt::Receipts,
     views: views::Views,
     access: access::Access,
-    /// The number of topics that hold a value.
-    topic_count: u64,
-    /// The number of tombstones.
-    tombstone_count: u64,
     /// The fence of the latest connection.
     fence: u64,
     /// The counts and bounds of the stored messages.
     stored: consumers::StoredMessages,
-    /// The records of topics that have a history, as far as they fit.
-    cached_records: Notes<TopicRecord>,
-    /// A hint for the order of commands, and no part of the state.
-    large_values: LargeValues,
-    /// The topics that were read for the next entry, by their stored form.
-    read_ahead: BTreeMap<Bytes, topics::Current>,
     /// The histories as their rows have them. Those are written at the end of each entry.
     stored_histories: Histories,
-    /// The first key whose name may be missing from the index of names. Its row is written with each change.
-    unindexed: Option<Bytes>,
     /// The sessions, with their connections and deadlines.
     sessions: consumers::Sessions,
     /// The groups of shared subscriptions, by the text of the subscription.
@@ -234,22 +219,18 @@ pub struct State {
     interest: consumers::Interest,
     /// New entries of backlogs that are not in the layer yet.
     appended: consumers::Appended,
-    /// The lowest keys that the indexes by expiry, by age and by due time may have.
-    fronts: topics::Fronts,
     /// Whether the last `Trim` has ended at its limit.
     trim_was_full: bool,
     /// The counts and unwritten rows of the current entry.
     scratch: scratch::EntryScratch,
-    /// The retention of tombstones. It must be the same on every node.
-    tombstone_bounds: TombstoneBounds,
 }
 
 impl State {
     /// The last applied entry, with the counts and digests after it. Only [`State::freeze`] writes its row.
     fn position(&self) -> StatePosition {
         StatePosition {
-            topic_count: self.topic_count,
-            tombstone_count: self.tombstone_count,
+            topic_count: self.topics.topic_count(),
+            tombstone_count: self.topics.tombstone_count(),
             fence: self.fence,
             message_count: self.stored.message_count,
             message_bytes: self.stored.message_bytes,
@@ -300,7 +281,7 @@ impl State {
     /// Topics that hold a value.
     #[must_use]
     pub const fn topic_count(&self) -> u64 {
-        self.topic_count
+        self.topics.topic_count()
     }
 
     /// The session of the client.

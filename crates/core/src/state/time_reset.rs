@@ -9,6 +9,7 @@
 //! | pace of a document | starts again |
 
 use super::State;
+use super::rows::Rows;
 use super::topics::Current;
 use crate::feature::RESETS_TIME;
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
@@ -16,18 +17,20 @@ use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 /// Clients may be ahead by half of this, and each write without a timestamp adds a microsecond.
 const PLAUSIBLE_LEAD_MAX_US: u64 = 2 * TIMESTAMP_AHEAD_MAX_US;
 
+impl Rows {
+    /// The timestamp of `current`, unless it is so far ahead that it must be from before a reset.
+    pub(super) fn plausible_timestamp_us(&self, current: &Current) -> Option<u64> {
+        let latest_us = self.log_time_us().saturating_add(PLAUSIBLE_LEAD_MAX_US);
+        current
+            .timestamp_us()
+            .filter(|time_us| *time_us <= latest_us || self.level() < RESETS_TIME)
+    }
+}
+
 impl State {
     pub(super) fn reset_time(&mut self, time_us: u64) {
         self.rows.set_log_time_us(time_us);
         self.histories.reset_time(self.rows.revision(), time_us);
         self.receipts.reset_time_of_receipts(&mut self.rows);
-    }
-
-    /// The timestamp of `current`, unless it is so far ahead that it must be from before a reset.
-    pub(super) fn plausible_timestamp_us(&self, current: &Current) -> Option<u64> {
-        let latest_us = self.rows.log_time_us().saturating_add(PLAUSIBLE_LEAD_MAX_US);
-        current
-            .timestamp_us()
-            .filter(|time_us| *time_us <= latest_us || self.rows.level() < RESETS_TIME)
     }
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::feature::COUNTS_MESSAGES;
 use crate::security::Credential;
+use crate::state::rows::Rows;
 use crate::state::{Session, State};
 use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
 use crate::tenant::Qualified;
@@ -70,12 +71,14 @@ impl Dropped {
     }
 }
 
-impl State {
+impl Rows {
     /// Whether fates are counted at this feature level.
-    pub(in crate::state) fn counts(&self) -> bool {
-        self.rows.level() >= COUNTS_MESSAGES
+    pub(in crate::state) fn counts_messages(&self) -> bool {
+        self.level() >= COUNTS_MESSAGES
     }
+}
 
+impl State {
     /// Adds messages to the results of the entry. The caller adds them to the row of their consumer.
     pub(super) fn report_fate(&mut self, kind: ConsumerKind, name: &[u8], fate: Fate, count: u64) {
         let Fates { tallies, drops, .. } = &mut self.scratch.fates;
@@ -112,7 +115,7 @@ impl State {
 
     /// Counts messages of the group with `text`, which may have ended.
     pub(super) fn count_for_group(&mut self, text: &Bytes, fate: Fate, count: u64) {
-        if count == 0 || !self.counts() {
+        if count == 0 || !self.rows.counts_messages() {
             return;
         }
         self.report_fate(ConsumerKind::Group, text, fate, count);

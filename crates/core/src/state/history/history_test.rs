@@ -131,10 +131,10 @@ proptest! {
 fn check_past(steps: &[(u8, usize, u64)], keep_changes: u64, resets: &[usize], partitioned_from: usize) {
     let mut node = Harness::new();
     node.verifies = false;
-    node.state.tombstone_bounds = TombstoneBounds {
+    node.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: 0,
         revisions: 0,
-    };
+    });
     node.batch(&[
         put("a/b", "before").into(),
         define("a", "a/#", &["a/skip"], keep_changes).into(),

@@ -192,7 +192,7 @@ impl State {
             }
             (Some(history), None) => {
                 history.is_deleted = true;
-                self.forget_records();
+                self.topics.forget_records(&self.rows);
                 return Outcome::Deleted { revision };
             }
         }

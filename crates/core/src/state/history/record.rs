@@ -27,10 +27,13 @@ impl State {
             return Ok(false);
         };
         let version = version();
-        if current.timestamp_us() != self.plausible_timestamp_us(current) {
+        if current.timestamp_us() != self.rows.plausible_timestamp_us(current) {
             self.histories.change()[at].unordered_through = version.revision();
         }
-        let old = current.value_revision().map(|_| self.record(key)).transpose()?;
+        let old = current
+            .value_revision()
+            .map(|_| self.topics.record(&mut self.rows, key))
+            .transpose()?;
         let replaced = old.map(|record| Version {
             replaced_by: Some(version.revision()),
             ..Version::current(record)

@@ -77,8 +77,8 @@ impl State {
         else {
             return Ok(true);
         };
-        let current = self.current(&TopicKey::of(topic))?;
-        Ok(timestamp_us.is_some() && self.plausible_timestamp_us(&current) >= *timestamp_us)
+        let current = self.topics.current(&self.rows, &TopicKey::of(topic))?;
+        Ok(timestamp_us.is_some() && self.rows.plausible_timestamp_us(&current) >= *timestamp_us)
     }
 
     pub(super) fn store_source(&mut self, name: String, new: Option<SourceJob>) {

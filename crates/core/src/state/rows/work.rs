@@ -9,7 +9,7 @@
 use super::Rows;
 use crate::command::Operation;
 use crate::feature::BOUNDS_WORK;
-use crate::limits::{BATCH_WORK_MIN, DELETE_WORK_MAX, ENTRY_WORK_MAX};
+use crate::limits::{BATCH_WORK_MIN, DELETE_WORK_MAX, ENTRY_READ_BYTES_MAX, ENTRY_WORK_MAX};
 
 /// The work of changing a row, in addition to its bytes.
 pub(in crate::state) const ROW_WORK: usize = 256;
@@ -58,6 +58,11 @@ impl Rows {
     /// Whether the current item must leave further work to a later entry.
     pub(in crate::state) fn is_item_full(&self) -> bool {
         self.has_worked(self.work.before_item, ENTRY_WORK_MAX)
+    }
+
+    /// Whether further work on documents must wait for another entry.
+    pub(in crate::state) fn is_exhausted(&self) -> bool {
+        self.work.read_bytes >= ENTRY_READ_BYTES_MAX || self.is_item_full()
     }
 
     /// Whether the current command must delete no further topic by filter.

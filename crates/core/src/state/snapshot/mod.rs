@@ -108,7 +108,7 @@ impl State {
             origins: Arc::clone(&self.cluster.origins()),
             definitions: self.definitions(),
             earlier: None,
-            has_names: self.unindexed.is_none(),
+            has_names: self.topics.unindexed().is_none(),
             membership: self.cluster.membership().clone(),
             sessions: self.sessions.by_client(),
             sessions_by_user: self.sessions.by_user().clone(),

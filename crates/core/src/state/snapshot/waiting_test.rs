@@ -153,10 +153,10 @@ struct World {
 impl World {
     fn at(level: FeatureLevel) -> Self {
         let mut h = Harness::at(level);
-        h.state.tombstone_bounds = crate::state::TombstoneBounds {
+        h.state.topics.replace_tombstone_bounds(crate::state::TombstoneBounds {
             age_us: 1_000_000,
             revisions: 3,
-        };
+        });
         Self {
             h,
             model: Model::default(),
@@ -258,7 +258,7 @@ impl World {
     fn reopen(&mut self) {
         self.h.checkpoint();
         let former = std::mem::replace(&mut self.h.state, open(&self.h.store));
-        self.h.state.tombstone_bounds = former.tombstone_bounds;
+        self.h.state.topics.replace_tombstone_bounds(former.tombstone_bounds());
         for session in &self.model.sessions {
             self.h
                 .move_holder(&session.filter, session.wants, None, Some(session.cursor));

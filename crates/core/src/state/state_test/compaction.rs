@@ -5,10 +5,10 @@ use super::*;
 #[test]
 fn a_chunk_does_not_read_the_tombstones_of_earlier_ones_again() {
     let mut node = Harness::new();
-    node.state.tombstone_bounds = TombstoneBounds {
+    node.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: 0,
         revisions: 0,
-    };
+    });
     for number in 0..205 {
         node.run(put(&number.to_string(), "1"));
         node.run(delete(&number.to_string()));
@@ -18,7 +18,10 @@ fn a_chunk_does_not_read_the_tombstones_of_earlier_ones_again() {
         .map(|_| {
             let before = node.state.rows.layer().settled_snapshot().rows_read();
             // Not through the harness, whose checks read all rows.
-            node.state.compact(10).unwrap();
+            node.state
+                .topics
+                .compact(&mut node.state.rows, 10, |_, _, _| Ok(true))
+                .unwrap();
             assert!(node.state.compaction_was_full());
             node.state.rows.layer().settled_snapshot().rows_read() - before
         })
@@ -31,10 +34,10 @@ fn a_chunk_does_not_read_the_tombstones_of_earlier_ones_again() {
 #[test]
 fn a_tombstone_goes_when_both_bounds_are_passed() {
     let mut node = Harness::new();
-    node.state.tombstone_bounds = TombstoneBounds {
+    node.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: 100,
         revisions: 2,
-    };
+    });
     for text in ["a", "b"] {
         node.run(put(text, "1"));
         node.run(delete(text));
@@ -83,10 +86,10 @@ fn a_tombstone_goes_when_both_bounds_are_passed() {
 #[test]
 fn the_revisions_that_a_restore_skips_do_not_age_tombstones() {
     let mut node = Harness::new();
-    node.state.tombstone_bounds = TombstoneBounds {
+    node.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: 100,
         revisions: 2,
-    };
+    });
     for text in ["a", "b"] {
         node.run(put(text, "1"));
         node.run(delete(text));
@@ -118,15 +121,15 @@ fn age_alone_is_not_enough_and_neither_are_revisions() {
     let mut node = Harness::new();
     node.run(put("a", "1"));
     node.run(delete("a"));
-    node.state.tombstone_bounds = TombstoneBounds {
+    node.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: 100,
         revisions: 0,
-    };
+    });
     assert_eq!(node.state.compaction_due(), Ok(false));
-    node.state.tombstone_bounds = TombstoneBounds {
+    node.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: 0,
         revisions: 1,
-    };
+    });
     assert_eq!(node.state.compaction_due(), Ok(false));
     node.items(&[Item::Compact { limit: 10 }]);
     assert!(node.tombstone("a").is_some());

@@ -7,10 +7,10 @@ use crate::command::Entry;
 fn cold_node() -> Harness {
     let mut node = Harness::new();
     node.state.set_topic_cache_bytes(0);
-    node.state.tombstone_bounds = TombstoneBounds {
+    node.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: 0,
         revisions: 0,
-    };
+    });
     node.batch(&[
         put("deleted", "1").into(),
         delete("deleted").into(),
@@ -53,7 +53,7 @@ fn reads_saved(entry: &Bytes) -> u64 {
     });
     assert_eq!(with.0, without.0);
     assert_eq!(prepared.position(), plain.position());
-    assert!(prepared.read_ahead.is_empty());
+    assert!(prepared.topics.read_ahead().is_empty());
     verify(&mut prepared);
     without.1 - with.1
 }

@@ -214,10 +214,10 @@ fn deliver_latest_needs_no_superseded_state() {
 #[test]
 fn a_deletion_is_waited_for_after_its_tombstone_is_forgotten() {
     let mut h = Harness::new();
-    h.state.tombstone_bounds = TombstoneBounds {
+    h.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: 0,
         revisions: 0,
-    };
+    });
     away(&mut h, "#", Wants::Every);
     h.run(put("a", "1"));
     h.run(delete("a"));

@@ -45,10 +45,10 @@ fn new_writes_win_against_values_and_deletions_of_the_wrong_time() {
 #[test]
 fn rows_of_the_wrong_time_hold_up_no_housekeeping() {
     let mut node = after_reset(&[keyed(1, 1, put("a", "1")), command(delete("a"))]);
-    node.state.tombstone_bounds = TombstoneBounds {
+    node.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: RECEIPT_AGE_US,
         revisions: 0,
-    };
+    });
     node.commands(&[keyed(2, 1, put("b", "1")), command(delete("b"))]);
     node.run(Put {
         expiry_s: Some(1),

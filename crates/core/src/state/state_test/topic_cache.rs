@@ -84,7 +84,7 @@ fn a_history_reads_no_value_that_was_written_since_the_start() {
         node.batch(&[crate::state::history::history_test::define("h", "t/#", &[], 99).into()]);
         node.batch(&["t/a", "t/b", "other"].map(|text| put(text, "1").into()));
         node.batch(&[delete("t/b").into()]);
-        assert_eq!(node.state.cached_records.count(), usize::from(cache_bytes > 0));
+        assert_eq!(node.state.topics.cached_records().count(), usize::from(cache_bytes > 0));
         node.verifies = false;
         let snapshot = node.state.rows.layer().settled_snapshot();
         let before = snapshot.rows_read();

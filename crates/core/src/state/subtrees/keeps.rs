@@ -217,12 +217,12 @@ impl State {
     /// A value that is missing, or is no JSON object, counts as an empty object (RFC 7396).
     fn merged(&mut self, message: &Event) -> Result<Kept<Bytes>, ApplyError> {
         let key = TopicKey::of(&message.topic);
-        let record = match self.current(&key)? {
+        let record = match self.topics.current(&self.rows, &key)? {
             _ if message.payload.len() > MERGED_BYTES_MAX => return Ok(Err(Unkept::TooLarge)),
             Current::Record(stored) if stored.head.content_bytes() > 2 * MERGED_BYTES_MAX as u64 => {
                 return Ok(Err(Unkept::TooLarge));
             }
-            Current::Record(_) => Some(self.record(&key)?),
+            Current::Record(_) => Some(self.topics.record(&mut self.rows, &key)?),
             Current::Missing | Current::Tombstone(_) => None,
         };
         let former = record.as_ref().map_or(&[][..], |record| record.payload_bytes());

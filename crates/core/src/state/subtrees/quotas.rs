@@ -209,7 +209,7 @@ impl State {
         } in planned()
         {
             if roots_of(topic).any(|root| quotas.contains_key(root)) {
-                let old = self.current(&TopicKey::of(topic))?.content_bytes();
+                let old = self.topics.current(&self.rows, &TopicKey::of(topic))?.content_bytes();
                 let (_, new) = sizes.entry(topic).or_insert((old, old));
                 *new = if is_certain {
                     content_bytes

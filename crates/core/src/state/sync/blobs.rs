@@ -2,34 +2,40 @@
 
 use bytes::Bytes;
 
-use super::SyncRefusal;
+use super::{SyncRefusal, SyncState};
 use crate::keyspace::sync::{Blob, blob_key, due_key, piece_key};
 use crate::limits::BLOB_PIECE_BYTES;
-use crate::state::{ApplyError, Outcome, State};
+use crate::state::rows::Rows;
+use crate::state::{ApplyError, Outcome};
 use crate::sync::{BlobId, Content};
 
-impl State {
-    pub(super) fn put_piece(&mut self, id: &BlobId, index: u32, bytes: &[u8]) -> Result<Outcome, ApplyError> {
-        let old = self.rows.load::<Blob>(&blob_key(id))?;
+impl SyncState {
+    pub(super) fn put_piece(
+        &mut self,
+        rows: &mut Rows,
+        id: &BlobId,
+        index: u32,
+        bytes: &[u8],
+    ) -> Result<Outcome, ApplyError> {
+        let old = rows.load::<Blob>(&blob_key(id))?;
         let mut blob = old.unwrap_or_default();
         if index > blob.piece_count {
             return Ok(SyncRefusal::MissingAttachment.into());
         }
         if index == blob.piece_count {
             // A copy, which does not keep the log entry in memory.
-            self.rows
-                .replace_row(piece_key(id, index), None, Some(Bytes::copy_from_slice(bytes)));
+            rows.replace_row(piece_key(id, index), None, Some(Bytes::copy_from_slice(bytes)));
             blob.piece_count += 1;
         }
-        blob.touched_at_us = self.rows.log_time_us();
-        self.replace_blob(id, old, Some(blob));
+        blob.touched_at_us = rows.log_time_us();
+        self.replace_blob(rows, id, old, Some(blob));
         Ok(Outcome::Synced)
     }
 
     /// Whether all attachments of `content` are stored completely.
-    pub(super) fn has_blobs(&mut self, content: &Content) -> Result<bool, ApplyError> {
+    pub(super) fn has_blobs(&mut self, rows: &mut Rows, content: &Content) -> Result<bool, ApplyError> {
         for attachment in &content.attachments {
-            let blob = self.rows.load::<Blob>(&blob_key(&attachment.blob))?.unwrap_or_default();
+            let blob = rows.load::<Blob>(&blob_key(&attachment.blob))?.unwrap_or_default();
             if u64::from(blob.piece_count) != attachment.length.div_ceil(BLOB_PIECE_BYTES as u64) {
                 return Ok(false);
             }
@@ -38,39 +44,44 @@ impl State {
     }
 
     /// Adds `difference` to the references of the blobs of `content`.
-    pub(super) fn count_references(&mut self, content: &Content, difference: i64) -> Result<(), ApplyError> {
+    pub(super) fn count_references(
+        &mut self,
+        rows: &mut Rows,
+        content: &Content,
+        difference: i64,
+    ) -> Result<(), ApplyError> {
         for attachment in &content.attachments {
-            let old = self.rows.load::<Blob>(&blob_key(&attachment.blob))?;
+            let old = rows.load::<Blob>(&blob_key(&attachment.blob))?;
             let new = old.map(|old| Blob {
                 references: old.references.saturating_add_signed(difference),
-                touched_at_us: self.rows.log_time_us(),
+                touched_at_us: rows.log_time_us(),
                 ..old
             });
-            self.replace_blob(&attachment.blob, old, new);
+            self.replace_blob(rows, &attachment.blob, old, new);
         }
         Ok(())
     }
 
     /// Removes pieces of an unused blob from its end, as many as the entry allows, and the blob with the last one.
-    pub(super) fn shrink_blob(&mut self, id: &BlobId) -> Result<(), ApplyError> {
-        let old = self.rows.load::<Blob>(&blob_key(id))?;
+    pub(super) fn shrink_blob(&mut self, rows: &mut Rows, id: &BlobId) -> Result<(), ApplyError> {
+        let old = rows.load::<Blob>(&blob_key(id))?;
         let Some(mut blob) = old.filter(|blob| blob.references == 0) else {
             return Ok(());
         };
-        while blob.piece_count > 0 && !self.is_entry_exhausted() {
+        while blob.piece_count > 0 && !rows.is_exhausted() {
             blob.piece_count -= 1;
             let key = piece_key(id, blob.piece_count);
-            let piece = self.rows.read(&key)?;
-            self.rows.replace_row(key, piece, None);
+            let piece = rows.read(&key)?;
+            rows.replace_row(key, piece, None);
         }
-        self.replace_blob(id, old, (blob.piece_count > 0).then_some(blob));
+        self.replace_blob(rows, id, old, (blob.piece_count > 0).then_some(blob));
         Ok(())
     }
 
-    fn replace_blob(&mut self, id: &BlobId, old: Option<Blob>, new: Option<Blob>) {
+    fn replace_blob(&mut self, rows: &mut Rows, id: &BlobId, old: Option<Blob>, new: Option<Blob>) {
         let key = blob_key(id);
         let due = |blob: Blob| Some(due_key(blob.due_us()?, &key));
-        self.move_row(old.and_then(due), new.and_then(due), &Bytes::new());
-        self.rows.replace(key, old.as_ref(), new.as_ref());
+        self.move_row(rows, old.and_then(due), new.and_then(due), &Bytes::new());
+        rows.replace(key, old.as_ref(), new.as_ref());
     }
 }

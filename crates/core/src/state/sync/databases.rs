@@ -2,11 +2,12 @@
 
 use imbl::ordmap::{DiffItem, OrdMap};
 
-use super::SyncRefusal;
+use super::{SyncRefusal, SyncState};
 use crate::command::Condition;
 use crate::keyspace::sync::{Database, Phase, Row, Table};
 use crate::limits::DATABASES_MAX;
 use crate::position::MessagePosition;
+use crate::state::rows::Rows;
 use crate::state::{Applied, ApplyError, OpenError, Outcome, State};
 use crate::store::{Direction, StoreSnapshot};
 use crate::sync::DatabaseSettings;
@@ -73,40 +74,9 @@ impl Databases {
     }
 }
 
-impl State {
-    pub(super) fn put_database(
-        &mut self,
-        name: &TopicName,
-        condition: Condition,
-        settings: DatabaseSettings,
-        applied: &mut Applied,
-    ) -> Result<Outcome, ApplyError> {
-        let current = self.databases.get(name).map(|database| database.revision);
-        if !condition.is_met(current) {
-            let current = current.unwrap_or(0);
-            return Ok(Outcome::ConditionFailed { current });
-        }
-        let database = match self.databases.overlapping(name).cloned() {
-            Some(dropped) if dropped.phase != Phase::Open => {
-                self.sweep(&dropped.name, applied)?;
-                return Ok(Outcome::Deferred);
-            }
-            Some(other) if other.name != *name => return Ok(SyncRefusal::Overlaps.into()),
-            Some(old) if old.settings == settings => return Ok(Outcome::Unchanged { revision: old.revision }),
-            Some(old) => self.set_database(old, settings),
-            None if self.databases.0.len() >= DATABASES_MAX => {
-                return Ok(SyncRefusal::TooManyDatabases.into());
-            }
-            None => self.new_database(name, settings),
-        };
-        let (revision, created) = (database.revision, current.is_none());
-        self.store_database(database);
-        self.sweep(name, applied)?;
-        Ok(Outcome::Applied { revision, created })
-    }
-
-    fn set_database(&mut self, mut database: Database, settings: DatabaseSettings) -> Database {
-        database.revision = self.rows.next_revision();
+impl SyncState {
+    fn set_database(&mut self, rows: &mut Rows, mut database: Database, settings: DatabaseSettings) -> Database {
+        database.revision = rows.next_revision();
         database.sweep = Some(Table::Document.range_beneath(&database.name).0);
         // Clients may still have revisions of the topics that were skipped, and must bring them back.
         if !database
@@ -115,13 +85,13 @@ impl State {
             .iter()
             .all(|filter| settings.skip.contains(filter))
         {
-            (database.instance, database.started_at_us) = (database.revision, self.rows.log_time_us());
+            (database.instance, database.started_at_us) = (database.revision, rows.log_time_us());
         }
         Database { settings, ..database }
     }
 
-    fn new_database(&mut self, name: &TopicName, settings: DatabaseSettings) -> Database {
-        let revision = self.rows.next_revision();
+    fn new_database(&mut self, rows: &mut Rows, name: &TopicName, settings: DatabaseSettings) -> Database {
+        let revision = rows.next_revision();
         Database {
             name: name.detach(),
             settings,
@@ -131,7 +101,7 @@ impl State {
             dropped_through: MessagePosition::default(),
             instance: revision,
             revision,
-            started_at_us: self.rows.log_time_us(),
+            started_at_us: rows.log_time_us(),
             rolled_back_at_us: 0,
             local_count: 0,
             reader_local_count: 0,
@@ -143,6 +113,62 @@ impl State {
         }
     }
 
+    /// Makes new instances of the databases of a restored state, so that clients compare everything again.
+    pub(in crate::state) fn restart_databases(&mut self, rows: &mut Rows) {
+        for mut database in self.databases.clone().iter().cloned() {
+            (database.instance, database.revision) = (rows.revision(), rows.revision());
+            database.started_at_us = rows.log_time_us();
+            if database.rolled_back_at_us == Database::ROLLS_BACK {
+                database.rolled_back_at_us = rows.log_time_us();
+            }
+            self.store_database(rows, database);
+        }
+    }
+
+    pub(in crate::state) fn store_database(&mut self, rows: &mut Rows, database: Database) {
+        let old = self.databases.0.get(&database.name).cloned();
+        rows.replace(Table::Database.key_of(&database.name), old.as_ref(), Some(&database));
+        self.databases.0.insert(database.name.clone(), database);
+    }
+
+    pub(super) fn remove_database(&mut self, rows: &mut Rows, name: &TopicName) {
+        let old = self.databases.0.remove(name);
+        rows.replace(Table::Database.key_of(name), old.as_ref(), None);
+    }
+}
+
+impl State {
+    pub(super) fn put_database(
+        &mut self,
+        name: &TopicName,
+        condition: Condition,
+        settings: DatabaseSettings,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        let current = self.sync.databases.get(name).map(|database| database.revision);
+        if !condition.is_met(current) {
+            let current = current.unwrap_or(0);
+            return Ok(Outcome::ConditionFailed { current });
+        }
+        let database = match self.sync.databases.overlapping(name).cloned() {
+            Some(dropped) if dropped.phase != Phase::Open => {
+                self.sweep(&dropped.name, applied)?;
+                return Ok(Outcome::Deferred);
+            }
+            Some(other) if other.name != *name => return Ok(SyncRefusal::Overlaps.into()),
+            Some(old) if old.settings == settings => return Ok(Outcome::Unchanged { revision: old.revision }),
+            Some(old) => self.sync.set_database(&mut self.rows, old, settings),
+            None if self.sync.databases.0.len() >= DATABASES_MAX => {
+                return Ok(SyncRefusal::TooManyDatabases.into());
+            }
+            None => self.sync.new_database(&mut self.rows, name, settings),
+        };
+        let (revision, created) = (database.revision, current.is_none());
+        self.sync.store_database(&mut self.rows, database);
+        self.sweep(name, applied)?;
+        Ok(Outcome::Applied { revision, created })
+    }
+
     pub(super) fn drop_database(
         &mut self,
         name: &TopicName,
@@ -151,7 +177,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let is_meant = |database: &&Database| database.instance == instance;
-        if let Some(mut database) = self.databases.get(name).filter(is_meant).cloned() {
+        if let Some(mut database) = self.sync.databases.get(name).filter(is_meant).cloned() {
             database.phase = if deletes_topics {
                 Phase::DeletingTopics
             } else {
@@ -159,34 +185,10 @@ impl State {
             };
             database.revision = self.rows.next_revision();
             database.sweep = Some(Table::Document.range_beneath(name).0);
-            self.store_database(database);
+            self.sync.store_database(&mut self.rows, database);
         }
         self.sweep(name, applied)?;
-        let remains = self.databases.0.get(name).filter(is_meant).is_some();
+        let remains = self.sync.databases.0.get(name).filter(is_meant).is_some();
         Ok(if remains { Outcome::Deferred } else { Outcome::Synced })
-    }
-
-    /// Makes new instances of the databases of a restored state, so that clients compare everything again.
-    pub(in crate::state) fn restart_databases(&mut self) {
-        for mut database in self.databases.clone().iter().cloned() {
-            (database.instance, database.revision) = (self.rows.revision(), self.rows.revision());
-            database.started_at_us = self.rows.log_time_us();
-            if database.rolled_back_at_us == Database::ROLLS_BACK {
-                database.rolled_back_at_us = self.rows.log_time_us();
-            }
-            self.store_database(database);
-        }
-    }
-
-    pub(in crate::state) fn store_database(&mut self, database: Database) {
-        let old = self.databases.0.get(&database.name).cloned();
-        self.rows
-            .replace(Table::Database.key_of(&database.name), old.as_ref(), Some(&database));
-        self.databases.0.insert(database.name.clone(), database);
-    }
-
-    pub(super) fn remove_database(&mut self, name: &TopicName) {
-        let old = self.databases.0.remove(name);
-        self.rows.replace(Table::Database.key_of(name), old.as_ref(), None);
     }
 }

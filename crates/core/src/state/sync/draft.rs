@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::SyncState;
 use crate::keyspace::sync::{Database, Document, LostEdit, Subtree, Table, change_key, content_key, due_key};
 use crate::keyspace::topic::stored_topic;
 use crate::limits::{DOCUMENT_COST_BYTES, LOST_EDITS_MAX, REV_COST_BYTES};
 use crate::position::MessagePosition;
-use crate::state::{ApplyError, State};
+use crate::state::ApplyError;
+use crate::state::rows::Rows;
 use crate::sync::{Content, Rev};
 use crate::topic::TopicName;
 
@@ -52,13 +54,12 @@ impl Draft {
     }
 }
 
-impl State {
-    pub(super) fn draft(&mut self, database: Database, topic: TopicName) -> Result<Draft, ApplyError> {
-        let stored: Option<Document> = self.rows.load(&Table::Document.key_of(&topic))?;
+impl SyncState {
+    pub(super) fn draft(&mut self, rows: &mut Rows, database: Database, topic: TopicName) -> Result<Draft, ApplyError> {
+        let stored: Option<Document> = rows.load(&Table::Document.key_of(&topic))?;
         let document = stored.clone().unwrap_or_default();
-        self.rows
-            .add_read_bytes(DOCUMENT_COST_BYTES * database.subtrees_of(&topic).count());
-        self.rows.add_read_bytes(REV_COST_BYTES * document.tree.revs().len());
+        rows.add_read_bytes(DOCUMENT_COST_BYTES * database.subtrees_of(&topic).count());
+        rows.add_read_bytes(REV_COST_BYTES * document.tree.revs().len());
         Ok(Draft {
             database,
             topic,
@@ -69,44 +70,44 @@ impl State {
     }
 
     /// The content of a leaf of `draft`.
-    pub(super) fn content(&mut self, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
+    pub(super) fn content(&mut self, rows: &mut Rows, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
         match draft.contents.get(rev) {
             Some(content) => Ok(content.clone()),
-            None => Ok(self.rows.load(&content_key(&draft.topic, rev))?.unwrap_or_default()),
+            None => Ok(rows.load(&content_key(&draft.topic, rev))?.unwrap_or_default()),
         }
     }
 
-    pub(super) fn save(&mut self, mut draft: Draft) -> Result<(), ApplyError> {
+    pub(super) fn save(&mut self, rows: &mut Rows, mut draft: Draft) -> Result<(), ApplyError> {
         draft.document.tree.cut();
-        self.save_contents(&mut draft)?;
+        self.save_contents(rows, &mut draft)?;
         let (database, document, old) = (&mut draft.database, &mut draft.document, draft.stored.as_ref());
         let exists = document.tree.winner().is_some();
         if exists && old.is_none_or(|old| old.tree.leaves().ne(document.tree.leaves())) {
-            let first = MessagePosition::first_of(self.rows.revision());
+            let first = MessagePosition::first_of(rows.revision());
             database.last = database.last.next().map_or(first, |next| next.max(first));
-            (document.position, document.changed_at_us) = (database.last, self.rows.log_time_us());
+            (document.position, document.changed_at_us) = (database.last, rows.log_time_us());
         }
         document.due_us = document.next_due_us(&database.settings);
         let new = exists.then_some(&*document);
         if old != new {
-            self.save_subtrees(database, &draft.topic, old, new)?;
+            self.save_subtrees(rows, database, &draft.topic, old, new)?;
             let key = Table::Document.key_of(&draft.topic);
             let due = |document: &Document| Some(due_key(document.due_us?, &key));
             let conflict =
                 |document: &Document| document.is_in_conflict().then(|| Table::Conflict.key_of(&draft.topic));
-            self.move_row(old.and_then(due), new.and_then(due), &Bytes::new());
-            self.move_row(old.and_then(conflict), new.and_then(conflict), &Bytes::new());
+            self.move_row(rows, old.and_then(due), new.and_then(due), &Bytes::new());
+            self.move_row(rows, old.and_then(conflict), new.and_then(conflict), &Bytes::new());
             database.conflict_count += u64::from(new.is_some_and(Document::is_in_conflict));
             database.conflict_count -= u64::from(old.is_some_and(Document::is_in_conflict));
             database.waiting_count += u64::from(new.is_some_and(|new| new.is_waiting));
             database.waiting_count -= u64::from(old.is_some_and(|old| old.is_waiting));
-            self.rows.replace(key, old, new);
-            self.store_database(draft.database);
+            rows.replace(key, old, new);
+            self.store_database(rows, draft.database);
         }
         Ok(())
     }
 
-    fn save_contents(&mut self, draft: &mut Draft) -> Result<(), ApplyError> {
+    fn save_contents(&mut self, rows: &mut Rows, draft: &mut Draft) -> Result<(), ApplyError> {
         let old: BTreeSet<_> = draft.stored.iter().flat_map(Document::kept).collect();
         let new: BTreeSet<_> = draft.document.kept().collect();
         let mut bytes = draft.stored.as_ref().map_or(0, |stored| stored.bytes);
@@ -116,16 +117,16 @@ impl State {
                 .get(rev)
                 .filter(|content| **content != Content::default())
             {
-                self.rows.replace(content_key(&draft.topic, rev), None, Some(content));
-                self.count_references(content, 1)?;
+                rows.replace(content_key(&draft.topic, rev), None, Some(content));
+                self.count_references(rows, content, 1)?;
                 bytes += size_of_content(content);
             }
         }
         for rev in old.difference(&new) {
             let key = content_key(&draft.topic, rev);
-            if let Some(content) = self.rows.load(&key)? {
-                self.rows.replace(key, Some(&content), None);
-                self.count_references(&content, -1)?;
+            if let Some(content) = rows.load(&key)? {
+                rows.replace(key, Some(&content), None);
+                self.count_references(rows, &content, -1)?;
                 bytes -= size_of_content(&content);
             }
         }
@@ -136,6 +137,7 @@ impl State {
     /// Updates the feed and the totals of each subtree above `topic`.
     fn save_subtrees(
         &mut self,
+        rows: &mut Rows,
         database: &mut Database,
         topic: &TopicName,
         old: Option<&Document>,
@@ -148,9 +150,9 @@ impl State {
         let stored = stored_topic(topic);
         for subtree in database.subtrees_of(topic) {
             let change = |document: &Document| change_key(&subtree, document.position);
-            self.move_row(old.map(change), new.map(change), &stored);
+            self.move_row(rows, old.map(change), new.map(change), &stored);
             let key = Table::Subtree.key_of(&subtree);
-            let former = self.rows.load::<Subtree>(&key)?;
+            let former = rows.load::<Subtree>(&key)?;
             let mut totals = former.unwrap_or_else(|| database.empty_subtree());
             let id = &topic.as_bytes()[subtree.len() + 1..];
             let [old, new] = [old, new].map(|document| document.map(|one| share_of(id, one)).unwrap_or_default());
@@ -160,8 +162,7 @@ impl State {
             totals.digest = totals.digest.wrapping_add(new.digest).wrapping_sub(old.digest);
             totals.dropped_through = totals.dropped_through.max(dropped);
             let has_documents = totals.live_count + totals.deleted_count > 0;
-            self.rows
-                .replace(key, former.as_ref(), has_documents.then_some(&totals));
+            rows.replace(key, former.as_ref(), has_documents.then_some(&totals));
         }
         Ok(())
     }

@@ -2,23 +2,25 @@
 
 use bytes::Bytes;
 
-use super::SyncRefusal;
+use super::{SyncRefusal, SyncState, visit_rows};
 use crate::keyspace::sync::{Database, Local, local_age_key};
 use crate::limits::{LOCAL_DOCUMENTS_MAX, READER_CHECKPOINTS_MAX};
-use crate::state::{ApplyError, Outcome, State};
+use crate::state::rows::Rows;
+use crate::state::{ApplyError, Outcome};
 use crate::sync::LocalKind;
 
-impl State {
+impl SyncState {
     /// The new version is one more than `version`.
     pub(super) fn put_local(
         &mut self,
+        rows: &mut Rows,
         mut database: Database,
         kind: LocalKind,
         key: Bytes,
         version: u64,
         members: Option<Bytes>,
     ) -> Result<Outcome, ApplyError> {
-        match self.rows.load::<Local>(&key)?.filter(|old| old.is_valid_in(&database)) {
+        match rows.load::<Local>(&key)?.filter(|old| old.is_valid_in(&database)) {
             Some(old) if old.version != version => return Ok(SyncRefusal::Conflict.into()),
             None if members.is_none() => return Ok(Outcome::NotFound),
             _ => database.local_serial += 1,
@@ -29,7 +31,7 @@ impl State {
             version: version.saturating_add(1),
             members,
         });
-        self.replace_local(&mut database, key, new.as_ref())?;
+        self.replace_local(rows, &mut database, key, new.as_ref())?;
         let (lower, upper) = kind.by_age(&database.name);
         let own_count = database.local_count - database.reader_local_count - database.shared_local_count;
         let is_full = match kind {
@@ -38,26 +40,32 @@ impl State {
             // Nodes refuse further ones.
             LocalKind::Shared => false,
         };
-        if is_full && let Some((_, oldest)) = self.rows.first_row(&lower, &upper)? {
-            self.replace_local(&mut database, oldest, None)?;
+        if is_full && let Some((_, oldest)) = rows.first_row(&lower, &upper)? {
+            self.replace_local(rows, &mut database, oldest, None)?;
         }
-        self.store_database(database);
+        self.store_database(rows, database);
         Ok(Outcome::Synced)
     }
 
     /// Removes as many `_local` documents of `database` as the entry allows.
-    pub(super) fn remove_locals(&mut self, database: &mut Database) -> Result<(), ApplyError> {
-        self.visit_rows(by_age(database), |state, _, key| {
-            state.replace_local(database, key, None)
+    pub(super) fn remove_locals(&mut self, rows: &mut Rows, database: &mut Database) -> Result<(), ApplyError> {
+        visit_rows(rows, by_age(database), |rows, _, key| {
+            self.replace_local(rows, database, key, None)
         })?;
         Ok(())
     }
 
-    fn replace_local(&mut self, database: &mut Database, key: Bytes, new: Option<&Local>) -> Result<(), ApplyError> {
-        let old = self.rows.load::<Local>(&key)?;
+    fn replace_local(
+        &mut self,
+        rows: &mut Rows,
+        database: &mut Database,
+        key: Bytes,
+        new: Option<&Local>,
+    ) -> Result<(), ApplyError> {
+        let old = rows.load::<Local>(&key)?;
         let age = |local: &Local| local_age_key(&database.name, local.serial);
-        self.move_row(old.as_ref().map(age), new.map(age), &key);
-        self.rows.replace(key, old.as_ref(), new);
+        self.move_row(rows, old.as_ref().map(age), new.map(age), &key);
+        rows.replace(key, old.as_ref(), new);
         database.local_count = database.local_count + u64::from(new.is_some()) - u64::from(old.is_some());
         for (kind, count) in [
             (LocalKind::Reader, &mut database.reader_local_count),

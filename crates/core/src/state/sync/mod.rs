@@ -28,10 +28,33 @@ mod write;
 use bytes::Bytes;
 
 pub use self::databases::Databases;
-use super::{Applied, ApplyError, Outcome, State};
+use super::rows::Rows;
+use super::{Applied, ApplyError, OpenError, Outcome, State};
 use crate::command::{ChangeSync, SyncChange};
-use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES, ENTRY_READ_BYTES_MAX, JOBS_MAX};
+use crate::keyspace::sync::due_key;
+use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES, JOBS_MAX};
 use crate::store::{Direction, StoreSnapshot};
+
+/// The databases.
+pub(super) struct SyncState {
+    /// The databases, with their settings and the positions of their documents.
+    databases: Databases,
+    /// No key of the due work of databases is lower.
+    due_front: Bytes,
+}
+
+impl SyncState {
+    pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        Ok(Self {
+            databases: Databases::read(store)?,
+            due_front: due_key(0, &[]),
+        })
+    }
+
+    pub(super) const fn databases(&self) -> &Databases {
+        &self.databases
+    }
+}
 
 /// Why a [`ChangeSync`] is not possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -67,14 +90,30 @@ impl From<SyncRefusal> for Outcome {
     }
 }
 
+impl SyncState {
+    /// Moves a row of an index from the key `old` to the key `new`.
+    fn move_row(&mut self, rows: &mut Rows, old: Option<Bytes>, new: Option<Bytes>, value: &Bytes) {
+        if old == new {
+            return;
+        }
+        if let Some(key) = old {
+            rows.replace_row(key, Some(value.clone()), None);
+        }
+        if let Some(key) = new {
+            self.note_due(&key);
+            rows.replace_row(key, None, Some(value.clone()));
+        }
+    }
+}
+
 impl State {
     pub(super) fn change_sync(&mut self, sync: ChangeSync, applied: &mut Applied) -> Result<Outcome, ApplyError> {
         // Pieces must stay in order, and their work is limited by their size.
-        if self.is_entry_exhausted() && !matches!(sync.change, SyncChange::PutPiece { .. }) {
+        if self.rows.is_exhausted() && !matches!(sync.change, SyncChange::PutPiece { .. }) {
             return Ok(Outcome::Deferred);
         }
         let ChangeSync { topic, change } = sync;
-        match (change, self.databases.enclosing(&topic).cloned()) {
+        match (change, self.sync.databases.enclosing(&topic).cloned()) {
             (SyncChange::PutDatabase { condition, settings }, _) => {
                 self.put_database(&topic, condition, settings, applied)
             }
@@ -87,54 +126,45 @@ impl State {
             ) => self.drop_database(&topic, instance, deletes_topics, applied),
             (SyncChange::Job(job), _) => Ok(self.change_job(&topic, job)),
             (_, None) => Ok(SyncRefusal::NoDatabase.into()),
-            (SyncChange::Revise { topics, through }, _) => self.revise_subtree(&topic, &topics, through),
-            (SyncChange::PutLocal { name, version, members }, Some(database)) => {
-                self.put_local(database, name.kind, name.key_in(&topic), version, members)
+            (SyncChange::Revise { topics, through }, _) => {
+                self.sync
+                    .revise_subtree(&mut self.rows, &self.topics, &topic, &topics, through)
             }
+            (SyncChange::PutLocal { name, version, members }, Some(database)) => self.sync.put_local(
+                &mut self.rows,
+                database,
+                name.kind,
+                name.key_in(&topic),
+                version,
+                members,
+            ),
             (_, Some(database)) if !database.holds(&topic) => Ok(SyncRefusal::Skipped.into()),
-            (SyncChange::PutPiece { blob, index, bytes }, _) => self.put_piece(&blob, index, &bytes),
+            (SyncChange::PutPiece { blob, index, bytes }, _) => {
+                self.sync.put_piece(&mut self.rows, &blob, index, &bytes)
+            }
             (SyncChange::Write { publisher, write }, Some(database)) => {
-                let draft = self.draft(database, topic)?;
+                let draft = self.sync.draft(&mut self.rows, database, topic)?;
                 self.write_document(draft, write, publisher, applied)
             }
         }
     }
+}
 
-    /// Whether further work must wait for another log entry.
-    fn is_entry_exhausted(&self) -> bool {
-        self.rows.read_bytes() >= ENTRY_READ_BYTES_MAX || self.rows.is_item_full()
+/// Calls `visit` for the rows with `lower <= key < upper`, as they are now, until the entry is exhausted. Returns the key of the
+/// first row that it has not visited.
+fn visit_rows(
+    rows: &mut Rows,
+    (lower, upper): (Bytes, Bytes),
+    mut visit: impl FnMut(&mut Rows, Bytes, Bytes) -> Result<(), ApplyError>,
+) -> Result<Option<Bytes>, ApplyError> {
+    let snapshot = rows.layer().settled_snapshot();
+    for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
+        let (key, value) = row?;
+        if rows.is_exhausted() {
+            return Ok(Some(key));
+        }
+        rows.add_read_bytes(DOCUMENT_COST_BYTES);
+        visit(rows, key, value)?;
     }
-
-    /// Moves a row of an index from the key `old` to the key `new`.
-    fn move_row(&mut self, old: Option<Bytes>, new: Option<Bytes>, value: &Bytes) {
-        if old == new {
-            return;
-        }
-        if let Some(key) = old {
-            self.rows.replace_row(key, Some(value.clone()), None);
-        }
-        if let Some(key) = new {
-            self.note_due(&key);
-            self.rows.replace_row(key, None, Some(value.clone()));
-        }
-    }
-
-    /// Calls `visit` for the rows with `lower <= key < upper`, as they are now, until the entry is exhausted. Returns the key of the
-    /// first row that it has not visited.
-    fn visit_rows(
-        &mut self,
-        (lower, upper): (Bytes, Bytes),
-        mut visit: impl FnMut(&mut Self, Bytes, Bytes) -> Result<(), ApplyError>,
-    ) -> Result<Option<Bytes>, ApplyError> {
-        let snapshot = self.rows.layer().settled_snapshot();
-        for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
-            let (key, value) = row?;
-            if self.is_entry_exhausted() {
-                return Ok(Some(key));
-            }
-            self.rows.add_read_bytes(DOCUMENT_COST_BYTES);
-            visit(self, key, value)?;
-        }
-        Ok(None)
-    }
+    Ok(None)
 }

@@ -1,13 +1,14 @@
 //! Gives a document a revision for the current value of its topic. Topics do not change.
 
+use super::SyncState;
 use super::draft::Draft;
 use crate::command::IncomingRev;
 use crate::keyspace::TopicRecord;
 use crate::keyspace::sync::{Subtree, Table};
 use crate::keyspace::topic::topic_of_stored;
-use crate::state::rows::TopicKey;
-use crate::state::topics::Current;
-use crate::state::{ApplyError, Outcome, State};
+use crate::state::rows::{Rows, TopicKey};
+use crate::state::topics::{Current, Topics};
+use crate::state::{ApplyError, Outcome};
 use crate::sync::Content;
 use crate::topic::TopicName;
 
@@ -19,52 +20,70 @@ pub(super) enum Urgency {
     Now,
 }
 
-impl State {
+impl SyncState {
     pub(super) fn revise_subtree(
         &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
         subtree: &TopicName,
-        topics: &[TopicName],
+        changed: &[TopicName],
         through: Option<u64>,
     ) -> Result<Outcome, ApplyError> {
-        for (count, topic) in topics.iter().enumerate() {
-            if !self.revise_topic(topic.clone(), Urgency::Paced)? {
+        for (count, topic) in changed.iter().enumerate() {
+            if !self.revise_topic(rows, topics, topic.clone(), Urgency::Paced)? {
                 return Ok(Outcome::Revised { count });
             }
         }
         let key = Table::Subtree.key_of(subtree);
-        if let Some((through, old)) = through.zip(self.rows.load::<Subtree>(&key)?) {
+        if let Some((through, old)) = through.zip(rows.load::<Subtree>(&key)?) {
             let revised_through = old.revised_through.max(through);
-            self.rows
-                .replace(key, Some(&old), Some(&Subtree { revised_through, ..old }));
+            rows.replace(key, Some(&old), Some(&Subtree { revised_through, ..old }));
         }
-        Ok(Outcome::Revised { count: topics.len() })
+        Ok(Outcome::Revised { count: changed.len() })
     }
 
     /// Revises the document of a tombstone that is about to be dropped. Returns `false` if that must wait for another entry.
-    pub(in crate::state) fn revise_deleted(&mut self, stored_topic: &[u8]) -> Result<bool, ApplyError> {
+    pub(in crate::state) fn revise_deleted(
+        &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
+        stored_topic: &[u8],
+    ) -> Result<bool, ApplyError> {
         if self.databases.0.is_empty() {
             return Ok(true);
         }
-        topic_of_stored(stored_topic).map_or(Ok(true), |topic| self.revise_topic(topic, Urgency::Now))
+        topic_of_stored(stored_topic).map_or(Ok(true), |topic| self.revise_topic(rows, topics, topic, Urgency::Now))
     }
 
-    fn revise_topic(&mut self, topic: TopicName, urgency: Urgency) -> Result<bool, ApplyError> {
+    fn revise_topic(
+        &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
+        topic: TopicName,
+        urgency: Urgency,
+    ) -> Result<bool, ApplyError> {
         let Some(database) = self.databases.holding(&topic).cloned() else {
             return Ok(true);
         };
-        if self.is_entry_exhausted() {
+        if rows.is_exhausted() {
             return Ok(false);
         }
-        let mut draft = self.draft(database, topic)?;
-        self.revise(&mut draft, urgency)?;
-        self.save(draft).map(|()| true)
+        let mut draft = self.draft(rows, database, topic)?;
+        self.revise(rows, topics, &mut draft, urgency)?;
+        self.save(rows, draft).map(|()| true)
     }
 
     /// Revises `draft` if it is behind.
-    pub(super) fn revise(&mut self, draft: &mut Draft, urgency: Urgency) -> Result<(), ApplyError> {
+    pub(super) fn revise(
+        &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
+        draft: &mut Draft,
+        urgency: Urgency,
+    ) -> Result<(), ApplyError> {
         let key = TopicKey::of(&draft.topic);
-        let current = self.current(&key)?;
-        let (now_us, interval_us) = (self.rows.log_time_us(), draft.database.settings.pace_us());
+        let current = topics.current(rows, &key)?;
+        let (now_us, interval_us) = (rows.log_time_us(), draft.database.settings.pace_us());
         let document = &mut draft.document;
         document.pace.follow_reset(now_us);
         let is_behind = !matches!(current, Current::Missing) && document.is_behind(current.revision(), &draft.database);
@@ -80,8 +99,8 @@ impl State {
             }
             Current::Tombstone(tombstone) => draft.document.tree.add_deletion(tombstone.timestamp_us),
             _ => {
-                let record = self.record(&key)?;
-                self.add_value(draft, &record)?;
+                let record = topics.record(rows, &key)?;
+                self.add_value(rows, draft, &record)?;
             }
         }
         draft.stand_for(&current);
@@ -93,7 +112,12 @@ impl State {
     }
 
     /// Gives a value that repeats the winner a revision after all, if `merged` brings an older value, which would otherwise replace it.
-    pub(super) fn revise_repeated(&mut self, draft: &mut Draft, merged: &[IncomingRev]) -> Result<(), ApplyError> {
+    pub(super) fn revise_repeated(
+        &mut self,
+        rows: &mut Rows,
+        draft: &mut Draft,
+        merged: &[IncomingRev],
+    ) -> Result<(), ApplyError> {
         let Some(winner) = draft.live_winner().filter(|_| draft.document.is_repeated) else {
             return Ok(());
         };
@@ -104,7 +128,7 @@ impl State {
             .filter(|rev| !tree.contains(rev));
         let newest_us = unknown.filter_map(|rev| rev.value_time_us()).max();
         if newest_us.is_some_and(|time_us| time_us < repeated_us) {
-            let (content, now_us) = (self.content(draft, &winner)?, self.rows.log_time_us());
+            let (content, now_us) = (self.content(rows, draft, &winner)?, rows.log_time_us());
             draft.add_value(repeated_us, content, now_us);
             draft.document.is_repeated = false;
             draft.document.pace.take(now_us, draft.database.settings.pace_us());
@@ -112,15 +136,15 @@ impl State {
         Ok(())
     }
 
-    fn add_value(&mut self, draft: &mut Draft, record: &TopicRecord) -> Result<(), ApplyError> {
-        self.rows.add_read_bytes(record.as_bytes().len());
+    fn add_value(&mut self, rows: &mut Rows, draft: &mut Draft, record: &TopicRecord) -> Result<(), ApplyError> {
+        rows.add_read_bytes(record.as_bytes().len());
         let mut content = Content::of_record(record);
         if let Some(winner) = draft.live_winner() {
             // The topic was deleted in between, which ends all branches.
             if record.created_revision() > draft.document.stands_for {
                 draft.document.tree.close_all_but(&winner);
             }
-            let former = self.content(draft, &winner)?;
+            let former = self.content(rows, draft, &winner)?;
             if !draft.document.is_rolled_back(&draft.database) && former == content {
                 return Ok(());
             }
@@ -130,7 +154,7 @@ impl State {
             }
         }
         let time_us = record.timestamp_us().max(draft.database.rolled_back_at_us);
-        draft.add_value(time_us, content, self.rows.log_time_us());
+        draft.add_value(time_us, content, rows.log_time_us());
         Ok(())
     }
 }

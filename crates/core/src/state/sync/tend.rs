@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use super::revise::Urgency;
+use super::{SyncState, visit_rows};
 use crate::authorize::Sight;
 use crate::command::{Condition, Delete, DeleteFilter};
 use crate::feature::BOUNDS_WORK;
@@ -11,55 +12,30 @@ use crate::keyspace::sync::{Database, Document, Phase, Table, due_key, key_of_du
 use crate::keyspace::{topic_key, topic_of_key};
 use crate::limits::{DELETE_FILTER_TOPICS_MAX, LOST_EDIT_AGE_US};
 use crate::metadata::Metadata;
-use crate::state::rows::ROW_WORK;
-use crate::state::topics::Search;
+use crate::state::rows::{ROW_WORK, Rows};
+use crate::state::topics::{Search, Topics};
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::store::StoreError;
 use crate::topic::{TopicFilter, TopicName};
 
-impl State {
-    /// Whether [`crate::command::Item::TendDatabases`] has work at log time `now_us`.
-    ///
-    /// # Errors
-    /// The store could not be read.
-    pub fn tending_due(&mut self, now_us: u64) -> Result<bool, StoreError> {
-        Ok(self.next_to_sweep().is_some() || self.due_rows(now_us)?.is_some())
-    }
-
+impl SyncState {
     /// The bounds of the rows that are due at `now_us`, if there are any.
-    fn due_rows(&mut self, now_us: u64) -> Result<Option<(Bytes, Bytes)>, StoreError> {
+    fn due_rows(&mut self, rows: &Rows, now_us: u64) -> Result<Option<(Bytes, Bytes)>, StoreError> {
         let upper = due_key(now_us.saturating_add(1), &[]);
-        if self.fronts.due >= upper {
+        if self.due_front >= upper {
             return Ok(None);
         }
-        let first = self
-            .rows
-            .first_row(&self.fronts.due, &upper)?
+        let first = rows
+            .first_row(&self.due_front, &upper)?
             .map(|(key, _)| Bytes::copy_from_slice(&key));
-        self.fronts.due = first.as_ref().unwrap_or(&upper).clone();
+        self.due_front = first.as_ref().unwrap_or(&upper).clone();
         Ok(first.map(|first| (first, upper)))
     }
 
     /// Must be called with the key of each new row of due work. Ignores other keys.
     pub(super) fn note_due(&mut self, key: &Bytes) {
-        if Table::Due.rest(key).is_some() && *key < self.fronts.due {
-            self.fronts.due = key.clone();
-        }
-    }
-
-    pub(in crate::state) fn tend_databases(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
-        if let Some(due) = self.due_rows(self.rows.log_time_us())? {
-            self.visit_rows(due, |state, key, _| {
-                let key = key_of_due(&key)?;
-                match Table::Blob.rest(key).and_then(|id| id.try_into().ok()) {
-                    Some(blob) => state.shrink_blob(blob),
-                    None => state.tend_document(key),
-                }
-            })?;
-        }
-        match self.next_to_sweep() {
-            Some(name) => self.sweep(&name, applied),
-            None => Ok(()),
+        if Table::Due.rest(key).is_some() && *key < self.due_front {
+            self.due_front = key.clone();
         }
     }
 
@@ -72,17 +48,71 @@ impl State {
             .map(|database| database.name.clone())
     }
 
+    /// Brings the document with `key` up to date with the time and with its database.
+    fn tend_document(&mut self, rows: &mut Rows, topics: &Topics, key: &[u8]) -> Result<(), ApplyError> {
+        let topic = Table::Document.topic_of(key)?;
+        let Some(database) = topic.ancestors().find_map(|name| self.databases.0.get(&name).cloned()) else {
+            return Err(StoreError(format!("the document {topic} has no database")).into());
+        };
+        let is_wanted = database.phase == Phase::Open && database.holds(&topic);
+        let mut draft = self.draft(rows, database, topic)?;
+        let (document, now_us) = (&mut draft.document, rows.log_time_us());
+        document
+            .lost
+            .retain(|lost| lost.closed_at_us + LOST_EDIT_AGE_US > now_us);
+        let ends_at_us = document.ends_at_us(&draft.database.settings);
+        if !is_wanted || ends_at_us.is_some_and(|at_us| at_us <= now_us) {
+            *document = Document::default();
+        } else if document.is_waiting {
+            self.revise(rows, topics, &mut draft, Urgency::Paced)?;
+        }
+        self.save(rows, draft)
+    }
+}
+
+impl State {
+    /// Whether [`crate::command::Item::TendDatabases`] has work at log time `now_us`.
+    ///
+    /// # Errors
+    /// The store could not be read.
+    pub fn tending_due(&mut self, now_us: u64) -> Result<bool, StoreError> {
+        Ok(self.sync.next_to_sweep().is_some() || self.sync.due_rows(&self.rows, now_us)?.is_some())
+    }
+
+    pub(in crate::state) fn tend_databases(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
+        if let Some(due) = self.sync.due_rows(&self.rows, self.rows.log_time_us())? {
+            visit_rows(&mut self.rows, due, |rows, key, _| {
+                let key = key_of_due(&key)?;
+                match Table::Blob.rest(key).and_then(|id| id.try_into().ok()) {
+                    Some(blob) => self.sync.shrink_blob(rows, blob),
+                    None => self.sync.tend_document(rows, &self.topics, key),
+                }
+            })?;
+        }
+        match self.sync.next_to_sweep() {
+            Some(name) => self.sweep(&name, applied),
+            None => Ok(()),
+        }
+    }
+
     /// Continues the sweep of the database `name`, if it has one.
     pub(super) fn sweep(&mut self, name: &TopicName, applied: &mut Applied) -> Result<(), ApplyError> {
         if self.rows.level() >= BOUNDS_WORK && !self.sweep_topics(name, applied)? {
             return Ok(());
         }
-        let mut next = self.databases.0.get(name).and_then(|database| database.sweep.clone());
+        let mut next = self
+            .sync
+            .databases
+            .0
+            .get(name)
+            .and_then(|database| database.sweep.clone());
         if let Some(lower) = next {
             let (_, upper) = Table::Document.range_beneath(name);
-            next = self.visit_rows((lower, upper), |state, key, _| state.tend_document(&key))?;
+            next = visit_rows(&mut self.rows, (lower, upper), |rows, key, _| {
+                self.sync.tend_document(rows, &self.topics, &key)
+            })?;
         }
-        let Some(mut database) = self.databases.0.get(name).cloned() else {
+        let Some(mut database) = self.sync.databases.0.get(name).cloned() else {
             return Ok(());
         };
         database.sweep = next;
@@ -90,11 +120,11 @@ impl State {
             database.phase = Phase::Dropping;
         }
         if database.phase == Phase::Dropping {
-            self.remove_locals(&mut database)?;
+            self.sync.remove_locals(&mut self.rows, &mut database)?;
         }
         match (database.phase, &database.sweep, database.local_count) {
-            (Phase::Dropping, None, 0) => self.remove_database(name),
-            _ => self.store_database(database),
+            (Phase::Dropping, None, 0) => self.sync.remove_database(&mut self.rows, name),
+            _ => self.sync.store_database(&mut self.rows, database),
         }
         Ok(())
     }
@@ -103,16 +133,17 @@ impl State {
     /// Meanwhile its `sweep` is the key of the last topic that was examined.
     fn sweep_topics(&mut self, name: &TopicName, applied: &mut Applied) -> Result<bool, ApplyError> {
         let is_deleting = |database: &&Database| database.phase == Phase::DeletingTopics;
-        let (Some(mut database), Some(filter)) =
-            (self.databases.0.get(name).filter(is_deleting).cloned(), topics_of(name))
-        else {
+        let (Some(mut database), Some(filter)) = (
+            self.sync.databases.0.get(name).filter(is_deleting).cloned(),
+            topics_of(name),
+        ) else {
             return Ok(true);
         };
         let after = database.sweep.as_ref().and_then(topic_of_key);
-        let mut matches = self.matches(Search::ascending(&filter, after), None)?;
+        let mut matches = self.rows.matches(Search::ascending(&filter, after), None)?;
         let revision = self.rows.revision() + 1;
         while !self.rows.is_item_full() {
-            let Some((topic, Some(record))) = self.next_match(&mut matches, usize::MAX)? else {
+            let Some((topic, Some(record))) = self.topics.next_match(&mut self.rows, &mut matches, usize::MAX)? else {
                 (database.phase, database.sweep) = (Phase::Dropping, Some(Table::Document.range_beneath(name).0));
                 break;
             };
@@ -132,7 +163,7 @@ impl State {
             }
         }
         let is_done = database.phase == Phase::Dropping;
-        self.store_database(database);
+        self.sync.store_database(&mut self.rows, database);
         Ok(is_done)
     }
 
@@ -150,27 +181,6 @@ impl State {
         };
         let outcome = self.write(delete.into(), applied)?;
         Ok(!matches!(outcome, Outcome::DeletedMany { more: true, .. }))
-    }
-
-    /// Brings the document with `key` up to date with the time and with its database.
-    fn tend_document(&mut self, key: &[u8]) -> Result<(), ApplyError> {
-        let topic = Table::Document.topic_of(key)?;
-        let Some(database) = topic.ancestors().find_map(|name| self.databases.0.get(&name).cloned()) else {
-            return Err(StoreError(format!("the document {topic} has no database")).into());
-        };
-        let is_wanted = database.phase == Phase::Open && database.holds(&topic);
-        let mut draft = self.draft(database, topic)?;
-        let (document, now_us) = (&mut draft.document, self.rows.log_time_us());
-        document
-            .lost
-            .retain(|lost| lost.closed_at_us + LOST_EDIT_AGE_US > now_us);
-        let ends_at_us = document.ends_at_us(&draft.database.settings);
-        if !is_wanted || ends_at_us.is_some_and(|at_us| at_us <= now_us) {
-            *document = Document::default();
-        } else if document.is_waiting {
-            self.revise(&mut draft, Urgency::Paced)?;
-        }
-        self.save(draft)
     }
 }
 

@@ -2,23 +2,75 @@
 
 use bytes::Bytes;
 
-use super::SyncRefusal;
 use super::draft::Draft;
 use super::revise::Urgency;
+use super::{SyncRefusal, SyncState};
 use crate::command::{DocumentWrite, IncomingRev};
 use crate::keyspace::{RecordFields, TopicRecord};
 use crate::limits::{HISTORY_REVS, REV_COST_BYTES};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::rows::TopicKey;
+use crate::state::rows::{Rows, TopicKey};
 use crate::state::subtrees::Planned;
-use crate::state::topics::Current;
+use crate::state::topics::{Current, Topics};
 use crate::state::{Applied, ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::sync::{Content, Rev, RevTree};
 
 /// QoS of the changes that arrive by sync.
 const QOS: u8 = 1;
+
+impl SyncState {
+    /// The outcome of a write that is refused, or brings nothing new.
+    fn outcome_without_effect(
+        &mut self,
+        rows: &mut Rows,
+        tree: &RevTree,
+        write: &DocumentWrite,
+    ) -> Result<Option<Outcome>, ApplyError> {
+        if !is_current(tree, write) {
+            return Ok(Some(SyncRefusal::Conflict.into()));
+        }
+        let mut has_effect = !matches!(write, DocumentWrite::Merge(_));
+        for revision in write.revs().iter().filter(|new| !tree.contains(&new.rev)) {
+            rows.add_read_bytes(REV_COST_BYTES * (1 + revision.ancestors.len()));
+            let newest_us = revision.path().filter_map(|rev| rev.value_time_us()).max();
+            if let Some(refusal) = newest_us.and_then(|time_us| rows.timestamp_ahead(time_us)) {
+                return Ok(Some(refusal));
+            }
+            if !self.has_blobs(rows, &revision.content)? {
+                return Ok(Some(SyncRefusal::MissingAttachment.into()));
+            }
+            has_effect = true;
+        }
+        Ok((!has_effect).then_some(Outcome::Synced))
+    }
+
+    /// Merged revisions were made earlier, and compete with the value of the topic. Edits and resolutions are made now: like any
+    /// write they replace values that no client was offered, but they do not undo a deletion.
+    fn must_revise_before(
+        &self,
+        rows: &Rows,
+        topics: &Topics,
+        draft: &Draft,
+        write: &DocumentWrite,
+    ) -> Result<bool, ApplyError> {
+        Ok(match (write, topics.current(rows, &TopicKey::of(&draft.topic))?) {
+            (DocumentWrite::Merge(_), _) => !planted(Bug::P48),
+            _ if draft.document.is_rolled_back(&draft.database) => true,
+            (_, Current::Record(record)) => record.head.created_revision > draft.document.stands_for,
+            _ => true,
+        })
+    }
+
+    /// The content of a live leaf, as the topic holds it.
+    fn value_of(&mut self, rows: &mut Rows, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
+        let mut content = self.content(rows, draft, rev)?;
+        content.attachments.clear();
+        content.expires_at_us.take_if(|_| rev.value_time_us().is_none());
+        Ok(content)
+    }
+}
 
 impl State {
     pub(super) fn write_document(
@@ -28,17 +80,24 @@ impl State {
         publisher: Bytes,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        if let Some(outcome) = self.outcome_without_effect(&draft.document.tree, &write)? {
+        if let Some(outcome) = self
+            .sync
+            .outcome_without_effect(&mut self.rows, &draft.document.tree, &write)?
+        {
             return Ok(outcome);
         }
-        if self.must_revise_before(&draft, &write)? {
-            self.revise(&mut draft, Urgency::Now)?;
+        if self.sync.must_revise_before(&self.rows, &self.topics, &draft, &write)? {
+            self.sync
+                .revise(&mut self.rows, &self.topics, &mut draft, Urgency::Now)?;
             if !is_current(&draft.document.tree, &write) {
-                return self.save(draft).map(|()| SyncRefusal::Conflict.into());
+                return self
+                    .sync
+                    .save(&mut self.rows, draft)
+                    .map(|()| SyncRefusal::Conflict.into());
             }
         }
         if let DocumentWrite::Merge(merged) = &write {
-            self.revise_repeated(&mut draft, merged)?;
+            self.sync.revise_repeated(&mut self.rows, &mut draft, merged)?;
         }
         let former = draft.live_winner();
         let is_resolution = matches!(write, DocumentWrite::Resolve { .. });
@@ -50,58 +109,20 @@ impl State {
         let winner = planted_winner.or_else(|| draft.live_winner());
         if winner != former {
             let has_arrived = !is_resolution && winner.as_ref().is_some_and(|rev| draft.contents.contains_key(rev));
-            let value = winner.map(|rev| self.value_of(&draft, &rev)).transpose()?;
+            let value = winner
+                .map(|rev| self.sync.value_of(&mut self.rows, &draft, &rev))
+                .transpose()?;
             // The winner may be a stored revision that had lost so far.
             let planned = value
                 .iter()
                 .map(|value| Planned::value(&draft.topic, &value.metadata, &value.payload));
             if let Some((refusal, unwritten)) = self.quota_refusal(|| planned.collect())?.zip(unwritten) {
-                return self.save(unwritten).map(|()| refusal);
+                return self.sync.save(&mut self.rows, unwritten).map(|()| refusal);
             }
             self.publish(&draft, value, has_arrived, publisher, applied)?;
-            draft.stand_for(&self.current(&TopicKey::of(&draft.topic))?);
+            draft.stand_for(&self.topics.current(&self.rows, &TopicKey::of(&draft.topic))?);
         }
-        self.save(draft).map(|()| Outcome::Synced)
-    }
-
-    /// The outcome of a write that is refused, or brings nothing new.
-    fn outcome_without_effect(&mut self, tree: &RevTree, write: &DocumentWrite) -> Result<Option<Outcome>, ApplyError> {
-        if !is_current(tree, write) {
-            return Ok(Some(SyncRefusal::Conflict.into()));
-        }
-        let mut has_effect = !matches!(write, DocumentWrite::Merge(_));
-        for revision in write.revs().iter().filter(|new| !tree.contains(&new.rev)) {
-            self.rows
-                .add_read_bytes(REV_COST_BYTES * (1 + revision.ancestors.len()));
-            let newest_us = revision.path().filter_map(|rev| rev.value_time_us()).max();
-            if let Some(refusal) = newest_us.and_then(|time_us| self.timestamp_ahead(time_us)) {
-                return Ok(Some(refusal));
-            }
-            if !self.has_blobs(&revision.content)? {
-                return Ok(Some(SyncRefusal::MissingAttachment.into()));
-            }
-            has_effect = true;
-        }
-        Ok((!has_effect).then_some(Outcome::Synced))
-    }
-
-    /// Merged revisions were made earlier, and compete with the value of the topic. Edits and resolutions are made now: like any
-    /// write they replace values that no client was offered, but they do not undo a deletion.
-    fn must_revise_before(&self, draft: &Draft, write: &DocumentWrite) -> Result<bool, ApplyError> {
-        Ok(match (write, self.current(&TopicKey::of(&draft.topic))?) {
-            (DocumentWrite::Merge(_), _) => !planted(Bug::P48),
-            _ if draft.document.is_rolled_back(&draft.database) => true,
-            (_, Current::Record(record)) => record.head.created_revision > draft.document.stands_for,
-            _ => true,
-        })
-    }
-
-    /// The content of a live leaf, as the topic holds it.
-    fn value_of(&mut self, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
-        let mut content = self.content(draft, rev)?;
-        content.attachments.clear();
-        content.expires_at_us.take_if(|_| rev.value_time_us().is_none());
-        Ok(content)
+        self.sync.save(&mut self.rows, draft).map(|()| Outcome::Synced)
     }
 
     /// Writes `value` to the topic, or deletes it. An equal value is written only if its revision `has_arrived`.
@@ -114,16 +135,20 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let (topic, key) = (draft.topic.clone(), TopicKey::of(&draft.topic));
-        let current = self.current(&key)?;
-        let old = current.value_revision().map(|_| self.record(&key)).transpose()?;
+        let current = self.topics.current(&self.rows, &key)?;
+        let old = current
+            .value_revision()
+            .map(|_| self.topics.record(&mut self.rows, &key))
+            .transpose()?;
         if !has_arrived && old.as_ref().map(Content::of_record) == value {
             return Ok(());
         }
         let timestamp_us = match draft.document.tree.winner().and_then(|leaf| leaf.rev.value_time_us()) {
             Some(time_us) => self
+                .rows
                 .plausible_timestamp_us(&current)
                 .map_or(time_us, |last_us| time_us.max(last_us + 1)),
-            None => self.stamp(&current),
+            None => self.rows.stamp(&current),
         };
         let (revision, ordinal) = (self.rows.next_revision(), 0);
         let change = if let Some(value) = value {

@@ -47,9 +47,9 @@ fn tombstone_ages(state: &mut State) -> Vec<(MessagePosition, Bytes)> {
         age_us: 0,
         revisions: 0,
     };
-    let bounds = std::mem::replace(&mut state.tombstone_bounds, none);
-    let due = state.due_tombstones(u32::MAX).unwrap();
-    state.tombstone_bounds = bounds;
+    let bounds = state.topics.replace_tombstone_bounds(none);
+    let due = state.topics.due_tombstones(&state.rows, u32::MAX).unwrap();
+    state.topics.replace_tombstone_bounds(bounds);
     due.into_iter()
         .map(|(stored, tombstone)| (tombstone.position(), stored))
         .collect()
@@ -124,7 +124,7 @@ fn verify_notes(state: &State, snapshot: &StateSnapshot) {
     let (lower, upper) = KeyKind::Topic.range();
     for row in snapshot.store().range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row.unwrap();
-        let cached = state.cached_records.get(&key, crate::store::hash_of_key(&key));
+        let cached = state.topics.cached_records().get(&key, crate::store::hash_of_key(&key));
         assert!(cached.is_none_or(|record| *record.as_bytes() == value));
         record_count += usize::from(cached.is_some());
         if let Some(note) = state.rows.layer().note(&key, crate::store::hash_of_key(&key)) {
@@ -133,7 +133,7 @@ fn verify_notes(state: &State, snapshot: &StateSnapshot) {
         }
     }
     assert_eq!(
-        (state.cached_topic_count(), state.cached_records.count()),
+        (state.cached_topic_count(), state.topics.cached_records().count()),
         (count, record_count)
     );
 }

@@ -340,7 +340,7 @@ impl Harness {
         let (sum, batch) = image(&snapshot, usize::MAX);
         let position = sum.position_of_another_cluster(snapshot.position());
         self.store = founding_store(batch, &position);
-        let tombstone_bounds = self.state.tombstone_bounds;
+        let tombstone_bounds = self.state.tombstone_bounds();
         self.state = State::open_bounded(Arc::new(self.store.clone()), tombstone_bounds).unwrap();
         verify(&mut self.state);
     }

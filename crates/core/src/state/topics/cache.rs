@@ -11,9 +11,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::Topics;
 use crate::keyspace::topic::topic_of_key;
 use crate::keyspace::{KeyKind, TopicRecord};
-use crate::state::rows::{StoredRecord, TopicKey};
+use crate::state::rows::{Rows, StoredRecord, TopicKey};
 use crate::state::{ApplyError, State};
 use crate::store::{Direction, Notes, StoreSnapshot};
 
@@ -74,17 +75,11 @@ impl CacheLoad {
     }
 }
 
-impl State {
-    /// Limits the memory for what writes need to know of the topics that they replace. Affects only their speed.
-    pub fn set_topic_cache_bytes(&mut self, bytes_max: usize) {
-        self.rows.cache_notes(bytes_max);
-        self.cached_records = record_cache(bytes_max);
-    }
-
+impl Topics {
     /// Replaces the cached record of the topic with `key`. `record` is its new one, if the next write will need that.
-    pub(super) fn cache_record(&mut self, key: &TopicKey, record: Option<&TopicRecord>) {
+    pub(super) fn cache_record(&mut self, rows: &Rows, key: &TopicKey, record: Option<&TopicRecord>) {
         let record = record.filter(|_| {
-            let capacity = self.rows.layer().note_capacity(key.bytes.len());
+            let capacity = rows.layer().note_capacity(key.bytes.len());
             self.topic_count <= (capacity - capacity / RECORDS_SHARE) as u64
         });
         if record.is_some() || self.cached_records.count() > 0 {
@@ -93,26 +88,57 @@ impl State {
     }
 
     /// Frees the cached records.
-    pub(in crate::state) fn forget_records(&mut self) {
-        self.cached_records = record_cache(self.topic_cache_bytes());
+    pub(in crate::state) fn forget_records(&mut self, rows: &Rows) {
+        self.cached_records = record_cache(self.topic_cache_bytes(rows));
+    }
+
+    /// See [`State::topic_cache_bytes`].
+    fn topic_cache_bytes(&self, rows: &Rows) -> usize {
+        rows.layer().notes_bytes_max()
+    }
+
+    /// See [`State::cached_topic_count`].
+    pub(super) fn cached_topic_count(&self, rows: &Rows) -> u64 {
+        rows.layer().note_count() as u64
+    }
+
+    fn cache_load_from(&self, rows: &Rows, from: Bytes, keys: KeysRead) -> Option<CacheLoad> {
+        self.possible_rows(rows).record.then(|| CacheLoad {
+            base: Arc::clone(rows.layer().base_snapshot()),
+            from,
+            topics: Vec::new(),
+            keys,
+        })
+    }
+}
+
+impl State {
+    /// Limits the memory for what writes need to know of the topics that they replace. Affects only their speed.
+    pub fn set_topic_cache_bytes(&mut self, bytes_max: usize) {
+        self.rows.cache_notes(bytes_max);
+        self.topics.cached_records = record_cache(bytes_max);
     }
 
     /// The limit from [`set_topic_cache_bytes`](Self::set_topic_cache_bytes).
     #[must_use]
     pub fn topic_cache_bytes(&self) -> usize {
-        self.rows.layer().notes_bytes_max()
+        self.topics.topic_cache_bytes(&self.rows)
     }
 
     /// The number of topics that a write replaces without a read.
     #[must_use]
     pub fn cached_topic_count(&self) -> u64 {
-        self.rows.layer().note_count() as u64
+        self.topics.cached_topic_count(&self.rows)
     }
 
     /// The first chunk of topics for the cache; `None` if it has all.
     #[must_use]
     pub fn begin_cache_load(&self) -> Option<CacheLoad> {
-        self.cache_load_from(Bytes::from_static(&[KeyKind::Topic as u8]), KeysRead::default())
+        self.topics.cache_load_from(
+            &self.rows,
+            Bytes::from_static(&[KeyKind::Topic as u8]),
+            KeysRead::default(),
+        )
     }
 
     /// Caches the topics that `load` has read and that have not changed since. Returns the next chunk, unless this was the last or the
@@ -121,11 +147,11 @@ impl State {
     pub fn continue_cache_load(&mut self, load: CacheLoad) -> Option<CacheLoad> {
         // After a checkpoint, the layers no longer show all that has changed.
         if !Arc::ptr_eq(&load.base, self.rows.layer().base_snapshot()) {
-            return self.cache_load_from(load.from, load.keys);
+            return self.topics.cache_load_from(&self.rows, load.from, load.keys);
         }
         let (last, _) = load.topics.last()?;
         let after_last = [&last.bytes[..], &[0]].concat();
-        if self.topic_count > self.rows.layer().note_capacity(load.keys.bytes / load.keys.count) as u64 {
+        if self.topics.topic_count > self.rows.layer().note_capacity(load.keys.bytes / load.keys.count) as u64 {
             return None;
         }
         self.rows
@@ -133,18 +159,9 @@ impl State {
             .preload(load.topics.iter().map(|(key, _)| key.hash).collect());
         for (key, record) in load.topics {
             if self.rows.note_base_record(&key, record) {
-                self.large_values.add(&record.head, || topic_of_key(&key.bytes));
+                self.topics.large_values.add(&record.head, || topic_of_key(&key.bytes));
             }
         }
-        self.cache_load_from(after_last.into(), load.keys)
-    }
-
-    fn cache_load_from(&self, from: Bytes, keys: KeysRead) -> Option<CacheLoad> {
-        self.possible_rows().record.then(|| CacheLoad {
-            base: Arc::clone(self.rows.layer().base_snapshot()),
-            from,
-            topics: Vec::new(),
-            keys,
-        })
+        self.topics.cache_load_from(&self.rows, after_last.into(), load.keys)
     }
 }

@@ -42,6 +42,6 @@ impl State {
     #[must_use]
     pub fn copied_large_values(&self) -> Option<LargeValues> {
         let may_copy = || self.histories.iter().next().is_some() || self.low_water().is_some();
-        (!self.large_values.0.is_empty() && may_copy()).then(|| self.large_values.clone())
+        (!self.topics.large_values.0.is_empty() && may_copy()).then(|| self.topics.large_values.clone())
     }
 }

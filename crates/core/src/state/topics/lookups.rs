@@ -67,7 +67,7 @@ impl State {
     /// The topics that the puts and deletes of `entry` would have to read, each once; `None` if there are none.
     #[must_use]
     pub fn lookups(&self, entry: &Entry) -> Option<Lookups> {
-        let possible = self.possible_rows();
+        let possible = self.topics.possible_rows(&self.rows);
         if !possible.record && !possible.tombstone {
             return None;
         }
@@ -77,7 +77,7 @@ impl State {
         });
         let (mut pending, mut hashes) = (Vec::new(), BTreeSet::new());
         for batch in batches {
-            self.preload(&batch);
+            self.topics.preload(&self.rows, &batch);
             for_each_key(&batch, |key, hash| {
                 if !self.rows.layer().is_hot_or_noted(key, hash) && hashes.insert(hash) {
                     let bytes = Bytes::copy_from_slice(key);
@@ -100,6 +100,6 @@ impl State {
     /// If an entry was applied since they were created.
     pub fn accept_lookups(&mut self, lookups: Lookups) {
         assert_eq!(lookups.applied, self.rows.applied(), "the lookups are outdated");
-        self.read_ahead.extend(lookups.found);
+        self.topics.read_ahead.extend(lookups.found);
     }
 }

@@ -3,15 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::Topics;
 use crate::command::{Found, ListStep};
 use crate::keyspace::plan::FilterPlan;
 use crate::keyspace::remaining::Remaining;
 use crate::keyspace::topic::topic_of_stored;
 use crate::keyspace::{Scan, Selection, TopicRecord, topic_key};
 use crate::position::MessagePosition;
-use crate::state::rows::TopicKey;
+use crate::state::StateSnapshot;
+use crate::state::rows::{Rows, TopicKey};
 use crate::state::snapshot::PositionReader;
-use crate::state::{State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 
@@ -164,27 +165,29 @@ fn update(search: &Search, found: &Found, reader: &PositionReader<'_>) -> Result
     Ok(Some(topics.into_iter().map(|(_, topic)| topic).collect()))
 }
 
-impl State {
+impl Rows {
     /// The matches of `search` in the current state.
     pub(in crate::state) fn matches(&self, search: Search, found: Option<&Found>) -> Result<Matches, StoreError> {
-        self.rows.read_positions(|reader| Matches::new(search, found, reader))
+        self.read_positions(|reader| Matches::new(search, found, reader))
     }
+}
 
+impl Topics {
     /// The next of `matches`. Only topics that it has returned may have changed meanwhile.
     pub(in crate::state) fn next_match(
-        &mut self,
+        &self,
+        rows: &mut Rows,
         matches: &mut Matches,
         wanted: usize,
     ) -> Result<Option<Match>, StoreError> {
         if matches.ready.len().is_multiple_of(PRELOADED_TOPICS) {
             let next = matches.ready.iter().take(PRELOADED_TOPICS);
-            self.rows
-                .layer()
+            rows.layer()
                 .preload(next.map(|(topic, _)| TopicKey::of(topic).hash).collect());
         }
         matches.next(wanted, |search| {
-            let rows = Arc::new(self.rows.sorted_snapshot());
-            search.scan_rows(rows.clone()).with_names(self.names_in(&rows))
+            let snapshot = Arc::new(rows.sorted_snapshot());
+            search.scan_rows(snapshot.clone()).with_names(self.names_in(&snapshot))
         })
     }
 }

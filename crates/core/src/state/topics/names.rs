@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::Topics;
 use crate::feature::HAS_NAMES;
 use crate::keyspace::KeyKind;
 use crate::keyspace::meta::NAMES_KEY;
 use crate::keyspace::name::NameList;
 use crate::keyspace::name_search::NameIndex;
 use crate::keyspace::topic::STORED_SEPARATOR;
-use crate::state::rows::{ROW_WORK, SMALL_WORK};
+use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::{ApplyError, State, StateSnapshot};
 use crate::store::{Direction, LayeredSnapshot, RowState, StoreError, StoreSnapshot};
 
@@ -30,55 +31,54 @@ pub(in crate::state) fn name_work(topic_bytes: usize, level_count: usize) -> usi
     ROW_WORK + (NameList::count_of(topic_bytes, level_count) + 2) * (topic_bytes + SMALL_WORK)
 }
 
-impl State {
+impl Topics {
     /// Adds or removes the name of a stored topic whose row has the kind `row`.
-    pub(super) fn index_name(&mut self, row: KeyKind, stored_topic: &[u8], is_present: bool) {
-        if self.rows.level() < HAS_NAMES {
+    pub(super) fn index_name(&mut self, rows: &mut Rows, row: KeyKind, stored_topic: &[u8], is_present: bool) {
+        if rows.level() < HAS_NAMES {
             return;
         }
         let state = if is_present { RowState::Value } else { RowState::Removed };
         for list in NameList::all_of(stored_topic) {
-            list.with_key(row, stored_topic, |key| self.rows.append(&key.concat(), state, &[]));
+            list.with_key(row, stored_topic, |key| rows.append(&key.concat(), state, &[]));
         }
         let level_count = stored_topic.split(|byte| *byte == STORED_SEPARATOR).count();
-        self.rows.add_work(name_work(stored_topic.len(), level_count));
+        rows.add_work(name_work(stored_topic.len(), level_count));
     }
 
-    /// Whether an [`IndexNames`](crate::command::Item::IndexNames) has work.
-    #[must_use]
-    pub fn names_due(&self) -> bool {
-        self.rows.level() >= HAS_NAMES && self.unindexed.is_some()
+    /// See [`State::names_due`].
+    fn names_due(&self, rows: &Rows) -> bool {
+        rows.level() >= HAS_NAMES && self.unindexed.is_some()
     }
 
     /// Completes the index at once if the level permits and there is nothing to add.
-    pub(in crate::state) fn begin_names(&mut self) {
-        if self.names_due() && self.topic_count + self.tombstone_count == 0 {
-            self.set_unindexed(None);
+    pub(in crate::state) fn begin_names(&mut self, rows: &mut Rows) {
+        if self.names_due(rows) && self.topic_count + self.tombstone_count == 0 {
+            self.set_unindexed(rows, None);
         }
     }
 
     /// Adds the next records and tombstones.
-    pub(in crate::state) fn index_names(&mut self) -> Result<(), ApplyError> {
-        let Some(lower) = self.unindexed.clone().filter(|_| self.names_due()) else {
+    pub(in crate::state) fn index_names(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+        let Some(lower) = self.unindexed.clone().filter(|_| self.names_due(rows)) else {
             return Ok(());
         };
-        let (snapshot, (_, upper)) = (self.rows.sorted_snapshot(), KeyKind::Tombstone.range());
+        let (snapshot, (_, upper)) = (rows.sorted_snapshot(), KeyKind::Tombstone.range());
         for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = row?;
-            if self.rows.is_item_full() {
-                self.set_unindexed(Some(Bytes::copy_from_slice(&key)));
+            if rows.is_item_full() {
+                self.set_unindexed(rows, Some(Bytes::copy_from_slice(&key)));
                 return Ok(());
             }
             let kind = KeyKind::of_key(&key).expect("the range has records and tombstones");
-            self.index_name(kind, &key[1..], true);
-            self.rows.add_work(value.len());
+            self.index_name(rows, kind, &key[1..], true);
+            rows.add_work(value.len());
         }
-        self.set_unindexed(None);
+        self.set_unindexed(rows, None);
         Ok(())
     }
 
-    fn set_unindexed(&mut self, next: Option<Bytes>) {
-        self.rows.put_undigested(&NAMES_KEY, next.clone().unwrap_or_default());
+    fn set_unindexed(&mut self, rows: &mut Rows, next: Option<Bytes>) {
+        rows.put_undigested(&NAMES_KEY, next.clone().unwrap_or_default());
         self.unindexed = next;
     }
 
@@ -88,6 +88,14 @@ impl State {
             rows: rows.clone(),
             with_deleted: false,
         })
+    }
+}
+
+impl State {
+    /// Whether an [`IndexNames`](crate::command::Item::IndexNames) has work.
+    #[must_use]
+    pub fn names_due(&self) -> bool {
+        self.topics.names_due(&self.rows)
     }
 }
 

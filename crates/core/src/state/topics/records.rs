@@ -1,28 +1,22 @@
-//! Updates a topic's row together with its indexes, counts and digest.
+//! Reads and replaces the row of a topic, together with its indexes and caches.
 //!
-//! All changes of stored topics use [`State::store_record`], [`State::store_tombstone`] and [`State::drop_tombstone`],
-//! which maintain these invariants:
+//! Invariants:
 //!
 //! - a topic has a record, or a tombstone, or neither;
-//! - its position is in the index of changes, and that of its tombstone in the index by age (see [`crate::state::rows::recent`]);
-//! - its name is in the index of names (see [`super::names`]);
+//! - its name is in the [index of names](super::names);
 //! - a record that expires has one row in the index of expiry;
-//! - a superseded record is stored as a message if a session waits for it (see [`crate::state::consumers::retention::messages`]);
-//! - a write enters the history of its topic, as a deletion does in [`State::bury`] (see [`crate::state::history`]);
-//! - a record counts in the quotas above it (see [`crate::state::subtrees::quotas`]);
-//! - what was read ahead of a topic is forgotten when the topic changes (see [`super::lookups`]), and so is its cached record (see
-//!   [`super::cache`]).
+//! - what was [read ahead](super::lookups) of a topic is discarded when the topic changes, and so is its [cached](super::cache) record.
 
 use bytes::Bytes;
 
+use super::Topics;
 use crate::command::Batch;
 use crate::keyspace::expiry::expiry_key;
-use crate::keyspace::history::Version;
 use crate::keyspace::tombstone::tombstone_key;
 use crate::keyspace::topic::put_topic_key;
 use crate::keyspace::{FormatError, KeyKind, Tombstone, TopicRecord};
-use crate::state::rows::{StoredRecord, TopicKey};
-use crate::state::{ApplyError, State};
+use crate::state::ApplyError;
+use crate::state::rows::{Rows, StoredRecord, TopicKey};
 use crate::store::{StoreError, hash_of_key};
 use crate::topic::TopicName;
 
@@ -76,12 +70,17 @@ impl PossibleRows {
 }
 
 impl Current {
-    /// Revision of the value.
-    pub(in crate::state) fn value_revision(&self) -> Option<u64> {
+    /// The note of the value, if there is one.
+    pub(in crate::state) const fn record(&self) -> Option<&StoredRecord> {
         match self {
-            Self::Record(record) => Some(record.head.revision),
+            Self::Record(record) => Some(record),
             Self::Missing | Self::Tombstone(_) => None,
         }
+    }
+
+    /// Revision of the value.
+    pub(in crate::state) fn value_revision(&self) -> Option<u64> {
+        self.record().map(|record| record.head.revision)
     }
 
     /// Revision of the latest write or delete; 0 if none is known.
@@ -103,28 +102,28 @@ impl Current {
     }
 }
 
-impl State {
+impl Topics {
     /// The current state of the topic with `key`. Reads nothing if its note is cached, or it was read ahead.
-    pub(in crate::state) fn current(&self, key: &TopicKey) -> Result<Current, ApplyError> {
-        if let Some(record) = self.rows.layer().note(&key.bytes, key.hash) {
+    pub(in crate::state) fn current(&self, rows: &Rows, key: &TopicKey) -> Result<Current, ApplyError> {
+        if let Some(record) = rows.layer().note(&key.bytes, key.hash) {
             return Ok(Current::Record(*record));
         }
         match self.read_ahead.get(key.stored()) {
             Some(current) => Ok(*current),
-            None => self.possible_rows().read(key, |key| self.rows.get(key)),
+            None => self.possible_rows(rows).read(key, |key| rows.get(key)),
         }
     }
 
-    pub(super) fn possible_rows(&self) -> PossibleRows {
+    pub(super) fn possible_rows(&self, rows: &Rows) -> PossibleRows {
         PossibleRows {
             // Only records have notes.
-            record: self.cached_topic_count() != self.topic_count,
+            record: self.cached_topic_count(rows) != self.topic_count,
             tombstone: self.tombstone_count > 0,
         }
     }
 
     /// Prepares the writes of `batch`, so that they do not wait for memory one after another. Changes nothing.
-    pub(in crate::state) fn preload(&self, batch: &Batch) {
+    pub(in crate::state) fn preload(&self, rows: &Rows, batch: &Batch) {
         if batch.count() == 1 {
             return;
         }
@@ -133,104 +132,91 @@ impl State {
         if self.cached_records.count() > 0 {
             self.cached_records.preload(&hashes);
         }
-        self.rows.layer().preload(hashes);
+        rows.layer().preload(hashes);
     }
 
     /// The record of the topic with `key`, which has one. Counts as work.
-    pub(in crate::state) fn record(&mut self, key: &TopicKey) -> Result<TopicRecord, ApplyError> {
+    pub(in crate::state) fn record(&self, rows: &mut Rows, key: &TopicKey) -> Result<TopicRecord, ApplyError> {
         let record = match self.cached_records.get(&key.bytes, key.hash) {
             Some(record) => record.clone(),
             None => {
-                let value = self.rows.get(&key.bytes)?;
+                let value = rows.get(&key.bytes)?;
                 TopicRecord::parse(value.ok_or(FormatError::new("topic record", "is missing"))?)?
             }
         };
-        self.rows.add_work(record.as_bytes().len());
+        rows.add_work(record.as_bytes().len());
         Ok(record)
     }
 
-    /// Makes `record` the value of `topic`, whose state is `current`.
-    pub(in crate::state) fn store_record(
+    /// Makes `record` the value of `topic`, whose state is `current`. `new` is its note. The record is cached if `has_history`.
+    pub(in crate::state) fn put_record(
         &mut self,
+        rows: &mut Rows,
         topic: &TopicName,
         key: TopicKey,
         current: &Current,
-        record: &TopicRecord,
-    ) -> Result<(), ApplyError> {
+        (new, record): (StoredRecord, &TopicRecord),
+        has_history: bool,
+    ) {
         self.read_ahead.remove(key.stored());
-        let has_history = self.record_change(topic, &key, current, || Version::current(record.clone()))?;
-        let new = StoredRecord::of(&key, record);
         self.large_values.remove(topic, current);
         self.large_values.add(&new.head, || Some(topic.clone()));
-        self.use_quotas(topic, &key, current, Some(&new.head));
-        let old = match current {
-            Current::Record(old) => {
-                self.keep_superseded(topic, &key, &old.head)?;
-                Some(old)
-            }
-            Current::Tombstone(old) => {
-                self.drop_tombstone(key.stored(), old);
-                self.topic_count += 1;
-                self.index_name(KeyKind::Topic, key.stored(), true);
-                None
-            }
-            Current::Missing => {
-                self.topic_count += 1;
-                self.index_name(KeyKind::Topic, key.stored(), true);
-                None
-            }
-        };
+        if let Current::Tombstone(old) = current {
+            self.drop_tombstone(rows, key.stored(), old);
+        }
+        let old = current.record();
+        if old.is_none() {
+            self.topic_count += 1;
+            self.index_name(rows, KeyKind::Topic, key.stored(), true);
+        }
         let (expired_at_us, expires_at_us) = (old.and_then(|old| old.head.expires_at_us), new.head.expires_at_us);
         if expired_at_us != expires_at_us {
             if let Some(time) = expired_at_us {
-                self.rows.delete_undigested(&expiry_key(time, key.stored()));
+                rows.delete_undigested(&expiry_key(time, key.stored()));
             }
             if let Some(time) = expires_at_us {
-                self.index_expiry(time, key.stored());
+                self.index_expiry(rows, time, key.stored());
             }
         }
-        self.cache_record(&key, has_history.then_some(record));
-        self.rows.put_record(key, old, new, record);
-        Ok(())
+        self.cache_record(rows, &key, has_history.then_some(record));
+        rows.put_record(key, old, new, record);
     }
 
     /// Replaces `current`, the state of `topic`, by `tombstone`.
-    pub(in crate::state) fn store_tombstone(
+    pub(in crate::state) fn put_tombstone(
         &mut self,
+        rows: &mut Rows,
         topic: &TopicName,
         key: &TopicKey,
         current: &Current,
         tombstone: &Tombstone,
-    ) -> Result<(), ApplyError> {
+    ) {
         self.read_ahead.remove(key.stored());
         self.large_values.remove(topic, current);
-        self.use_quotas(topic, key, current, None);
         let stored = key.bytes.slice(1..);
         match current {
             Current::Record(old) => {
-                self.keep_superseded(topic, key, &old.head)?;
                 if let Some(time) = old.head.expires_at_us {
-                    self.rows.delete_undigested(&expiry_key(time, &stored));
+                    rows.delete_undigested(&expiry_key(time, &stored));
                 }
                 self.topic_count -= 1;
-                self.index_name(KeyKind::Topic, &stored, false);
-                self.cache_record(key, None);
-                self.rows.delete_record(key, old);
+                self.index_name(rows, KeyKind::Topic, &stored, false);
+                self.cache_record(rows, key, None);
+                rows.delete_record(key, old);
             }
-            Current::Tombstone(old) => self.drop_tombstone(&stored, old),
+            Current::Tombstone(old) => self.drop_tombstone(rows, &stored, old),
             Current::Missing => {}
         }
         self.tombstone_count += 1;
-        self.index_name(KeyKind::Tombstone, &stored, true);
-        self.rows.put_tombstone(stored, tombstone);
-        Ok(())
+        self.index_name(rows, KeyKind::Tombstone, &stored, true);
+        rows.put_tombstone(stored, tombstone);
     }
 
     /// Removes a tombstone: the topic then has neither value nor tombstone.
-    pub(super) fn drop_tombstone(&mut self, stored_topic: &[u8], tombstone: &Tombstone) {
+    pub(super) fn drop_tombstone(&mut self, rows: &mut Rows, stored_topic: &[u8], tombstone: &Tombstone) {
         self.read_ahead.remove(stored_topic);
         self.tombstone_count -= 1;
-        self.index_name(KeyKind::Tombstone, stored_topic, false);
-        self.rows.delete_tombstone(stored_topic, tombstone);
+        self.index_name(rows, KeyKind::Tombstone, stored_topic, false);
+        rows.delete_tombstone(stored_topic, tombstone);
     }
 }

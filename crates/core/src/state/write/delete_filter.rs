@@ -44,13 +44,15 @@ impl State {
         room: &mut usize,
     ) -> Result<bool, ApplyError> {
         let mut left = delete.limit.min(DELETE_FILTER_TOPICS_MAX) as usize;
-        let mut matches = self.matches(Search::ascending(&delete.filter, None), delete.found.as_deref())?;
+        let mut matches = self
+            .rows
+            .matches(Search::ascending(&delete.filter, None), delete.found.as_deref())?;
         while left > 0
-            && let Some((topic, record)) = self.next_match(&mut matches, left)?
+            && let Some((topic, record)) = self.topics.next_match(&mut self.rows, &mut matches, left)?
         {
             let written = match record {
                 Some(record) => Some(record.revision()),
-                None => self.current(&TopicKey::of(&topic))?.value_revision(),
+                None => self.topics.current(&self.rows, &TopicKey::of(&topic))?.value_revision(),
             };
             if written.is_some_and(|written| !delete.keeps(written)) && deleted.insert(topic.clone()) {
                 let Some(rest) = room.checked_sub(DeleteFilter::work_of_name(&topic)) else {
@@ -69,23 +71,29 @@ impl State {
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
         let limit = delete.limit.min(DELETE_FILTER_TOPICS_MAX);
-        let mut matches = self.matches(Search::ascending(&delete.filter, None), delete.found.as_deref())?;
+        let mut matches = self
+            .rows
+            .matches(Search::ascending(&delete.filter, None), delete.found.as_deref())?;
         let (mut count, mut kept, mut more) = (0, 0, false);
         // One topic beyond the limit shows whether there are more.
-        while !more && let Some((topic, record)) = self.next_match(&mut matches, (limit - count) as usize + kept + 1)? {
+        while !more
+            && let Some((topic, record)) =
+                self.topics
+                    .next_match(&mut self.rows, &mut matches, (limit - count) as usize + kept + 1)?
+        {
             let key = TopicKey::of(&topic);
             let current = match record {
                 Some(record) => Current::Record(StoredRecord::of(&key, &record)),
-                None => self.current(&key)?,
+                None => self.topics.current(&self.rows, &key)?,
             };
             match current.value_revision() {
                 None => {}
                 Some(written) if delete.keeps(written) => kept += 1,
                 Some(_) if count == limit || self.rows.is_delete_full() => more = true,
                 Some(_) => {
-                    let ordinal = self.take_ordinal(revision, changes);
+                    let ordinal = self.rows.take_ordinal(revision, changes);
                     let deletion = Deletion {
-                        timestamp_us: self.stamp(&current),
+                        timestamp_us: self.rows.stamp(&current),
                         publisher: delete.publisher.clone(),
                         metadata: Metadata::empty(),
                         qos: 2,

@@ -11,7 +11,7 @@ use crate::keyspace::history::{Version, VersionContent};
 use crate::keyspace::{MessageContent, RecordFields, Tombstone, TopicRecord};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::rows::{ROW_WORK, TopicKey};
+use crate::state::rows::{ROW_WORK, Rows, TopicKey};
 use crate::state::topics::{Current, condition_failed, not_newer};
 use crate::state::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
 use crate::topic::TopicName;
@@ -29,6 +29,15 @@ pub(in crate::state) enum MissingExpiry {
     At(Option<u64>),
 }
 
+impl Rows {
+    /// Takes `revision` for the change that will follow `changes`, and returns its ordinal.
+    pub(super) fn take_ordinal(&mut self, revision: u64, changes: &[Change]) -> u32 {
+        self.take_revision(revision);
+        let previous = changes.last().filter(|change| change.revision == revision);
+        previous.map_or(0, |change| change.ordinal + 1)
+    }
+}
+
 impl State {
     pub(in crate::state) fn put(
         &mut self,
@@ -38,18 +47,21 @@ impl State {
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
         let key = TopicKey::of(&put.topic);
-        let current = self.current(&key)?;
+        let current = self.topics.current(&self.rows, &key)?;
         if !put.condition.is_met(current.value_revision()) {
             return Ok(condition_failed(&current));
         }
         let user = self.user_for(&put.topic, &put.publisher);
         let timestamp_us = match put.timestamp_us {
-            None => self.stamp(&current),
+            None => self.rows.stamp(&current),
             Some(timestamp_us) => {
-                if let Some(refusal) = self.timestamp_ahead(timestamp_us) {
+                if let Some(refusal) = self.rows.timestamp_ahead(timestamp_us) {
                     return Ok(refusal);
                 }
-                match self.compare_put(&put, timestamp_us, &key, &current)? {
+                match self
+                    .topics
+                    .compare_put(&mut self.rows, &put, timestamp_us, &key, &current)?
+                {
                     Ordering::Greater => timestamp_us,
                     order => {
                         let outcome = not_newer(order, put.condition, &current);
@@ -66,7 +78,7 @@ impl State {
                 }
             }
         };
-        let ordinal = self.take_ordinal(revision, changes);
+        let ordinal = self.rows.take_ordinal(revision, changes);
         let created_revision = match &current {
             Current::Record(record) => record.head.created_revision,
             Current::Missing | Current::Tombstone(_) => revision,
@@ -103,13 +115,6 @@ impl State {
             revision,
             created: current.value_revision().is_none(),
         })
-    }
-
-    /// Takes `revision` for the change that will follow `changes`, and returns its ordinal.
-    pub(super) fn take_ordinal(&mut self, revision: u64, changes: &[Change]) -> u32 {
-        self.rows.take_revision(revision);
-        let previous = changes.last().filter(|change| change.revision == revision);
-        previous.map_or(0, |change| change.ordinal + 1)
     }
 
     /// Time of expiry of a value committed now: its interval starts at the commit (§3.3.2.3.3).
@@ -163,21 +168,21 @@ impl State {
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
         let key = TopicKey::of(&delete.topic);
-        let current = self.current(&key)?;
+        let current = self.topics.current(&self.rows, &key)?;
         if !delete.condition.is_met(current.value_revision()) {
             return Ok(condition_failed(&current));
         }
         let timestamp_us = match (delete.timestamp_us, &current) {
-            (None, Current::Record(_)) => self.stamp(&current),
+            (None, Current::Record(_)) => self.rows.stamp(&current),
             (None, Current::Missing | Current::Tombstone(_)) if delete.is_publish => {
                 return Ok(self.event(event_of(delete), true, revision, changes));
             }
             (None, Current::Missing | Current::Tombstone(_)) => return Ok(Outcome::NotFound),
             (Some(timestamp_us), _) => {
-                if let Some(refusal) = self.timestamp_ahead(timestamp_us) {
+                if let Some(refusal) = self.rows.timestamp_ahead(timestamp_us) {
                     return Ok(refusal);
                 }
-                match self.compare_delete(timestamp_us, &current) {
+                match self.rows.compare_delete(timestamp_us, &current) {
                     Ordering::Greater => timestamp_us,
                     order => {
                         let outcome = not_newer(order, delete.condition, &current);
@@ -199,7 +204,7 @@ impl State {
                 }
             }
         };
-        let ordinal = self.take_ordinal(revision, changes);
+        let ordinal = self.rows.take_ordinal(revision, changes);
         let deletion = Deletion {
             timestamp_us,
             publisher: delete.publisher,
@@ -274,7 +279,7 @@ impl State {
         revision: u64,
         changes: &mut Vec<Change>,
     ) -> Outcome {
-        let ordinal = self.take_ordinal(revision, changes);
+        let ordinal = self.rows.take_ordinal(revision, changes);
         let topic = event.topic.clone();
         let kind = ChangeKind::Event {
             event: Box::new(event),

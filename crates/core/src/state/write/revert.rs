@@ -32,7 +32,9 @@ impl State {
         let (mut counts, now_us) = (Reverted::default(), self.rows.log_time_us());
         for (topic, mut value) in revert.topics {
             let (publisher, timestamp_us, condition) = (revert.publisher.clone(), None, Condition::None);
-            if self.current(&TopicKey::of(&topic))?.revision() > revert.unchanged_since && !planted(Bug::Clobber) {
+            if self.topics.current(&self.rows, &TopicKey::of(&topic))?.revision() > revert.unchanged_since
+                && !planted(Bug::Clobber)
+            {
                 counts.kept += 1;
                 continue;
             }

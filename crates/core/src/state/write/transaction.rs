@@ -13,7 +13,7 @@ use crate::limits::{
     TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX, TRANSACTION_SCAN_BYTES,
 };
 use crate::metadata::Metadata;
-use crate::state::rows::TopicKey;
+use crate::state::rows::{Rows, TopicKey};
 use crate::state::subtrees::Planned;
 use crate::state::topics::{Current, Search};
 use crate::state::{Applied, ApplyError, Outcome, State};
@@ -123,6 +123,13 @@ fn row_bytes((topic, record): &(TopicName, TopicRecord)) -> usize {
     topic.len() + record.as_bytes().len()
 }
 
+impl Rows {
+    /// The value of `topic`, counted towards the limit of the entry.
+    pub(in crate::state) fn read_value(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
+        Ok(self.read(&topic_key(topic))?.map(TopicRecord::parse).transpose()?)
+    }
+}
+
 impl State {
     pub(in crate::state) fn transact(
         &mut self,
@@ -159,7 +166,7 @@ impl State {
                 Step::Get(topic) => ReadyStep::Get(topic),
                 Step::List(list) => ReadyStep::List(list),
                 Step::Patch(patch) => {
-                    let record = self.read(&patch.topic)?;
+                    let record = self.rows.read_value(&patch.topic)?;
                     if self.rows.read_bytes() > read_bytes_max {
                         return Ok(Outcome::TooCostly);
                     }
@@ -209,10 +216,10 @@ impl State {
         let mut bytes = 0;
         for topic in &topics {
             let key = TopicKey::of(topic);
-            if let Current::Record(stored) = self.current(&key)?
+            if let Current::Record(stored) = self.topics.current(&self.rows, &key)?
                 && (self.histories.covering(topic).is_some() || self.is_awaited(topic, &stored.head))
             {
-                bytes += self.record(&key)?.payload_bytes().len();
+                bytes += self.topics.record(&mut self.rows, &key)?.payload_bytes().len();
                 if bytes > TRANSACTION_COPIED_BYTES_MAX {
                     return Ok(true);
                 }
@@ -251,7 +258,7 @@ impl State {
                     more: true,
                 },
                 ReadyStep::Get(topic) => {
-                    let record = self.read(&topic)?;
+                    let record = self.rows.read_value(&topic)?;
                     budget.take(Vec::from_iter(record.map(|record| (topic, record))), 1)
                 }
                 ReadyStep::List(list) => self.list(&list, &mut budget)?,
@@ -261,7 +268,7 @@ impl State {
     }
 
     fn holds(&mut self, Test { topic, expects }: &Test) -> Result<bool, ApplyError> {
-        let Current::Record(stored) = self.current(&TopicKey::of(topic))? else {
+        let Current::Record(stored) = self.topics.current(&self.rows, &TopicKey::of(topic))? else {
             return Ok(*expects == Expectation::Revision(0));
         };
         Ok(match expects {
@@ -269,24 +276,26 @@ impl State {
             Expectation::Present => true,
             Expectation::TimestampBefore(time_us) => stored.head.timestamp_us < *time_us,
             Expectation::TimestampAfter(time_us) => stored.head.timestamp_us > *time_us,
-            Expectation::Payload(bytes) => self.read(topic)?.is_some_and(|record| record.payload_bytes() == bytes),
-            Expectation::Json(json) => self.read(topic)?.is_some_and(|record| {
+            Expectation::Payload(bytes) => self
+                .rows
+                .read_value(topic)?
+                .is_some_and(|record| record.payload_bytes() == bytes),
+            Expectation::Json(json) => self.rows.read_value(topic)?.is_some_and(|record| {
                 let value = Json::parse(record.payload_bytes());
                 value.is_some() && value == Json::parse(json)
             }),
         })
     }
 
-    /// The value of `topic`, counted towards the limit of the entry.
-    pub(in crate::state) fn read(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
-        Ok(self.rows.read(&topic_key(topic))?.map(TopicRecord::parse).transpose()?)
-    }
-
     fn list(&mut self, list: &ListStep, budget: &mut ReadBudget) -> Result<StepResult, ApplyError> {
         let limit = list.limit as usize;
-        let mut matches = self.matches(Search::of_list(list), list.found.as_deref())?;
+        let mut matches = self.rows.matches(Search::of_list(list), list.found.as_deref())?;
         let (mut found, mut bytes, mut is_full) = (Vec::new(), 0, false);
-        while !is_full && let Some((topic, record)) = self.next_match(&mut matches, limit + 1 - found.len())? {
+        while !is_full
+            && let Some((topic, record)) =
+                self.topics
+                    .next_match(&mut self.rows, &mut matches, limit + 1 - found.len())?
+        {
             let record = match record {
                 Some(record) => record,
                 None => match self.rows.get(&topic_key(&topic))? {

@@ -175,8 +175,8 @@ impl State {
 
     fn letter_at(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
         let key = TopicKey::of(topic);
-        let revision = self.current(&key)?.value_revision();
-        revision.map(|_| self.record(&key)).transpose()
+        let revision = self.topics.current(&self.rows, &key)?.value_revision();
+        revision.map(|_| self.topics.record(&mut self.rows, &key)).transpose()
     }
 
     /// Sends dead letters again, as far as the entry has room. A sink of the latest values begins a new pass instead.

@@ -206,7 +206,7 @@ impl State {
                 Some((_, row)) => Some(row),
                 None => self.rows.get(&message_key(position))?,
             };
-            if !self.counts() {
+            if !self.rows.counts_messages() {
                 new.mark = new.mark.max(Some(position));
             } else if let Some(row) = row.as_ref().filter(|_| !is_received) {
                 let examined_count = self.note_loss(&mut losses, name, position, row)?;
@@ -273,7 +273,7 @@ impl State {
             .interest
             .backlog_of(filter)
             .and_then(|backlog| backlog.contents().mark);
-        if !self.counts() || mark < Some(position) || self.rows.get(&message_key(position))?.is_none() {
+        if !self.rows.counts_messages() || mark < Some(position) || self.rows.get(&message_key(position))?.is_none() {
             return Ok(false);
         }
         self.write_appended();

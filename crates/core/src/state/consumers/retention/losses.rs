@@ -175,7 +175,7 @@ impl State {
         revision: u64,
         content: impl FnOnce(MessagePosition) -> MessageContent,
     ) {
-        if !self.counts() {
+        if !self.rows.counts_messages() {
             return;
         }
         let (position, fate) = (MessagePosition::first_of(revision), Fate::Dropped(DropCause::Late));

@@ -172,7 +172,7 @@ impl State {
         if head.qos == 0
             && let Some(audience) = self.audience_of_qos_0(topic, position)
         {
-            let content = MessageContent::Put(self.record(key)?);
+            let content = MessageContent::Put(self.topics.record(&mut self.rows, key)?);
             self.store_addressed(position, self.message_of(topic, content), audience);
             return Ok(());
         }
@@ -190,7 +190,7 @@ impl State {
             backlogs.clear();
         }
         if is_held || is_awaited {
-            let record = self.record(key)?;
+            let record = self.topics.record(&mut self.rows, key)?;
             self.store_message(position, self.message_of(topic, MessageContent::Put(record)), backlogs);
         }
         Ok(())
@@ -225,7 +225,11 @@ impl State {
 
     /// The effect of marks at this feature level.
     pub(super) fn marks(&self) -> Marks {
-        if self.counts() { Marks::Ignored } else { Marks::Final }
+        if self.rows.counts_messages() {
+            Marks::Ignored
+        } else {
+            Marks::Final
+        }
     }
 
     /// Whether a message at `position` gets its entries in backlogs when it is stored.

@@ -140,7 +140,8 @@ impl State {
         let by_client = |setting: &Option<Presence>| setting.as_ref()?.topic_of(client_id, &nobody);
         let is_left_out = self.rows.level() >= PLACES_PRESENCE && is_of_library(client_id);
         // A library's connection can have a value from before the upgrade, which must end with it.
-        let has_value = |state: &mut Self, topic: &TopicName| Ok::<_, ApplyError>(state.read(topic)?.is_some());
+        let has_value =
+            |state: &mut Self, topic: &TopicName| Ok::<_, ApplyError>(state.rows.read_value(topic)?.is_some());
         if let Some(topic) = by_client(&row.former)
             && (!is_left_out || has_value(self, &topic)?)
         {
@@ -269,7 +270,7 @@ impl State {
         Ok(match &row.setting {
             Some(setting) if setting.is_by_user() => self.rows.get(&Place::count_key(topic))?.is_some(),
             Some(setting) if row.former.as_ref().is_some_and(Presence::is_by_user) => {
-                self.read(topic)?.is_some_and(|record| {
+                self.rows.read_value(topic)?.is_some_and(|record| {
                     let owner = record.publisher().as_bytes();
                     owner != client_id && setting.topic_of(owner, &Subject::default()).as_ref() == Some(topic)
                 })

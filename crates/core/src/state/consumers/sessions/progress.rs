@@ -34,7 +34,7 @@ impl State {
         let finishes =
             !(done.is_empty() && received.is_empty() && progress.settled.is_empty() && progress.undelivered.is_empty());
         if finishes
-            && self.counts()
+            && self.rows.counts_messages()
             && let Some(session) = self.sessions.get(client_id)
         {
             let finished = Finished::of(&session, progress, |packet_id| {

@@ -25,7 +25,7 @@ impl State {
         old: Option<&Session>,
         mut new: Option<Session>,
     ) -> Result<(), ApplyError> {
-        let passed = match old.filter(|_| self.counts()) {
+        let passed = match old.filter(|_| self.rows.counts_messages()) {
             Some(old) => self.count_losses(old, new.as_mut())?,
             None => Vec::new(),
         };

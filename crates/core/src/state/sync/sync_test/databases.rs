@@ -180,10 +180,11 @@ fn restore_voids_checkpoints_and_a_roll_back_undoes_a_deletion() {
         assert_eq!(restored.put_checkpoint(), SyncRefusal::Conflict.into());
         partner.pull(&mut restored);
         partner.run(delete(LAMP));
-        restored.state.store_database(Database {
+        let database = Database {
             rolled_back_at_us,
             ..restored.home()
-        });
+        };
+        restored.state.sync.store_database(&mut restored.state.rows, database);
         restored.restore();
         restored.pass(3);
         assert_eq!(restored.put_checkpoint(), Outcome::Synced);

@@ -154,10 +154,10 @@ fn resolution_is_published_only_if_the_value_changes() {
 #[test]
 fn deleting_the_topic_ends_all_branches_even_if_no_client_reads_it() {
     let (mut cluster, _) = conflict();
-    cluster.state.tombstone_bounds = TombstoneBounds {
+    cluster.state.topics.replace_tombstone_bounds(TombstoneBounds {
         age_us: 0,
         revisions: 0,
-    };
+    });
     cluster.run(delete(LAMP));
     cluster.items(&[Item::Compact { limit: 1 }]);
     assert_eq!((cluster.tombstone(LAMP), cluster.tree().live().count()), (None, 0));

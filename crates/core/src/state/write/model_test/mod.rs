@@ -228,7 +228,7 @@ struct Checkpointed {
 impl Checkpointed {
     fn new(store: MemoryStore) -> Self {
         let mut state = open(&store);
-        state.tombstone_bounds = BOUNDS;
+        state.topics.replace_tombstone_bounds(BOUNDS);
         Self {
             state,
             store,
