@@ -114,10 +114,10 @@ impl State {
                 }
                 Item::DropReceipts { limit } => self.receipts.drop_receipts(&mut self.rows, limit)?,
                 Item::TendDatabases => self.tend_databases(&mut applied)?,
-                Item::TrimHistories => self.trim_histories()?,
+                Item::TrimHistories => self.histories.trim_histories(&mut self.rows)?,
                 Item::SweepPresence => self.sweep_presence(&mut applied)?,
                 Item::IndexNames => self.topics.index_names(&mut self.rows)?,
-                Item::CountQuotas => self.count_quotas()?,
+                Item::CountQuotas => self.subtrees.count_quotas(&mut self.rows)?,
                 Item::ResetTime => {
                     self.reset_time(entry.time_us());
                     before.log_time_us = entry.time_us();
@@ -138,8 +138,8 @@ impl State {
         }
         self.settle_groups()?;
         self.settle_sessions();
-        self.settle_histories()?;
-        self.settle_subtrees()?;
+        self.histories.settle_histories(&mut self.rows)?;
+        self.subtrees.settle_subtrees(&mut self.rows)?;
         self.topics.end_entry();
         applied.fates = std::mem::take(&mut self.scratch.fates);
         invariants::assert_entry(&before, &self.position(), &applied);
@@ -261,11 +261,13 @@ impl State {
                 Operation::Kick(kick) => self.kick(&kick, applied),
                 Operation::Shed(shed) => self.shed(&shed, applied),
                 Operation::Security(change) => Ok(self.access.change_security(&mut self.rows, &change)),
-                Operation::SetDefaults(set) => Ok(self.set_defaults(set)),
-                Operation::SetQuota(set) => self.set_quota(set),
-                Operation::SetKeep(set) => Ok(self.set_keep(*set)),
+                Operation::SetDefaults(set) => Ok(self.subtrees.set_defaults(&mut self.rows, set)),
+                Operation::SetQuota(set) => self.subtrees.set_quota(&mut self.rows, set),
+                Operation::SetKeep(set) => Ok(self.subtrees.set_keep(&mut self.rows, *set)),
                 Operation::ChangeView(change) => Ok(self.views.change_view(&mut self.rows, change)),
-                Operation::ChangeHistory(change) => Ok(self.change_history(change)),
+                Operation::ChangeHistory(change) => {
+                    Ok(self.histories.change_history(&mut self.rows, &mut self.topics, change))
+                }
                 Operation::SetPresence(set) => self.set_presence(set, applied),
                 Operation::ChangeGroup(change) => self.change_group(*change, applied),
                 Operation::ChangeSink(change) => self.change_sink(*change, applied),

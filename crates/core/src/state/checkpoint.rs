@@ -9,13 +9,15 @@ use std::sync::Arc;
 use super::access::Access;
 use super::cluster::Cluster;
 use super::consumers::{GroupMarks, Groups, Interest, Sessions, StoredMessages, read_presence};
+use super::history::HistoryState;
 use super::receipt::Receipts;
 use super::rows::{Rows, StalePositions};
 use super::scratch::EntryScratch;
+use super::subtrees::Subtrees;
 use super::sync::SyncState;
 use super::topics::Topics;
 use super::views::Views;
-use super::{AppliedId, DefinitionTable, Histories, Keeps, State, TombstoneBounds, jobs};
+use super::{AppliedId, State, TombstoneBounds, jobs};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::FormatError;
 use crate::keyspace::meta::{POSITION_KEY, StatePosition};
@@ -120,9 +122,11 @@ impl State {
             },
         };
         position.feature_level.check(FeatureLevel::KNOWN)?;
-        let histories = Histories::read(&*snapshot)?;
+
         let mut state = Self {
             rows: Rows::open(base, &position),
+            subtrees: Subtrees::open(&*snapshot)?,
+            histories: HistoryState::open(&*snapshot)?,
             sync: SyncState::open(&*snapshot)?,
             topics: Topics::open(&*snapshot, &position, tombstone_bounds)?,
             cluster: Cluster::open(&*snapshot)?,
@@ -131,15 +135,10 @@ impl State {
             access: Access::open(&*snapshot)?,
             fence: position.fence,
             stored: StoredMessages::of(&position),
-            stored_histories: histories.clone(),
-            defaults: DefinitionTable::read(&*snapshot)?,
-            quotas: DefinitionTable::read(&*snapshot)?,
-            keeps: Keeps::read(&*snapshot)?,
             jobs: jobs::read_jobs(&*snapshot, Table::Job)?,
             sinks: jobs::read_jobs(&*snapshot, Table::Sink)?,
             sources: jobs::read_jobs(&*snapshot, Table::Source)?,
             presence: Arc::new(read_presence(&*snapshot)?),
-            histories,
             sessions: Sessions::default(),
             scratch: EntryScratch::default(),
             groups: Groups::default(),
@@ -171,7 +170,7 @@ impl State {
             applied: self.rows.applied(),
             layer,
             stale,
-            partitions: self.histories.stored_partitions(),
+            partitions: self.histories.current().stored_partitions(),
         }
     }
 

@@ -49,15 +49,15 @@ impl State {
         Definitions {
             members: Arc::clone(&self.cluster.members()),
             directory: Arc::clone(&self.access.directory()),
-            defaults: self.defaults.clone(),
-            quotas: self.quotas.clone(),
-            keeps: self.keeps.clone(),
+            defaults: self.subtrees.defaults().clone(),
+            quotas: self.subtrees.quotas().clone(),
+            keeps: self.subtrees.keeps().clone(),
             catalog: Arc::clone(&self.views.catalog()),
             databases: self.sync.databases().clone(),
             jobs: self.jobs.clone(),
             sinks: self.sinks.clone(),
             sources: self.sources.clone(),
-            histories: self.histories.clone(),
+            histories: self.histories.current().clone(),
             presence: Arc::clone(&self.presence),
         }
     }
@@ -77,13 +77,13 @@ impl State {
     /// The rules of [`Definitions::keeps`] alone.
     #[must_use]
     pub const fn keep_rules(&self) -> &Arc<KeepRules> {
-        &self.keeps.rules
+        &self.subtrees.keeps().rules
     }
 
     /// [`Definitions::histories`] alone.
     #[must_use]
     pub const fn histories(&self) -> &Histories {
-        &self.histories
+        &self.histories.current()
     }
 }
 

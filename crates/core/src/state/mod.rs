@@ -167,12 +167,10 @@ pub use self::subtrees::Keeps;
 pub use self::sync::{Databases, SyncRefusal};
 pub use self::topics::{CacheLoad, LargeValues, Lookups, Search, TombstoneBounds};
 pub use self::write::{PatchError, Reverted, StepResult, Transacted};
-use crate::command::Defaults;
 use crate::feature::FeatureLevel;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::presence::PresenceRow;
-use crate::keyspace::quota::QuotaRow;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
@@ -181,22 +179,16 @@ pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 pub struct State {
     /// The setting of presence, and the progress of its last change.
     presence: Arc<PresenceRow>,
-    /// The histories, with their sizes and horizons.
-    histories: Histories,
     /// The sources, with their nodes and counts.
     sources: Sources,
     /// The sinks, with their nodes and cursors.
     sinks: Sinks,
     /// The jobs that replicate databases, with their nodes and progress.
     jobs: Jobs,
-    /// The keep rules, with their counts.
-    keeps: Keeps,
-    /// The quotas of subtrees, with their use.
-    quotas: DefinitionTable<QuotaRow>,
-    /// The defaults of subtrees, by the root of each.
-    defaults: DefinitionTable<Defaults>,
     /// The rows, with the position of the log that they reflect.
     rows: rows::Rows,
+    subtrees: subtrees::Subtrees,
+    histories: history::HistoryState,
     sync: sync::SyncState,
     topics: topics::Topics,
     cluster: cluster::Cluster,
@@ -207,8 +199,6 @@ pub struct State {
     fence: u64,
     /// The counts and bounds of the stored messages.
     stored: consumers::StoredMessages,
-    /// The histories as their rows have them. Those are written at the end of each entry.
-    stored_histories: Histories,
     /// The sessions, with their connections and deadlines.
     sessions: consumers::Sessions,
     /// The groups of shared subscriptions, by the text of the subscription.

@@ -9,7 +9,6 @@ use bytes::Bytes;
 
 use super::Fates;
 use super::write::Author;
-use crate::keyspace::history::JournalChange;
 
 /// The counts and unwritten rows of the current entry. Each entry begins with the default.
 #[derive(Default)]
@@ -25,15 +24,13 @@ pub(super) struct EntryScratch {
     pub(super) author: Author,
     /// The previous rows of the sessions that it has changed, by client identifier.
     pub(super) touched_sessions: BTreeMap<Bytes, Option<Bytes>>,
-    /// Its changes that are not in a journal yet, by the index of their history.
-    pub(super) unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
 }
 
 impl EntryScratch {
     /// Begins an entry.
     pub(super) fn reset(&mut self) {
         debug_assert!(self.touched_sessions.is_empty(), "an entry has left sessions unwritten");
-        debug_assert!(self.unwritten_changes.is_empty(), "an entry has left changes unwritten");
+
         *self = Self {
             // The empty map keeps its memory, which saves most entries an allocation.
             touched_sessions: std::mem::take(&mut self.touched_sessions),

@@ -33,20 +33,47 @@ mod record;
 mod trim;
 mod versions;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use self::partition::force_partitions;
 pub use self::past::{HistoryError, Horizon, JournalEntry, Past};
-use super::rows::RowSum;
-use super::{ApplyError, OpenError, Outcome, State, StateSnapshot};
+use super::rows::{RowSum, Rows};
+use super::topics::Topics;
+use super::{ApplyError, OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeHistory, HistoryDefinition};
 use crate::keyspace::group::RevisionGap;
-use crate::keyspace::history::{HISTORIES_RANGE, History, Partitions};
+use crate::keyspace::history::{HISTORIES_RANGE, History, JournalChange, Partitions};
 use crate::limits::{HISTORIES_MAX, HISTORY_SKIPS_MAX};
 use crate::position::MessagePosition;
 use crate::security::{is_covered, meet};
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
+
+/// The histories, as apply changes them.
+pub(super) struct HistoryState {
+    /// The histories, with their sizes and horizons.
+    current: Histories,
+    /// The histories as their rows have them. Those are written at the end of each entry.
+    stored: Histories,
+    /// The changes of the current entry that are not in a journal yet, by the index of their history.
+    unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
+}
+
+impl HistoryState {
+    pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        let current = Histories::read(store)?;
+        Ok(Self {
+            stored: current.clone(),
+            current,
+            unwritten_changes: BTreeMap::new(),
+        })
+    }
+
+    pub(super) const fn current(&self) -> &Histories {
+        &self.current
+    }
+}
 
 /// Why a history, or presence, cannot be changed like this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -102,27 +129,6 @@ impl Histories {
         Arc::make_mut(&mut self.0)
     }
 
-    /// Records that the state was restored, which has left out the unfinished copies of partitions.
-    pub(super) fn skip_revisions(&mut self, gap: RevisionGap) {
-        for history in self.change() {
-            history.gaps.push(gap);
-            history.partitions.copy = None;
-        }
-    }
-
-    /// Records that log time was set back to `time_us` after `revision`.
-    pub(super) fn reset_time(&mut self, revision: u64, time_us: u64) {
-        for history in self.change() {
-            history.horizon_us = history.horizon_us.min(time_us);
-            history.oldest_us = history.oldest_us.min(time_us);
-            history.unordered_through = revision;
-            history.time_resets.push((revision, time_us));
-            for partition in &mut history.partitions.list {
-                partition.since_us = partition.since_us.min(time_us);
-            }
-        }
-    }
-
     fn check(&self, former: Option<&History>, new: &HistoryDefinition) -> Result<(), HistoryRefusal> {
         let overlaps = |other: &History| {
             other
@@ -150,16 +156,18 @@ impl HistoryDefinition {
     }
 }
 
-impl State {
+impl HistoryState {
     pub(super) fn change_history(
         &mut self,
+        rows: &mut Rows,
+        topics: &mut Topics,
         ChangeHistory {
             name,
             condition,
             definition,
         }: ChangeHistory,
     ) -> Outcome {
-        let former = self.histories.named(&name);
+        let former = self.current.named(&name);
         let current = former.map(|former| former.revision);
         match (former, &definition) {
             _ if !condition.is_met(current) => {
@@ -175,12 +183,12 @@ impl State {
             }
             _ => {}
         }
-        if let Some(Err(refusal)) = definition.as_ref().map(|new| self.histories.check(former, new)) {
+        if let Some(Err(refusal)) = definition.as_ref().map(|new| self.current.check(former, new)) {
             return Outcome::HistoryRefused(refusal);
         }
-        let (id, now_us) = (former.map(|former| former.id), self.rows.log_time_us());
-        let revision = self.rows.next_revision();
-        let histories = self.histories.change();
+        let (id, now_us) = (former.map(|former| former.id), rows.log_time_us());
+        let revision = rows.next_revision();
+        let histories = self.current.change();
         match (histories.iter_mut().find(|history| Some(history.id) == id), definition) {
             (None, definition) => histories.extend(definition.map(|new| new_history(&name, *new, revision, now_us))),
             (Some(history), Some(new)) => {
@@ -192,7 +200,7 @@ impl State {
             }
             (Some(history), None) => {
                 history.is_deleted = true;
-                self.topics.forget_records(&self.rows);
+                topics.forget_records(rows);
                 return Outcome::Deleted { revision };
             }
         }
@@ -202,27 +210,47 @@ impl State {
         }
     }
 
+    /// Records that the state was restored, which has left out the unfinished copies of partitions.
+    pub(super) fn skip_revisions(&mut self, gap: RevisionGap) {
+        for history in self.current.change() {
+            history.gaps.push(gap);
+            history.partitions.copy = None;
+        }
+    }
+
+    /// Records that log time was set back to `time_us` after `revision`.
+    pub(super) fn reset_time(&mut self, revision: u64, time_us: u64) {
+        for history in self.current.change() {
+            history.horizon_us = history.horizon_us.min(time_us);
+            history.oldest_us = history.oldest_us.min(time_us);
+            history.unordered_through = revision;
+            history.time_resets.push((revision, time_us));
+            for partition in &mut history.partitions.list {
+                partition.since_us = partition.since_us.min(time_us);
+            }
+        }
+    }
+
     /// Ends an entry: writes the rows of the histories that it has changed.
-    pub(super) fn settle_histories(&mut self) -> Result<(), ApplyError> {
-        self.write_journals();
-        if Arc::ptr_eq(&self.histories.0, &self.stored_histories.0) {
+    pub(super) fn settle_histories(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+        self.write_journals(rows);
+        if Arc::ptr_eq(&self.current.0, &self.stored.0) {
             return Ok(());
         }
-        self.trim_overflows()?;
-        (0..self.histories.0.len()).for_each(|at| self.drop_partitions(at));
-        let (before, after) = (std::mem::take(&mut self.stored_histories), self.histories.clone());
+        self.trim_overflows(rows)?;
+        (0..self.current.0.len()).for_each(|at| self.drop_partitions(rows, at));
+        let (before, after) = (std::mem::take(&mut self.stored), self.current.clone());
         let is_needed = |history: &History| !history.is_deleted || history.changes > 0;
         // An entry only appends to the list.
         for (at, new) in after.0.iter().enumerate() {
             let (old, key, new) = (before.0.get(at), new.key(), is_needed(new).then_some(new));
             if old != new {
-                self.rows
-                    .replace_row(key, old.map(History::encode), new.map(History::encode));
+                rows.replace_row(key, old.map(History::encode), new.map(History::encode));
             }
         }
         drop(after);
-        self.histories.change().retain(is_needed);
-        self.stored_histories = self.histories.clone();
+        self.current.change().retain(is_needed);
+        self.stored = self.current.clone();
         Ok(())
     }
 }

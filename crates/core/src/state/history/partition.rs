@@ -5,13 +5,13 @@
 
 use std::cell::Cell;
 
-use super::Histories;
 use super::versions::Versions;
+use super::{Histories, HistoryState};
 use crate::feature::PARTITIONS_HISTORIES;
 use crate::keyspace::history::{History, JournalChange, Partition, PartitionCopy, partition_key, topic_key_of_past};
 use crate::keyspace::scan;
-use crate::state::rows::{RowSum, row_hash};
-use crate::state::{ApplyError, State};
+use crate::state::ApplyError;
+use crate::state::rows::{RowSum, Rows, row_hash};
 use crate::store::{Direction, PartitionId, RowState};
 
 /// A smaller history has no use for files of its own, bytes.
@@ -74,14 +74,14 @@ impl Histories {
     }
 }
 
-impl State {
+impl HistoryState {
     /// The partition for the next versions of the history with the index `at`: its last, or a new one. `None` if it is small.
-    pub(super) fn open_partition(&mut self, at: usize) -> Option<PartitionId> {
-        let is_large = self.histories.0[at].bytes >= HISTORY_BYTES_MIN || cfg!(debug_assertions) && IS_FORCED.get();
-        if !is_large || self.rows.level() < PARTITIONS_HISTORIES {
+    pub(super) fn open_partition(&mut self, rows: &Rows, at: usize) -> Option<PartitionId> {
+        let is_large = self.current.0[at].bytes >= HISTORY_BYTES_MIN || cfg!(debug_assertions) && IS_FORCED.get();
+        if !is_large || rows.level() < PARTITIONS_HISTORIES {
             return None;
         }
-        let (history, since_us) = (&mut self.histories.change()[at], self.rows.log_time_us());
+        let (history, since_us) = (&mut self.current.change()[at], rows.log_time_us());
         let number = match history.partitions.list.last() {
             Some(last) if !history.has_filled(last, since_us) => last.number,
             _ => {
@@ -98,17 +98,23 @@ impl State {
     }
 
     /// Adds a version to `partition`, and returns its share of the digest. `past` is its key in the table `past`.
-    pub(super) fn put_in_partition(&mut self, partition: PartitionId, past: &[u8], value: &[u8]) -> u128 {
+    pub(super) fn put_in_partition(
+        &mut self,
+        rows: &mut Rows,
+        partition: PartitionId,
+        past: &[u8],
+        value: &[u8],
+    ) -> u128 {
         let key = partition_key(partition, past);
         // It is not certain to be new: the store may have kept it from before a crash.
-        self.rows.append(&key, RowState::Value, value);
+        rows.append(&key, RowState::Value, value);
         row_hash(&key, value)
     }
 
     /// Counts `change` for the last partition. `digest` is the share of the versions that it has stored there.
-    pub(super) fn count_in_partition(&mut self, at: usize, change: &JournalChange, digest: u128) {
-        self.replace_history_hash(at, None, Some(digest));
-        let list = &mut self.histories.change()[at].partitions.list;
+    pub(super) fn count_in_partition(&mut self, rows: &mut Rows, at: usize, change: &JournalChange, digest: u128) {
+        self.replace_history_hash(rows, at, None, Some(digest));
+        let list = &mut self.current.change()[at].partitions.list;
         let partition = list.last_mut().expect("a partition was opened for the change");
         partition.changes += 1;
         partition.bytes += change.bytes();
@@ -117,25 +123,25 @@ impl State {
     }
 
     /// Drops the partitions of which no change is left in the journal.
-    pub(super) fn drop_partitions(&mut self, at: usize) {
+    pub(super) fn drop_partitions(&mut self, rows: &mut Rows, at: usize) {
         let is_gone = |history: &History| {
             let oldest = history.partitions.list.first();
             oldest.is_some_and(|oldest| history.changes == 0 || oldest.through <= history.trimmed_through)
         };
-        while is_gone(&self.histories.0[at]) {
-            let partitions = &mut self.histories.change()[at].partitions;
+        while is_gone(&self.current.0[at]) {
+            let partitions = &mut self.current.change()[at].partitions;
             let oldest = partitions.list.remove(0);
             partitions.copy.take_if(|_| oldest.is_unswept);
-            self.replace_history_hash(at, Some(oldest.digest), None);
+            self.replace_history_hash(rows, at, Some(oldest.digest), None);
         }
     }
 
     /// Continues to copy the first unswept partition, and takes the rows from `left`. At its end, the copy replaces it.
-    pub(super) fn sweep_partition(&mut self, at: usize, left: &mut usize) -> Result<(), ApplyError> {
-        let Some(index) = self.histories.0[at].first_unswept() else {
+    pub(super) fn sweep_partition(&mut self, rows: &mut Rows, at: usize, left: &mut usize) -> Result<(), ApplyError> {
+        let Some(index) = self.current.0[at].first_unswept() else {
             return Ok(());
         };
-        let history = &mut self.histories.change()[at];
+        let history = &mut self.current.change()[at];
         let mut copy = history.partitions.copy.take().unwrap_or_else(|| PartitionCopy {
             number: history.partitions.take_number(),
             ..PartitionCopy::default()
@@ -143,25 +149,25 @@ impl State {
         let [source, target] =
             [history.partitions.list[index].number, copy.number].map(|number| PartitionId::new(history.id, number));
         let definition = history.definition.clone();
-        let (store, after) = (self.rows.appended_snapshot(), [&copy.last[..], &[0]].concat());
-        let (store, revision) = (&store, self.rows.revision());
+        let (store, after) = (rows.appended_snapshot(), [&copy.last[..], &[0]].concat());
+        let (store, revision) = (&store, rows.revision());
         for row in (Versions { store, revision }).of_partition(source, (&after, &[u8::MAX]), Direction::Ascending) {
-            if *left == 0 || self.rows.is_item_full() {
-                self.histories.change()[at].partitions.copy = Some(copy);
+            if *left == 0 || rows.is_item_full() {
+                self.current.change()[at].partitions.copy = Some(copy);
                 return Ok(());
             }
             let (past, value) = row?;
             if definition.covers(&scan::topic(&topic_key_of_past(&past).collect())?) {
-                let digest = self.put_in_partition(target, &past, &value);
+                let digest = self.put_in_partition(rows, target, &past, &value);
                 copy.digest.replace_hash(None, Some(digest));
             }
-            self.rows.add_work(past.len() + value.len());
+            rows.add_work(past.len() + value.len());
             (*left, copy.last) = (*left - 1, past);
         }
-        let partition = &mut self.histories.change()[at].partitions.list[index];
+        let partition = &mut self.current.change()[at].partitions.list[index];
         let former = std::mem::replace(&mut partition.digest, copy.digest);
         (partition.number, partition.is_unswept) = (copy.number, false);
-        self.replace_history_hash(at, Some(former), Some(copy.digest));
+        self.replace_history_hash(rows, at, Some(former), Some(copy.digest));
         Ok(())
     }
 }

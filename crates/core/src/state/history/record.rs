@@ -1,11 +1,12 @@
 //! Adds changes and late values to the history of their topic.
 
+use super::HistoryState;
 use super::versions::Versions;
 use crate::keyspace::history::{JournalChange, Stamp, Version, VersionContent, encode_page, past_key};
 use crate::position::MessagePosition;
-use crate::state::rows::{RowSum, TopicKey, row_hash};
-use crate::state::topics::Current;
-use crate::state::{ApplyError, Outcome, State};
+use crate::state::rows::{RowSum, Rows, TopicKey, row_hash};
+use crate::state::topics::{Current, Topics};
+use crate::state::{ApplyError, Outcome};
 use crate::store::{Direction, RowState};
 use crate::topic::TopicName;
 
@@ -14,65 +15,71 @@ const TWINS_MAX: usize = 16;
 /// Changes in one page of a journal: about a block of the store.
 const PAGE_CHANGES_MAX: usize = 64;
 
-impl State {
+impl HistoryState {
     /// Records that `version` replaces `current`, the state of `topic`. Returns whether the topic has a history.
     pub(in crate::state) fn record_change(
         &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
         topic: &TopicName,
         key: &TopicKey,
         current: &Current,
         version: impl FnOnce() -> Version,
     ) -> Result<bool, ApplyError> {
-        let Some(at) = self.histories.covering(topic) else {
+        let Some(at) = self.current.covering(topic) else {
             return Ok(false);
         };
         let version = version();
-        if current.timestamp_us() != self.rows.plausible_timestamp_us(current) {
-            self.histories.change()[at].unordered_through = version.revision();
+        if current.timestamp_us() != rows.plausible_timestamp_us(current) {
+            self.current.change()[at].unordered_through = version.revision();
         }
-        let old = current
-            .value_revision()
-            .map(|_| self.topics.record(&mut self.rows, key))
-            .transpose()?;
+        let old = current.value_revision().map(|_| topics.record(rows, key)).transpose()?;
         let replaced = old.map(|record| Version {
             replaced_by: Some(version.revision()),
             ..Version::current(record)
         });
-        self.append_change(at, topic, &version, replaced.as_ref());
+        self.append_change(rows, at, topic, &version, replaced.as_ref());
         Ok(true)
     }
 
     /// Records a write or delete that has changed nothing, if its `outcome` is that it has lost by its timestamp. Returns that outcome.
     pub(in crate::state) fn record_late(
         &mut self,
+        rows: &mut Rows,
         topic: &TopicName,
         outcome: Outcome,
         revision: u64,
         version: impl FnOnce(MessagePosition) -> Version,
     ) -> Result<Outcome, ApplyError> {
         // It has the revision for itself: the steps of a transaction have no timestamps.
-        if let (Outcome::Superseded { .. }, Some(at)) = (&outcome, self.histories.covering(topic)) {
+        if let (Outcome::Superseded { .. }, Some(at)) = (&outcome, self.current.covering(topic)) {
             let version = Version {
                 is_late: true,
                 ..version(MessagePosition::first_of(revision))
             };
-            if !self.has_twin(at, topic, &version)? {
-                self.rows.take_revision(revision);
-                self.append_change(at, topic, &version, None);
+            if !self.has_twin(rows, at, topic, &version)? {
+                rows.take_revision(revision);
+                self.append_change(rows, at, topic, &version, None);
             }
         }
         Ok(outcome)
     }
 
     /// Whether the history has the same write or delete already.
-    fn has_twin(&mut self, at: usize, topic: &TopicName, version: &Version) -> Result<bool, ApplyError> {
-        let (store, time_us) = (self.rows.appended_snapshot(), version.stamp.timestamp_us);
+    fn has_twin(
+        &mut self,
+        rows: &mut Rows,
+        at: usize,
+        topic: &TopicName,
+        version: &Version,
+    ) -> Result<bool, ApplyError> {
+        let (store, time_us) = (rows.appended_snapshot(), version.stamp.timestamp_us);
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
-        let (store, revision, history) = (&store, self.rows.revision(), &self.histories.0[at]);
+        let (store, revision, history) = (&store, rows.revision(), &self.current.0[at]);
         let others = Versions { store, revision }.of_topic(history, topic, stamps, Direction::Descending);
         for other in others.take(TWINS_MAX) {
             let other = other?;
-            self.rows.add_work(other.bytes());
+            rows.add_work(other.bytes());
             let is_same = match (&other.content, &version.content) {
                 (VersionContent::Value(one), VersionContent::Value(other)) => {
                     (one.payload_bytes(), one.metadata_bytes()) == (other.payload_bytes(), other.metadata_bytes())
@@ -86,64 +93,71 @@ impl State {
         Ok(false)
     }
 
-    fn append_change(&mut self, at: usize, topic: &TopicName, version: &Version, replaced: Option<&Version>) {
+    fn append_change(
+        &mut self,
+        rows: &mut Rows,
+        at: usize,
+        topic: &TopicName,
+        version: &Version,
+        replaced: Option<&Version>,
+    ) {
         let mut change = JournalChange {
             topic: topic.clone(),
             stamp: version.stamp,
-            committed_at_us: self.rows.log_time_us(),
+            committed_at_us: rows.log_time_us(),
             is_stored: version.is_late || version.record().is_none(),
             replaced: replaced.map(|replaced| replaced.stamp),
             version_bytes: 0,
             version_digest: 0,
         };
         let has_versions = change.is_stored || replaced.is_some();
-        let (partition, mut digest) = (has_versions.then(|| self.open_partition(at)).flatten(), 0_u128);
+        let (partition, mut digest) = (has_versions.then(|| self.open_partition(rows, at)).flatten(), 0_u128);
         for stored in replaced.into_iter().chain(change.is_stored.then_some(version)) {
             let (key, value) = (past_key(topic, stored.stamp), stored.encode());
             change.version_bytes += (key.len() + value.len()) as u32;
             let hash = match partition {
-                Some(partition) => self.put_in_partition(partition, &key, &value),
+                Some(partition) => self.put_in_partition(rows, partition, &key, &value),
                 None => {
-                    self.rows.append(&key, RowState::New, &value);
+                    rows.append(&key, RowState::New, &value);
                     row_hash(&key, &value)
                 }
             };
             digest.replace_hash(None, Some(hash));
         }
         match partition {
-            Some(_) => self.count_in_partition(at, &change, digest),
+            Some(_) => self.count_in_partition(rows, at, &change, digest),
             None => change.version_digest = digest,
         }
-        self.scratch.unwritten_changes.entry(at).or_default().push(change);
+        self.unwritten_changes.entry(at).or_default().push(change);
     }
 
     /// Adds the changes of this entry to their journals.
-    pub(super) fn write_journals(&mut self) {
-        for (at, changes) in std::mem::take(&mut self.scratch.unwritten_changes) {
+    pub(super) fn write_journals(&mut self, rows: &mut Rows) {
+        for (at, changes) in std::mem::take(&mut self.unwritten_changes) {
             debug_assert!(changes.is_sorted_by_key(|change| change.stamp.position));
-            let history = &mut self.histories.change()[at];
+            let history = &mut self.current.change()[at];
             if history.changes == 0 {
-                history.oldest_us = self.rows.log_time_us();
+                history.oldest_us = rows.log_time_us();
             }
             history.changes += changes.len() as u64;
             history.bytes += changes.iter().map(JournalChange::bytes).sum::<u64>();
             changes
                 .chunks(PAGE_CHANGES_MAX)
-                .for_each(|page| self.put_page(at, page));
+                .for_each(|page| self.put_page(rows, at, page));
         }
     }
 
     /// Stores a page, unless it is empty, and adds it to the digests with its versions.
-    pub(super) fn put_page(&mut self, at: usize, changes: &[JournalChange]) {
-        if let Some((key, value)) = encode_page(self.histories.0[at].id, changes) {
-            self.replace_history_hash(at, None, Some(page_hash(&key, &value, changes)));
-            self.rows.put_new_undigested(&key, value);
+    pub(super) fn put_page(&mut self, rows: &mut Rows, at: usize, changes: &[JournalChange]) {
+        if let Some((key, value)) = encode_page(self.current.0[at].id, changes) {
+            self.replace_history_hash(rows, at, None, Some(page_hash(&key, &value, changes)));
+            rows.put_new_undigested(&key, value);
         }
     }
 
-    pub(super) fn replace_history_hash(&mut self, at: usize, old: Option<u128>, new: Option<u128>) {
-        self.histories.change()[at].digest.replace_hash(old, new);
-        self.rows.replace_hash(old, new);
+    pub(super) fn replace_history_hash(&mut self, rows: &mut Rows, at: usize, old: Option<u128>, new: Option<u128>) {
+        self.current.change()[at].digest.replace_hash(old, new);
+        rows.replace_hash(old, new);
     }
 }
 

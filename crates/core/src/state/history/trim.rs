@@ -4,13 +4,14 @@
 
 use bytes::Bytes;
 
-use super::Histories;
 use super::record::page_hash;
+use super::{Histories, HistoryState};
 use crate::keyspace::history::{History, HistoryBound, JournalChange, journal_range, parse_page, past_key};
 use crate::limits::HISTORY_CHUNK_CHANGES_MAX;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::{ApplyError, State};
+use crate::state::ApplyError;
+use crate::state::rows::Rows;
 use crate::store::{Direction, RowState, StoreSnapshot};
 
 /// A history may exceed `keep_bytes` by this fraction of it before entries trim it themselves.
@@ -87,40 +88,44 @@ impl Histories {
     }
 }
 
-impl State {
-    pub(in crate::state) fn trim_histories(&mut self) -> Result<(), ApplyError> {
-        self.write_journals();
-        let now_us = self.rows.log_time_us();
+impl HistoryState {
+    pub(in crate::state) fn trim_histories(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+        self.write_journals(rows);
+        let now_us = rows.log_time_us();
         let has_work = |history: &&History| history.is_unswept() || history.exceeded(now_us).is_some();
         // Equal shares, so that a busy history does not delay the others.
-        let share = HISTORY_CHUNK_CHANGES_MAX.div_ceil(self.histories.0.iter().filter(has_work).count().max(1));
-        for at in 0..self.histories.0.len() {
+        let share = HISTORY_CHUNK_CHANGES_MAX.div_ceil(self.current.0.iter().filter(has_work).count().max(1));
+        for at in 0..self.current.0.len() {
             let mut left = share;
-            self.trim_history(at, &mut left)?;
-            self.sweep_history(at, &mut left)?;
-            self.drop_partitions(at);
-            self.sweep_partition(at, &mut left)?;
+            self.trim_history(rows, at, &mut left)?;
+            self.sweep_history(rows, at, &mut left)?;
+            self.drop_partitions(rows, at);
+            self.sweep_partition(rows, at, &mut left)?;
         }
         Ok(())
     }
 
     /// Trims each history that overflows by at least the bytes that the entry has added. A lowered bound is left to housekeeping.
-    pub(super) fn trim_overflows(&mut self) -> Result<(), ApplyError> {
-        for at in 0..self.stored_histories.0.len() {
-            let (before, after) = (&self.stored_histories.0[at], &self.histories.0[at]);
+    pub(super) fn trim_overflows(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+        for at in 0..self.stored.0.len() {
+            let (before, after) = (&self.stored.0[at], &self.current.0[at]);
             let added_bytes = after.bytes.saturating_sub(before.bytes) as usize;
             if added_bytes > 0 && after.overflows() {
-                self.trim_history(at, &mut READ_CHANGES.max(added_bytes / JournalChange::FIXED_BYTES))?;
+                self.trim_history(
+                    rows,
+                    at,
+                    &mut READ_CHANGES.max(added_bytes / JournalChange::FIXED_BYTES),
+                )?;
             }
         }
         Ok(())
     }
 
-    fn trim_history(&mut self, at: usize, left: &mut usize) -> Result<(), ApplyError> {
-        let now_us = self.rows.log_time_us();
-        while *left > 0 && self.histories.0[at].exceeded(now_us).is_some() {
-            for page in self.pages_after(at, self.histories.0[at].trimmed_through, left)? {
-                if self.drop_changes(at, page, |history, change| history.move_horizon(change, now_us)) > 0 {
+    fn trim_history(&mut self, rows: &mut Rows, at: usize, left: &mut usize) -> Result<(), ApplyError> {
+        let now_us = rows.log_time_us();
+        while *left > 0 && self.current.0[at].exceeded(now_us).is_some() {
+            for page in self.pages_after(rows, at, self.current.0[at].trimmed_through, left)? {
+                if self.drop_changes(rows, at, page, |history, change| history.move_horizon(change, now_us)) > 0 {
                     return Ok(());
                 }
             }
@@ -129,30 +134,36 @@ impl State {
     }
 
     /// Drops the changes of skipped topics.
-    fn sweep_history(&mut self, at: usize, left: &mut usize) -> Result<(), ApplyError> {
+    fn sweep_history(&mut self, rows: &mut Rows, at: usize, left: &mut usize) -> Result<(), ApplyError> {
         while *left > 0
-            && let Some((after, through)) = self.histories.0[at].unswept
+            && let Some((after, through)) = self.current.0[at].unswept
         {
             let mut unswept = None;
-            for page in self.pages_after(at, after, left)? {
-                self.drop_changes(at, page, |history, change| {
+            for page in self.pages_after(rows, at, after, left)? {
+                self.drop_changes(rows, at, page, |history, change| {
                     unswept = (change.stamp.position.revision < through).then_some((change.stamp.position, through));
                     !history.definition.covers(&change.topic)
                 });
             }
-            self.histories.change()[at].unswept = unswept;
+            self.current.change()[at].unswept = unswept;
         }
         Ok(())
     }
 
     /// The next pages, whose changes are taken from `left`. The snapshot ends before they are deleted, so that the layer is not copied.
-    fn pages_after(&self, at: usize, after: MessagePosition, left: &mut usize) -> Result<Vec<Page>, ApplyError> {
-        let (lower, upper) = journal_range(self.histories.0[at].id, after);
-        let store = self.rows.layer().settled_snapshot();
-        let mut rows = store.range(&lower, Some(&upper), Direction::Ascending);
+    fn pages_after(
+        &self,
+        rows: &Rows,
+        at: usize,
+        after: MessagePosition,
+        left: &mut usize,
+    ) -> Result<Vec<Page>, ApplyError> {
+        let (lower, upper) = journal_range(self.current.0[at].id, after);
+        let store = rows.layer().settled_snapshot();
+        let mut range = store.range(&lower, Some(&upper), Direction::Ascending);
         let (mut pages, mut count) = (Vec::new(), 0);
         while count < READ_CHANGES.min(*left)
-            && let Some((key, value)) = rows.next().transpose()?
+            && let Some((key, value)) = range.next().transpose()?
         {
             let changes = parse_page(&key, &value)?;
             count += changes.len();
@@ -166,11 +177,12 @@ impl State {
     /// Drops the changes of `page` that `must_go`, with their versions. Returns the number that is left.
     fn drop_changes(
         &mut self,
+        rows: &mut Rows,
         at: usize,
         mut page: Page,
         mut must_go: impl FnMut(&mut History, &JournalChange) -> bool,
     ) -> usize {
-        let (history, count) = (&mut self.histories.change()[at], page.changes.len());
+        let (history, count) = (&mut self.current.change()[at], page.changes.len());
         page.changes.retain(|change| {
             if !must_go(history, change) {
                 return true;
@@ -178,15 +190,14 @@ impl State {
             history.changes -= 1;
             history.bytes -= change.bytes();
             for stamp in change.own_rows() {
-                self.rows
-                    .append(&past_key(&change.topic, stamp), RowState::Removed, &[]);
+                rows.append(&past_key(&change.topic, stamp), RowState::Removed, &[]);
             }
             false
         });
         if page.changes.len() < count {
-            self.rows.delete_old_undigested(&page.key);
-            self.replace_history_hash(at, Some(page.hash), None);
-            self.put_page(at, &page.changes);
+            rows.delete_old_undigested(&page.key);
+            self.replace_history_hash(rows, at, Some(page.hash), None);
+            self.put_page(rows, at, &page.changes);
         }
         page.changes.len()
     }

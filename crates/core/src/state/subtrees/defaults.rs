@@ -2,8 +2,10 @@
 
 use std::num::NonZeroU32;
 
+use super::Subtrees;
 use crate::command::{Defaults, SetDefaults};
-use crate::state::{DefinitionTable, Outcome, State, StateSnapshot};
+use crate::state::rows::Rows;
+use crate::state::{DefinitionTable, Outcome, StateSnapshot};
 use crate::topic::TopicName;
 
 /// The roots of the subtrees that contain `topic`, the deepest first.
@@ -19,11 +21,15 @@ fn expiry_s(defaults: &DefinitionTable<Defaults>, topic: &TopicName) -> Option<u
     deepest.expiry_s.map(NonZeroU32::get)
 }
 
-impl State {
-    pub(in crate::state) fn set_defaults(&mut self, SetDefaults { topic, defaults }: SetDefaults) -> Outcome {
+impl Subtrees {
+    pub(in crate::state) fn set_defaults(
+        &mut self,
+        rows: &mut Rows,
+        SetDefaults { topic, defaults }: SetDefaults,
+    ) -> Outcome {
         match self.defaults.set(topic.as_str(), defaults) {
             Ok(_) => Outcome::DefaultsChanged {
-                revision: self.rows.next_revision(),
+                revision: rows.next_revision(),
             },
             Err(refusal) => refusal,
         }

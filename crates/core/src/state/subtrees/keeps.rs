@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::Subtrees;
 use super::quotas::Planned;
 use crate::command::{Condition, Event, Operation, Put, SetKeep};
 use crate::json::Json;
@@ -14,8 +15,8 @@ use crate::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept
 use crate::keyspace::keep::KeepRow;
 use crate::limits::MERGED_BYTES_MAX;
 use crate::security::Subject;
-use crate::state::rows::{ROW_WORK, TopicKey};
-use crate::state::topics::Current;
+use crate::state::rows::{ROW_WORK, Rows, TopicKey};
+use crate::state::topics::{Current, Topics};
 use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome, State};
 use crate::store::StoreSnapshot;
 use crate::topic::TopicName;
@@ -68,11 +69,11 @@ fn kept_form(rule: &KeepRule, mut message: Event, timestamp_us: Option<u64>) -> 
     }
 }
 
-impl State {
-    pub(in crate::state) fn set_keep(&mut self, SetKeep { name, rule }: SetKeep) -> Outcome {
+impl Subtrees {
+    pub(in crate::state) fn set_keep(&mut self, rows: &mut Rows, SetKeep { name, rule }: SetKeep) -> Outcome {
         let Keeps { table, rules } = &mut self.keeps;
         if rule.is_some() && rule.as_ref() == rules.0.get(&name) {
-            let revision = self.rows.revision();
+            let revision = rows.revision();
             return Outcome::Unchanged { revision };
         }
         let row = rule.map(|rule| KeepRow {
@@ -84,17 +85,100 @@ impl State {
             Err(refusal) => return refusal,
         };
         *rules = rules_of(table);
-        let revision = self.rows.next_revision();
+        let revision = rows.next_revision();
         Outcome::Applied { revision, created }
     }
 
+    /// The operation that replaces `event`. It stays an event if it cannot be kept.
+    fn in_place(
+        &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
+        rule: &KeepRule,
+        event: Event,
+    ) -> Result<(Operation, Kept), ApplyError> {
+        Ok(match self.payload_to_keep(rows, topics, rule, &event)? {
+            Ok(payload) => (kept_form(rule, Event { payload, ..event }, None), Ok(())),
+            Err(cause) => (
+                Event {
+                    qos: event.qos.max(1),
+                    ..event
+                }
+                .into(),
+                Err(cause),
+            ),
+        })
+    }
+
+    /// The payload that `rule` gives the topic of `message`.
+    fn payload_to_keep(
+        &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
+        rule: &KeepRule,
+        message: &Event,
+    ) -> Result<Kept<Bytes>, ApplyError> {
+        let payload = match rule.form {
+            KeptAs::Event => return Ok(Ok(message.payload.clone())),
+            _ if message.payload.is_empty() => Err(Unkept::Empty),
+            KeptAs::Value => Ok(message.payload.clone()),
+            KeptAs::Merged => self.merged(rows, topics, message)?,
+        };
+        if let Ok(payload) = &payload
+            && self
+                .quota_refusal(rows, topics, || {
+                    vec![Planned::value(&message.topic, &message.metadata, payload)]
+                })?
+                .is_some()
+        {
+            return Ok(Err(Unkept::Quota));
+        }
+        Ok(payload)
+    }
+
+    /// A value that is missing, or is no JSON object, counts as an empty object (RFC 7396).
+    fn merged(&mut self, rows: &mut Rows, topics: &Topics, message: &Event) -> Result<Kept<Bytes>, ApplyError> {
+        let key = TopicKey::of(&message.topic);
+        let record = match topics.current(rows, &key)? {
+            _ if message.payload.len() > MERGED_BYTES_MAX => return Ok(Err(Unkept::TooLarge)),
+            Current::Record(stored) if stored.head.content_bytes() > 2 * MERGED_BYTES_MAX as u64 => {
+                return Ok(Err(Unkept::TooLarge));
+            }
+            Current::Record(_) => Some(topics.record(rows, &key)?),
+            Current::Missing | Current::Tombstone(_) => None,
+        };
+        let former = record.as_ref().map_or(&[][..], |record| record.payload_bytes());
+        rows.add_work(former.len() + message.payload.len());
+        let merged = Json::parse(&message.payload).and_then(|patch| patch.merged_into(Json::parse(former).as_ref()));
+        Ok(match merged {
+            None => Err(Unkept::NotObject),
+            Some(merged) if merged.len() > MERGED_BYTES_MAX => Err(Unkept::TooLarge),
+            Some(merged) => Ok(merged.into()),
+        })
+    }
+
+    fn count_kept(&mut self, name: &str, kept: Kept, topic: &TopicName) {
+        let Some(KeepRow { counts, .. }) = self.keeps.table.get_mut(name) else {
+            return;
+        };
+        match kept {
+            Ok(()) => counts.kept += 1,
+            Err(cause) => counts.unkept[cause as usize] += 1,
+        }
+        if kept.is_err_and(|cause| cause != Unkept::Empty) {
+            counts.last_unkept = Some(topic.detach());
+        }
+    }
+}
+
+impl State {
     /// Applies the write or event of a client, with the keep rules and within the quotas.
     pub(in crate::state) fn publish_message(
         &mut self,
         operation: Operation,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        if self.keeps.rules.0.is_empty() {
+        if self.subtrees.keeps.rules.0.is_empty() {
             return self.write_within_quotas(operation, applied);
         }
         let (is_blind, operation) = match operation {
@@ -105,7 +189,7 @@ impl State {
             Operation::Attributed(attributed) => (attributed.subject, attributed.message),
             other => (Subject::default(), other),
         };
-        let rules = Arc::clone(&self.keeps.rules);
+        let rules = Arc::clone(&self.subtrees.keeps.rules);
         let matching = match &operation {
             Operation::Put(Put { topic, .. }) | Operation::Event(Event { topic, .. }) => {
                 rules.matching(topic).collect()
@@ -118,7 +202,9 @@ impl State {
         let has_copies = matching.iter().any(|(_, rule)| rule.to.is_some());
         let original = has_copies.then(|| original_of(&operation)).flatten();
         let (operation, kept) = match (in_place, operation) {
-            (Some(rule), Operation::Event(event)) => self.in_place(rule, event)?,
+            (Some(rule), Operation::Event(event)) => {
+                self.subtrees.in_place(&mut self.rows, &self.topics, rule, event)?
+            }
             (Some(rule), Operation::Put(put)) => (
                 Put {
                     qos: put.qos.max(1),
@@ -147,28 +233,14 @@ impl State {
                 _ if rule.form == KeptAs::Event => Ok(()),
                 _ => kept,
             };
-            self.count_kept(name, kept, &applied.changes[first_change].topic);
+            self.subtrees
+                .count_kept(name, kept, &applied.changes[first_change].topic);
         }
         let revision = applied.changes[first_change].revision;
         Ok(if is_event {
             Outcome::Published { revision }
         } else {
             outcome
-        })
-    }
-
-    /// The operation that replaces `event`. It stays an event if it cannot be kept.
-    fn in_place(&mut self, rule: &KeepRule, event: Event) -> Result<(Operation, Kept), ApplyError> {
-        Ok(match self.payload_to_keep(rule, &event)? {
-            Ok(payload) => (kept_form(rule, Event { payload, ..event }, None), Ok(())),
-            Err(cause) => (
-                Event {
-                    qos: event.qos.max(1),
-                    ..event
-                }
-                .into(),
-                Err(cause),
-            ),
         })
     }
 
@@ -188,64 +260,15 @@ impl State {
             topic,
             ..message.clone()
         };
-        let payload = match self.payload_to_keep(rule, &copy)? {
+        let payload = match self
+            .subtrees
+            .payload_to_keep(&mut self.rows, &self.topics, rule, &copy)?
+        {
             Ok(payload) => payload,
             Err(cause) => return Ok(Err(cause)),
         };
         self.write(kept_form(rule, Event { payload, ..copy }, *timestamp_us), applied)?;
         Ok(Ok(()))
-    }
-
-    /// The payload that `rule` gives the topic of `message`.
-    fn payload_to_keep(&mut self, rule: &KeepRule, message: &Event) -> Result<Kept<Bytes>, ApplyError> {
-        let payload = match rule.form {
-            KeptAs::Event => return Ok(Ok(message.payload.clone())),
-            _ if message.payload.is_empty() => Err(Unkept::Empty),
-            KeptAs::Value => Ok(message.payload.clone()),
-            KeptAs::Merged => self.merged(message)?,
-        };
-        if let Ok(payload) = &payload
-            && self
-                .quota_refusal(|| vec![Planned::value(&message.topic, &message.metadata, payload)])?
-                .is_some()
-        {
-            return Ok(Err(Unkept::Quota));
-        }
-        Ok(payload)
-    }
-
-    /// A value that is missing, or is no JSON object, counts as an empty object (RFC 7396).
-    fn merged(&mut self, message: &Event) -> Result<Kept<Bytes>, ApplyError> {
-        let key = TopicKey::of(&message.topic);
-        let record = match self.topics.current(&self.rows, &key)? {
-            _ if message.payload.len() > MERGED_BYTES_MAX => return Ok(Err(Unkept::TooLarge)),
-            Current::Record(stored) if stored.head.content_bytes() > 2 * MERGED_BYTES_MAX as u64 => {
-                return Ok(Err(Unkept::TooLarge));
-            }
-            Current::Record(_) => Some(self.topics.record(&mut self.rows, &key)?),
-            Current::Missing | Current::Tombstone(_) => None,
-        };
-        let former = record.as_ref().map_or(&[][..], |record| record.payload_bytes());
-        self.rows.add_work(former.len() + message.payload.len());
-        let merged = Json::parse(&message.payload).and_then(|patch| patch.merged_into(Json::parse(former).as_ref()));
-        Ok(match merged {
-            None => Err(Unkept::NotObject),
-            Some(merged) if merged.len() > MERGED_BYTES_MAX => Err(Unkept::TooLarge),
-            Some(merged) => Ok(merged.into()),
-        })
-    }
-
-    fn count_kept(&mut self, name: &str, kept: Kept, topic: &TopicName) {
-        let Some(KeepRow { counts, .. }) = self.keeps.table.get_mut(name) else {
-            return;
-        };
-        match kept {
-            Ok(()) => counts.kept += 1,
-            Err(cause) => counts.unkept[cause as usize] += 1,
-        }
-        if kept.is_err_and(|cause| cause != Unkept::Empty) {
-            counts.last_unkept = Some(topic.detach());
-        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::num::NonZeroU64;
 
 use bytes::Bytes;
 
+use super::Subtrees;
 use super::defaults::roots_of;
 use crate::command::{Condition, Operation, SetQuota};
 use crate::counter;
@@ -14,8 +15,8 @@ use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::topic::subtree_range;
 use crate::keyspace::{RecordHead, TopicRecord};
 use crate::metadata::Metadata;
-use crate::state::rows::{SMALL_WORK, TopicKey};
-use crate::state::topics::Current;
+use crate::state::rows::{Rows, SMALL_WORK, TopicKey};
+use crate::state::topics::{Current, Topics};
 use crate::state::{Applied, ApplyError, Outcome, OverQuota, State};
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::TopicName;
@@ -85,8 +86,12 @@ impl Current {
     }
 }
 
-impl State {
-    pub(in crate::state) fn set_quota(&mut self, SetQuota { topic, quota }: SetQuota) -> Result<Outcome, ApplyError> {
+impl Subtrees {
+    pub(in crate::state) fn set_quota(
+        &mut self,
+        rows: &mut Rows,
+        SetQuota { topic, quota }: SetQuota,
+    ) -> Result<Outcome, ApplyError> {
         let (root, quotas) = (topic.as_str(), &mut self.quotas);
         let row = quota.map(|quota| match quotas.get(root) {
             Some(former) => QuotaRow {
@@ -103,8 +108,8 @@ impl State {
             Ok(former) => former.is_none(),
             Err(refusal) => return Ok(refusal),
         };
-        self.count_for_quota(&topic)?;
-        let revision = self.rows.next_revision();
+        self.count_for_quota(rows, &topic)?;
+        let revision = rows.next_revision();
         Ok(quota.map_or(Outcome::Deleted { revision }, |_| Outcome::Applied {
             revision,
             created,
@@ -116,36 +121,30 @@ impl State {
         uncounted.filter_map(|(root, _)| TopicName::parse(root).ok())
     }
 
-    /// Whether a [`CountQuotas`](crate::command::Item::CountQuotas) has work.
-    #[must_use]
-    pub fn quotas_due(&self) -> bool {
-        self.uncounted_quotas().next().is_some()
-    }
-
     /// Counts the next values that are older than their quota.
-    pub(in crate::state) fn count_quotas(&mut self) -> Result<(), ApplyError> {
+    pub(in crate::state) fn count_quotas(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         for root in Vec::from_iter(self.uncounted_quotas()) {
-            if !self.rows.is_item_full() {
-                self.count_for_quota(&root)?;
+            if !rows.is_item_full() {
+                self.count_for_quota(rows, &root)?;
             }
         }
         Ok(())
     }
 
-    fn count_for_quota(&mut self, root: &TopicName) -> Result<(), ApplyError> {
+    fn count_for_quota(&mut self, rows: &mut Rows, root: &TopicName) -> Result<(), ApplyError> {
         let row = self.quotas.get(root.as_str());
         let Some(lower) = row.and_then(|row| row.uncounted.clone()) else {
             return Ok(());
         };
         let (mut bytes, mut topics, mut uncounted) = (0, 0, None);
-        let (snapshot, (_, upper)) = (self.rows.sorted_snapshot(), subtree_range(root));
+        let (snapshot, (_, upper)) = (rows.sorted_snapshot(), subtree_range(root));
         for stored in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = stored?;
-            if self.rows.is_item_full() {
+            if rows.is_item_full() {
                 uncounted = Some(Bytes::copy_from_slice(&key));
                 break;
             }
-            self.rows.add_work(SMALL_WORK + key.len() + value.len());
+            rows.add_work(SMALL_WORK + key.len() + value.len());
             // A key is its topic after the byte of its kind.
             bytes += key.len() as u64 - 1 + TopicRecord::parse(value)?.head().content_bytes();
             topics += 1;
@@ -179,21 +178,11 @@ impl State {
         }
     }
 
-    /// Applies the write of a client, unless it would exceed a quota.
-    pub(super) fn write_within_quotas(
-        &mut self,
-        operation: Operation,
-        applied: &mut Applied,
-    ) -> Result<Outcome, ApplyError> {
-        match self.quota_refusal(|| Planned::of(&operation))? {
-            Some(refusal) => Ok(refusal),
-            None => self.write(operation, applied),
-        }
-    }
-
     /// The outcome of a command with the `planned` changes, if they may exceed a quota.
     pub(in crate::state) fn quota_refusal<'a>(
         &mut self,
+        rows: &Rows,
+        topics: &Topics,
         planned: impl FnOnce() -> Vec<Planned<'a>>,
     ) -> Result<Option<Outcome>, ApplyError> {
         let quotas = &self.quotas;
@@ -209,7 +198,7 @@ impl State {
         } in planned()
         {
             if roots_of(topic).any(|root| quotas.contains_key(root)) {
-                let old = self.topics.current(&self.rows, &TopicKey::of(topic))?.content_bytes();
+                let old = topics.current(rows, &TopicKey::of(topic))?.content_bytes();
                 let (_, new) = sizes.entry(topic).or_insert((old, old));
                 *new = if is_certain {
                     content_bytes
@@ -220,20 +209,20 @@ impl State {
         }
         let mut by_root: BTreeMap<&str, [i64; 2]> = BTreeMap::new();
         for (topic, (old, new)) in sizes {
-            let [bytes, topics] = growth(topic, old, new);
+            let [bytes, topic_count] = growth(topic, old, new);
             for root in roots_of(topic).filter(|root| quotas.contains_key(*root)) {
                 let sum = by_root.entry(root).or_default();
-                *sum = [sum[0] + bytes, sum[1] + topics];
+                *sum = [sum[0] + bytes, sum[1] + topic_count];
             }
         }
-        let over = by_root.into_iter().find_map(|(root, [bytes, topics])| {
+        let over = by_root.into_iter().find_map(|(root, [bytes, topic_count])| {
             let row = quotas.get(root)?;
             let exceeded = |limit: Option<NonZeroU64>, used: u64, added: i64| {
                 limit
                     .map(NonZeroU64::get)
                     .filter(|limit| added > 0 && used.saturating_add_signed(added) > *limit)
             };
-            let of_topics = exceeded(row.quota.topics, row.topics, topics).map(|limit| (limit, "topics"));
+            let of_topics = exceeded(row.quota.topics, row.topics, topic_count).map(|limit| (limit, "topic_count"));
             let (limit, unit) = of_topics.or_else(|| Some((exceeded(row.quota.bytes, row.bytes, bytes)?, "bytes")))?;
             Some(OverQuota {
                 root: root.to_owned(),
@@ -246,5 +235,28 @@ impl State {
             row.refusals += 1;
         }
         Ok(Some(Outcome::OverQuota(Box::new(over))))
+    }
+}
+
+impl State {
+    /// Whether a [`CountQuotas`](crate::command::Item::CountQuotas) has work.
+    #[must_use]
+    pub fn quotas_due(&self) -> bool {
+        self.subtrees.uncounted_quotas().next().is_some()
+    }
+
+    /// Applies the write of a client, unless it would exceed a quota.
+    pub(super) fn write_within_quotas(
+        &mut self,
+        operation: Operation,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        match self
+            .subtrees
+            .quota_refusal(&self.rows, &self.topics, || Planned::of(&operation))?
+        {
+            Some(refusal) => Ok(refusal),
+            None => self.write(operation, applied),
+        }
     }
 }

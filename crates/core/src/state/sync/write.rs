@@ -103,7 +103,7 @@ impl State {
         let is_resolution = matches!(write, DocumentWrite::Resolve { .. });
         let last = write.revs().last().filter(|last| planted(Bug::P41) && last.is_live);
         let planted_winner = last.map(|last| last.rev.clone());
-        let unwritten = (!self.quotas.is_empty()).then(|| draft.clone());
+        let unwritten = (!self.subtrees.quotas().is_empty()).then(|| draft.clone());
         draft.add(write, self.rows.log_time_us());
         let planted_winner = planted_winner.filter(|rev| draft.document.tree.leaf(rev).is_some());
         let winner = planted_winner.or_else(|| draft.live_winner());
@@ -116,7 +116,11 @@ impl State {
             let planned = value
                 .iter()
                 .map(|value| Planned::value(&draft.topic, &value.metadata, &value.payload));
-            if let Some((refusal, unwritten)) = self.quota_refusal(|| planned.collect())?.zip(unwritten) {
+            if let Some((refusal, unwritten)) = self
+                .subtrees
+                .quota_refusal(&self.rows, &self.topics, || planned.collect())?
+                .zip(unwritten)
+            {
                 return self.sync.save(&mut self.rows, unwritten).map(|()| refusal);
             }
             self.publish(&draft, value, has_arrived, publisher, applied)?;

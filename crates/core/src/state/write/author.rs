@@ -34,7 +34,7 @@ impl State {
 
     /// The user to store with a change of `topic`, unless `publisher` names it.
     pub(in crate::state) fn user_for(&self, topic: &TopicName, publisher: &[u8]) -> Option<Arc<str>> {
-        self.histories.covering(topic)?;
+        self.histories.current().covering(topic)?;
         match &self.scratch.author {
             _ if self.rows.level() < STORES_USERS || is_signed(publisher) => None,
             Author::Publisher => {

@@ -28,9 +28,13 @@ impl State {
         current: &Current,
         record: &TopicRecord,
     ) -> Result<(), ApplyError> {
-        let has_history = self.record_change(topic, &key, current, || Version::current(record.clone()))?;
+        let has_history = self
+            .histories
+            .record_change(&mut self.rows, &self.topics, topic, &key, current, || {
+                Version::current(record.clone())
+            })?;
         let new = StoredRecord::of(&key, record);
-        self.use_quotas(topic, &key, current, Some(&new.head));
+        self.subtrees.use_quotas(topic, &key, current, Some(&new.head));
         if let Some(old) = current.record() {
             self.keep_superseded(topic, &key, &old.head)?;
         }
@@ -47,7 +51,7 @@ impl State {
         current: &Current,
         tombstone: &Tombstone,
     ) -> Result<(), ApplyError> {
-        self.use_quotas(topic, key, current, None);
+        self.subtrees.use_quotas(topic, key, current, None);
         if let Some(old) = current.record() {
             self.keep_superseded(topic, key, &old.head)?;
         }

@@ -71,9 +71,11 @@ impl State {
                                 MessageContent::Put(record(position))
                             });
                         }
-                        return self.record_late(&put.topic, outcome, revision, |position| {
-                            Version::current(record(position))
-                        });
+                        return self
+                            .histories
+                            .record_late(&mut self.rows, &put.topic, outcome, revision, |position| {
+                                Version::current(record(position))
+                            });
                     }
                 }
             }
@@ -89,7 +91,7 @@ impl State {
             (None, MissingExpiry::At(time_us), _) => time_us,
             (None, ..) if put.never_expires => None,
             (None, MissingExpiry::Stays, Current::Record(record)) => record.head.expires_at_us,
-            (None, ..) => self.default_expiry_s(&put.topic).map(after),
+            (None, ..) => self.subtrees.default_expiry_s(&put.topic).map(after),
         };
         let fields = RecordFields {
             revision,
@@ -199,7 +201,9 @@ impl State {
                         let deletion = |position| {
                             Version::new(timestamp_us, position, deleted_by(delete.publisher, user.as_deref()))
                         };
-                        return self.record_late(&delete.topic, outcome, revision, deletion);
+                        return self
+                            .histories
+                            .record_late(&mut self.rows, &delete.topic, outcome, revision, deletion);
                     }
                 }
             }
@@ -246,7 +250,8 @@ impl State {
             ),
         };
         if !(planted(Bug::Unrecorded) && position.ordinal > 0) {
-            self.record_change(&topic, key, current, version)?;
+            self.histories
+                .record_change(&mut self.rows, &self.topics, &topic, key, current, version)?;
         }
         let tombstone = Tombstone {
             revision: position.revision,

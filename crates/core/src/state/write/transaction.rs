@@ -183,7 +183,9 @@ impl State {
                 }
             });
         }
-        if let Some(refusal) = self.quota_refusal(|| steps.iter().flat_map(ReadyStep::planned).collect())? {
+        if let Some(refusal) = self.subtrees.quota_refusal(&self.rows, &self.topics, || {
+            steps.iter().flat_map(ReadyStep::planned).collect()
+        })? {
             return Ok(refusal);
         }
         self.rows.set_weighed(self.rows.level() >= DELETES_WHOLE);
@@ -217,7 +219,7 @@ impl State {
         for topic in &topics {
             let key = TopicKey::of(topic);
             if let Current::Record(stored) = self.topics.current(&self.rows, &key)?
-                && (self.histories.covering(topic).is_some() || self.is_awaited(topic, &stored.head))
+                && (self.histories.current().covering(topic).is_some() || self.is_awaited(topic, &stored.head))
             {
                 bytes += self.topics.record(&mut self.rows, &key)?.payload_bytes().len();
                 if bytes > TRANSACTION_COPIED_BYTES_MAX {

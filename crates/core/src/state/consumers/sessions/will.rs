@@ -84,7 +84,7 @@ impl State {
             delay_s: _,
             expiry_s,
         } = will;
-        let subject = self.keeps.rules.matching(&topic).next().map(|_| {
+        let subject = self.subtrees.keeps().rules.matching(&topic).next().map(|_| {
             let client_id = Qualified::of_bytes(&client_id).name;
             self.access.directory().subject(credential, client_id)
         });
