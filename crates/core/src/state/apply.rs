@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use super::rows::{ROW_WORK, is_interruption_forced};
+use super::rows::is_interruption_forced;
 use super::write::{Author, MissingExpiry};
 use super::{
     AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, Fates, OriginOpened, Outcome, Retention, State,
@@ -72,7 +72,7 @@ impl State {
         let entry = Entry::parse(entry.clone())?;
         self.rows.set_log_time_us(self.rows.log_time_us().max(entry.time_us()));
         self.restart_revisions();
-        self.scratch.reset();
+        self.consumers.begin_entry();
         let mut applied = Applied::default();
         for item in entry.items() {
             self.rows.begin_item();
@@ -91,7 +91,8 @@ impl State {
                 Item::Expire { limit } => {
                     let from = applied.changes.len();
                     self.expire(limit, &mut applied.changes)?;
-                    self.published(&applied.changes[from..], &mut applied.assigned)?;
+                    self.consumers
+                        .published(&mut self.rows, &applied.changes[from..], &mut applied.assigned)?;
                 }
                 Item::Compact { limit } => self.topics.compact(&mut self.rows, limit, |rows, topics, stored| {
                     self.sync.revise_deleted(rows, topics, stored)
@@ -100,7 +101,9 @@ impl State {
                     limit,
                     keep_bytes,
                     keep_us,
-                } => self.trim(limit, Retention { keep_bytes, keep_us })?,
+                } => self
+                    .consumers
+                    .trim(&mut self.rows, limit, Retention { keep_bytes, keep_us })?,
                 Item::EndDue { limit } => self.end_due(limit, &mut applied)?,
                 Item::LoseNode {
                     node_id,
@@ -109,8 +112,8 @@ impl State {
                 } => self.lose_node(node_id, through_fence, limit, &mut applied)?,
                 Item::Assign { limit } => {
                     self.end_pauses(&mut applied)?;
-                    self.end_idle_groups()?;
-                    self.assign(limit, &mut applied.assigned)?;
+                    self.consumers.end_idle_groups(&mut self.rows)?;
+                    self.consumers.assign(&mut self.rows, limit, &mut applied.assigned)?;
                 }
                 Item::DropReceipts { limit } => self.receipts.drop_receipts(&mut self.rows, limit)?,
                 Item::TendDatabases => self.tend_databases(&mut applied)?,
@@ -127,21 +130,19 @@ impl State {
                     let counted = self.rows.counts_messages();
                     self.rows.raise_level(level);
                     if self.rows.counts_messages() && !counted {
-                        self.begin_counting();
+                        self.consumers.begin_counting(&mut self.rows);
                     }
-                    self.begin_backlogs();
+                    self.consumers.begin_backlogs(&self.rows);
                     self.topics.begin_names(&mut self.rows);
                 }
                 Item::MemberChange(change) => self.change_members(&change, &mut applied)?,
             }
-            self.serve_groups(&mut applied.assigned)?;
+            self.consumers.serve_groups(&mut self.rows, &mut applied.assigned)?;
         }
-        self.settle_groups()?;
-        self.settle_sessions();
+        applied.fates = self.consumers.end_entry(&mut self.rows)?;
         self.histories.settle_histories(&mut self.rows)?;
         self.subtrees.settle_subtrees(&mut self.rows)?;
         self.topics.end_entry();
-        applied.fates = std::mem::take(&mut self.scratch.fates);
         invariants::assert_entry(&before, &self.position(), &applied);
         Ok(applied)
     }
@@ -178,7 +179,7 @@ impl State {
                 applied.changes.reserve(batch.count());
                 self.apply_commands(batch, first, applied, |state, command, id, applied| {
                     let outcome = state.apply_command(command, id, applied)?;
-                    state.serve_groups(&mut applied.assigned)?;
+                    state.consumers.serve_groups(&mut state.rows, &mut applied.assigned)?;
                     Ok(outcome)
                 })?
             }
@@ -223,7 +224,7 @@ impl State {
             return self.apply_command(command, batch, applied);
         }
         if let Some(Sender { fence, .. }) = command.sender {
-            self.take_no_more(fence, applied)?;
+            self.consumers.take_no_more(&mut self.rows, fence, applied)?;
         }
         Ok(Outcome::TooLate)
     }
@@ -257,7 +258,7 @@ impl State {
         let Some(Sender { fence, packet_id }) = sender else {
             return match operation {
                 Operation::Connect(connect) => self.connect(&connect, batch, applied),
-                Operation::CaughtUp(caught_up) => self.caught_up(&caught_up),
+                Operation::CaughtUp(caught_up) => self.consumers.caught_up(&mut self.rows, &caught_up),
                 Operation::Kick(kick) => self.kick(&kick, applied),
                 Operation::Shed(shed) => self.shed(&shed, applied),
                 Operation::Security(change) => Ok(self.access.change_security(&mut self.rows, &change)),
@@ -278,19 +279,21 @@ impl State {
                 write => self.publish_message(write, applied),
             };
         };
-        let Some(client_id) = self.sessions.client_of(fence) else {
+        let Some(client_id) = self.consumers.sessions().client_of(fence) else {
             return Ok(Outcome::Fenced);
         };
         let client_id = client_id.clone();
-        if self.sessions.is_late(fence) && !matches!(operation, Operation::Disconnect(_)) {
+        if self.consumers.sessions().is_late(fence) && !matches!(operation, Operation::Disconnect(_)) {
             return Ok(Outcome::TooLate);
         }
         match (operation, packet_id) {
             (Operation::Disconnect(disconnect), _) => self.disconnect(&client_id, disconnect, applied),
-            (Operation::Redirect(redirect), _) => Ok(self.redirect(&client_id, redirect)),
-            (Operation::Subscribe(subscribe), _) => self.subscribe(&client_id, &subscribe),
-            (Operation::Unsubscribe(unsubscribe), _) => self.unsubscribe(&client_id, &unsubscribe),
-            (Operation::Release(release), _) => self.release_inbound(&client_id, release),
+            (Operation::Redirect(redirect), _) => Ok(self.consumers.redirect(&client_id, redirect)),
+            (Operation::Subscribe(subscribe), _) => self.consumers.subscribe(&mut self.rows, &client_id, &subscribe),
+            (Operation::Unsubscribe(unsubscribe), _) => {
+                self.consumers.unsubscribe(&mut self.rows, &client_id, &unsubscribe)
+            }
+            (Operation::Release(release), _) => self.consumers.release_inbound(&mut self.rows, &client_id, release),
             (Operation::Progress(progress), _) => self.progress(&client_id, &progress, applied),
             (write, packet_id) => self.by_author(Author::Connection(fence), |state| match packet_id {
                 Some(packet_id) => state.receive(&client_id, packet_id, write, applied),
@@ -328,7 +331,8 @@ impl State {
             Operation::Transaction(transaction) => return self.transact(*transaction, sight, applied),
             other => unreachable!("decoded with a sender that it does not allow: {other:?}"),
         };
-        self.published(&applied.changes[from..], &mut applied.assigned)?;
+        self.consumers
+            .published(&mut self.rows, &applied.changes[from..], &mut applied.assigned)?;
         Ok(match sight {
             Sight::Full => outcome,
             Sight::Blind => self.outcome_for_the_blind(outcome, revision),
@@ -349,18 +353,5 @@ impl State {
             }
             outcome => outcome,
         }
-    }
-
-    /// Processes the changes and events of an operation: stores messages and assigns them to members of shared groups.
-    pub(super) fn published(&mut self, changes: &[Change], assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
-        for change in changes {
-            let mut is_shared = false;
-            for text in self.groups.matching(&change.topic) {
-                self.rows.add_work(ROW_WORK);
-                is_shared |= self.offer(&text, change, assigned)?;
-            }
-            self.keep(change, is_shared);
-        }
-        Ok(())
     }
 }

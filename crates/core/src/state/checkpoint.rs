@@ -8,11 +8,10 @@ use std::sync::Arc;
 
 use super::access::Access;
 use super::cluster::Cluster;
-use super::consumers::{GroupMarks, Groups, Interest, Sessions, StoredMessages, read_presence};
+use super::consumers::Consumers;
 use super::history::HistoryState;
 use super::receipt::Receipts;
 use super::rows::{Rows, StalePositions};
-use super::scratch::EntryScratch;
 use super::subtrees::Subtrees;
 use super::sync::SyncState;
 use super::topics::Topics;
@@ -123,8 +122,10 @@ impl State {
         };
         position.feature_level.check(FeatureLevel::KNOWN)?;
 
+        let mut rows = Rows::open(base, &position);
         let mut state = Self {
-            rows: Rows::open(base, &position),
+            consumers: Consumers::open(&mut rows, &*snapshot, &position)?,
+            rows,
             subtrees: Subtrees::open(&*snapshot)?,
             histories: HistoryState::open(&*snapshot)?,
             sync: SyncState::open(&*snapshot)?,
@@ -133,26 +134,11 @@ impl State {
             receipts: Receipts::open(&*snapshot)?,
             views: Views::open(&*snapshot)?,
             access: Access::open(&*snapshot)?,
-            fence: position.fence,
-            stored: StoredMessages::of(&position),
             jobs: jobs::read_jobs(&*snapshot, Table::Job)?,
-            sinks: jobs::read_jobs(&*snapshot, Table::Sink)?,
             sources: jobs::read_jobs(&*snapshot, Table::Source)?,
-            presence: Arc::new(read_presence(&*snapshot)?),
-            sessions: Sessions::default(),
-            scratch: EntryScratch::default(),
-            groups: Groups::default(),
-            group_marks: GroupMarks::default(),
-            interest: Interest::default(),
-            appended: super::consumers::Appended::default(),
-            trim_was_full: false,
+            author: super::write::Author::default(),
         };
         state.set_topic_cache_bytes(TOPIC_CACHE_BYTES_DEFAULT);
-        state.open_sessions(&*snapshot)?;
-        state.open_policies(&*snapshot)?;
-        state.open_groups()?;
-        state.open_sinks();
-        state.open_backlogs(&*snapshot)?;
         Ok(state)
     }
 
@@ -162,7 +148,7 @@ impl State {
     /// # Panics
     /// If another checkpoint is in progress.
     pub fn freeze(&mut self) -> FrozenState {
-        self.write_appended();
+        self.consumers.write_appended(&mut self.rows);
         self.rows.put_undigested(&POSITION_KEY, self.position().encode());
         self.cluster.write_rows(&mut self.rows);
         let (layer, stale) = self.rows.freeze();

@@ -55,10 +55,10 @@ impl State {
             catalog: Arc::clone(&self.views.catalog()),
             databases: self.sync.databases().clone(),
             jobs: self.jobs.clone(),
-            sinks: self.sinks.clone(),
+            sinks: self.consumers.sinks().clone(),
             sources: self.sources.clone(),
             histories: self.histories.current().clone(),
-            presence: Arc::clone(&self.presence),
+            presence: Arc::clone(&self.consumers.presence()),
         }
     }
 

@@ -55,11 +55,12 @@ impl State {
         self.rows.restart_at(revision);
         self.sync.restart_databases(&mut self.rows);
         self.pause_restored_jobs();
+        self.consumers.pause_restored_sinks(&mut self.rows);
         let gap = RevisionGap {
             after: former,
             through: revision,
         };
-        self.groups_skip(gap);
+        self.consumers.groups_skip(gap);
         self.histories.skip_revisions(gap);
     }
 }

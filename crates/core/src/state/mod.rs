@@ -123,7 +123,6 @@ mod jobs;
 mod outcome;
 mod receipt;
 mod rows;
-mod scratch;
 mod snapshot;
 mod subtrees;
 mod sync;
@@ -170,23 +169,21 @@ pub use self::write::{PatchError, Reverted, StepResult, Transacted};
 use crate::feature::FeatureLevel;
 pub use crate::keyspace::meta::AppliedId;
 use crate::keyspace::meta::StatePosition;
-use crate::keyspace::presence::PresenceRow;
 pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 
 /// The replicated state of one node: a store, the changes since its last checkpoint, and the positions of both.
 ///
 /// One thread applies entries; any number of threads read [snapshots](State::snapshot).
 pub struct State {
-    /// The setting of presence, and the progress of its last change.
-    presence: Arc<PresenceRow>,
+    /// The source of the changes that are being applied.
+    author: write::Author,
     /// The sources, with their nodes and counts.
     sources: Sources,
-    /// The sinks, with their nodes and cursors.
-    sinks: Sinks,
     /// The jobs that replicate databases, with their nodes and progress.
     jobs: Jobs,
     /// The rows, with the position of the log that they reflect.
     rows: rows::Rows,
+    consumers: consumers::Consumers,
     subtrees: subtrees::Subtrees,
     histories: history::HistoryState,
     sync: sync::SyncState,
@@ -195,24 +192,6 @@ pub struct State {
     receipts: receipt::Receipts,
     views: views::Views,
     access: access::Access,
-    /// The fence of the latest connection.
-    fence: u64,
-    /// The counts and bounds of the stored messages.
-    stored: consumers::StoredMessages,
-    /// The sessions, with their connections and deadlines.
-    sessions: consumers::Sessions,
-    /// The groups of shared subscriptions, by the text of the subscription.
-    groups: consumers::Groups,
-    /// The groups that have waiting messages, pauses or unwritten rows.
-    group_marks: consumers::GroupMarks,
-    /// The filters and cursors that wait for messages. Derived from the rows of sessions, groups, sinks and backlogs.
-    interest: consumers::Interest,
-    /// New entries of backlogs that are not in the layer yet.
-    appended: consumers::Appended,
-    /// Whether the last `Trim` has ended at its limit.
-    trim_was_full: bool,
-    /// The counts and unwritten rows of the current entry.
-    scratch: scratch::EntryScratch,
 }
 
 impl State {
@@ -221,12 +200,12 @@ impl State {
         StatePosition {
             topic_count: self.topics.topic_count(),
             tombstone_count: self.topics.tombstone_count(),
-            fence: self.fence,
-            message_count: self.stored.message_count,
-            message_bytes: self.stored.message_bytes,
-            held_bytes: self.stored.held_bytes,
-            trimmed_through: self.stored.trimmed_through,
-            dropped_through: self.stored.dropped_through,
+            fence: self.consumers.fence(),
+            message_count: self.consumers.stored().message_count,
+            message_bytes: self.consumers.stored().message_bytes,
+            held_bytes: self.consumers.stored().held_bytes,
+            trimmed_through: self.consumers.stored().trimmed_through,
+            dropped_through: self.consumers.stored().dropped_through,
             ..self.rows.position()
         }
     }
@@ -277,19 +256,19 @@ impl State {
     /// The session of the client.
     #[must_use]
     pub fn session(&self, client_id: &[u8]) -> Option<Arc<Session>> {
-        self.sessions.get(client_id)
+        self.consumers.sessions().get(client_id)
     }
 
     /// Number of messages stored in rows of their own.
     #[must_use]
     pub const fn message_count(&self) -> u64 {
-        self.stored.message_count
+        self.consumers.stored().message_count
     }
 
     /// Size of those rows, bytes.
     #[must_use]
     pub const fn message_bytes(&self) -> u64 {
-        self.stored.message_bytes
+        self.consumers.stored().message_bytes
     }
 
     /// The membership that was set last, unchanged.

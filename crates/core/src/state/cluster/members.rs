@@ -322,8 +322,8 @@ impl State {
         if self.cluster.members.goal(node_id) != Some(MemberGoal::Leaves) {
             return Ok(());
         }
-        self.lose_node(node_id, self.fence, SESSION_CHUNK_MAX, applied)?;
-        if self.sessions.fences_of(node_id).next().is_some() {
+        self.lose_node(node_id, self.consumers.fence(), SESSION_CHUNK_MAX, applied)?;
+        if self.consumers.sessions().fences_of(node_id).next().is_some() {
             return Ok(());
         }
         self.cluster.remove_origin(&mut self.rows, node_id);

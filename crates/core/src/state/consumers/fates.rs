@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::Consumers;
 use crate::feature::COUNTS_MESSAGES;
 use crate::security::Credential;
+use crate::state::Session;
 use crate::state::rows::Rows;
-use crate::state::{Session, State};
 use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
 use crate::tenant::Qualified;
 use crate::topic::SHARED_PREFIX;
@@ -78,7 +79,7 @@ impl Rows {
     }
 }
 
-impl State {
+impl Consumers {
     /// Adds messages to the results of the entry. The caller adds them to the row of their consumer.
     pub(super) fn report_fate(&mut self, kind: ConsumerKind, name: &[u8], fate: Fate, count: u64) {
         let Fates { tallies, drops, .. } = &mut self.scratch.fates;
@@ -114,8 +115,8 @@ impl State {
     }
 
     /// Counts messages of the group with `text`, which may have ended.
-    pub(super) fn count_for_group(&mut self, text: &Bytes, fate: Fate, count: u64) {
-        if count == 0 || !self.rows.counts_messages() {
+    pub(super) fn count_for_group(&mut self, rows: &Rows, text: &Bytes, fate: Fate, count: u64) {
+        if count == 0 || !rows.counts_messages() {
             return;
         }
         self.report_fate(ConsumerKind::Group, text, fate, count);

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::Consumers;
 use crate::command::Shed;
 use crate::gap::Gap;
 use crate::keyspace::Message;
 use crate::keyspace::message::message_key;
 use crate::position::MessagePosition;
 use crate::security::Credential;
-use crate::state::rows::ROW_WORK;
+use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::{Applied, ApplyError, CloseReason, Group, Outcome, Session, State, StateSnapshot};
 use crate::store::{StoreError, StoreSnapshot};
 use crate::tally::{DropCause, Fate, Tally};
@@ -56,17 +57,39 @@ fn gap_of(positions: impl Iterator<Item = MessagePosition>) -> Option<Gap> {
     gaps.reduce(|gap, other| gap.with(Some(other)))
 }
 
+impl Consumers {
+    fn shed_group(&mut self, rows: &mut Rows, text: &Bytes) -> Result<(), ApplyError> {
+        let positions = Vec::from_iter(self.groups.get(text).into_iter().flat_map(Group::holdings));
+        rows.add_work(positions.len() * ROW_WORK);
+        positions
+            .iter()
+            .try_for_each(|position| self.drop_held(rows, text, *position))?;
+        self.group_lost(rows, text, &positions);
+        Ok(())
+    }
+
+    /// Counts messages of the group with `text` as lost, and gives its members a gap.
+    fn group_lost(&mut self, rows: &Rows, text: &Bytes, positions: &[MessagePosition]) {
+        self.count_for_group(rows, text, LOST, positions.len() as u64);
+        if let Some((group, gap)) = self.groups.get(text).zip(gap_of(positions.iter().copied())) {
+            for member in Vec::from_iter(group.client_ids().cloned()) {
+                self.session_missed(&member, gap);
+            }
+        }
+    }
+}
+
 impl State {
     pub(in crate::state) fn shed(&mut self, shed: &Shed, applied: &mut Applied) -> Result<Outcome, ApplyError> {
         match shed {
             Shed::Session(client_id) => self.shed_session(client_id, applied)?,
-            Shed::Group(filter) => self.shed_group(filter.as_bytes())?,
+            Shed::Group(filter) => self.consumers.shed_group(&mut self.rows, filter.as_bytes())?,
         }
         Ok(Outcome::SessionChanged)
     }
 
     fn shed_session(&mut self, client_id: &Bytes, applied: &mut Applied) -> Result<(), ApplyError> {
-        let Some(session) = self.sessions.get(client_id) else {
+        let Some(session) = self.consumers.sessions.get(client_id) else {
             return Ok(());
         };
         let Some(gap) = gap_of(session.holdings().map(|(position, _)| position)) else {
@@ -83,34 +106,15 @@ impl State {
         }
         of_groups
             .iter()
-            .for_each(|(text, positions)| self.group_lost(text, positions));
-        self.report_for_session(client_id, &own);
-        self.change_session(client_id, Outcome::SessionChanged, |session| {
-            session.gap = Some(gap.with(session.gap));
-            session.tally.add_all(&own);
-            Ok(())
-        })?;
+            .for_each(|(text, positions)| self.consumers.group_lost(&self.rows, text, positions));
+        self.consumers.report_for_session(client_id, &own);
+        self.consumers
+            .change_session(&mut self.rows, client_id, Outcome::SessionChanged, |session| {
+                session.gap = Some(gap.with(session.gap));
+                session.tally.add_all(&own);
+                Ok(())
+            })?;
         self.take_from_session(client_id, |_, _| true, CloseReason::Shed, applied)
-    }
-
-    fn shed_group(&mut self, text: &Bytes) -> Result<(), ApplyError> {
-        let positions = Vec::from_iter(self.groups.get(text).into_iter().flat_map(Group::holdings));
-        self.rows.add_work(positions.len() * ROW_WORK);
-        positions
-            .iter()
-            .try_for_each(|position| self.drop_held(text, *position))?;
-        self.group_lost(text, &positions);
-        Ok(())
-    }
-
-    /// Counts messages of the group with `text` as lost, and gives its members a gap.
-    fn group_lost(&mut self, text: &Bytes, positions: &[MessagePosition]) {
-        self.count_for_group(text, LOST, positions.len() as u64);
-        if let Some((group, gap)) = self.groups.get(text).zip(gap_of(positions.iter().copied())) {
-            for member in Vec::from_iter(group.client_ids().cloned()) {
-                self.session_missed(&member, gap);
-            }
-        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::Consumers;
 use super::retention::{Interest, Wants, has_entry};
 use crate::command::{ChangeSink, JobChange, SinkHold};
 use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES};
@@ -10,14 +11,92 @@ use crate::keyspace::message::message_key;
 use crate::keyspace::sync::{Row, Table};
 use crate::limits::{SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use crate::position::MessagePosition;
-use crate::state::rows::ROW_WORK;
+use crate::state::jobs::{changed_job, restored};
+use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::{Applied, ApplyError, Change, ChangeKind, Jobs, Outcome, State, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
-use crate::tally::{ConsumerKind, DropCause, Fate};
+use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
 use crate::topic::{TopicFilter, TopicName};
 
 /// All sinks, by name. Cheap to clone.
 pub type Sinks = Jobs<SinkQueue>;
+
+impl Consumers {
+    /// The copy of a cluster must not write to the targets of the original.
+    pub(in crate::state) fn pause_restored_sinks(&mut self, rows: &mut Rows) {
+        for (name, sink) in self.sinks.clone() {
+            let mut sink = restored(rows, sink);
+            // The count of delivered messages is in the report.
+            sink.input.tally = Tally::default();
+            self.store_sink(rows, name, Some(sink));
+        }
+    }
+
+    /// Lets a sink of the latest values begin a new pass.
+    pub(in crate::state) fn start_sink_over(&mut self, rows: &mut Rows, name: &str) {
+        if let Some(sink) = self.sinks.get(name).cloned() {
+            let revision = rows.next_revision();
+            self.store_sink(
+                rows,
+                name.to_owned(),
+                Some(Sink {
+                    revision,
+                    pass: revision,
+                    report: Bytes::new(),
+                    ..sink
+                }),
+            );
+        }
+    }
+
+    /// The names of the sinks that have yet to send the message of `topic` at `position`, by their filters.
+    pub(in crate::state) fn sinks_of(&self, topic: &TopicName, position: MessagePosition) -> Vec<String> {
+        let sinks = self.sinks.iter();
+        let waiting = sinks.filter(|(_, sink)| sink.input.cursor < position && sink.input.matches(topic, position));
+        waiting.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Counts messages that the sink `name` will not send.
+    pub(in crate::state) fn count_for_sink(&mut self, rows: &mut Rows, name: &str, fate: Fate, count: u64) {
+        self.report_fate(ConsumerKind::Sink, name.as_bytes(), fate, count);
+        self.annotate_sink(rows, name, |queue| queue.tally.add(fate, count));
+    }
+
+    /// Changes the queue of the sink `name`, apart from its filters and its cursor.
+    pub(in crate::state) fn annotate_sink(&mut self, rows: &mut Rows, name: &str, change: impl FnOnce(&mut SinkQueue)) {
+        let Some(sink) = self.sinks.get_mut(name) else {
+            return;
+        };
+        let old = sink.to_row();
+        change(&mut sink.input);
+        let new = sink.to_row();
+        rows.add_work(ROW_WORK + new.len());
+        rows.replace_row(Table::Sink.key(&[name.as_bytes()]), Some(old), Some(new));
+    }
+
+    /// Gives each sink the gap that the marks of its filters stand for. From now on, those marks are not set for sinks.
+    pub(in crate::state) fn begin_counting(&mut self, rows: &mut Rows) {
+        for (name, sink) in self.sinks.clone() {
+            if let Some(mark) = self.interest.index.mark_after(&sink.input, self.stored.dropped_through) {
+                self.annotate_sink(rows, &name, |queue| queue.lost_through = mark);
+            }
+        }
+    }
+
+    pub(in crate::state) fn store_sink(&mut self, rows: &mut Rows, name: String, new: Option<Sink>) {
+        let old = self.sinks.remove(&name);
+        rows.replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
+        self.interest.replace_sink(&name, old.as_ref(), new.as_ref());
+        self.sinks.extend(new.map(|sink| (name, sink)));
+    }
+
+    /// Adds the holders of a state that is being opened.
+    pub(in crate::state) fn open_sinks(&mut self) {
+        for (name, sink) in &self.sinks {
+            self.interest.replace_sink(name, None, Some(sink));
+        }
+    }
+}
 
 impl State {
     pub(in crate::state) fn change_sink(
@@ -26,7 +105,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let (name, end) = (change.job.name.clone(), MessagePosition::end_of(self.rows.revision()));
-        let old = self.sinks.get(&name).cloned();
+        let old = self.consumers.sinks.get(&name).cloned();
         let former_cursor = old.as_ref().map(|old| old.input.cursor);
         let mut queue = old.as_ref().map_or_else(
             || SinkQueue {
@@ -60,82 +139,27 @@ impl State {
         if queue.former.len() > SINK_FORMER_FILTERS_MAX {
             return Ok(SyncRefusal::Conflict.into());
         }
-        let has_room = self.sinks.len() < SINKS_MAX;
-        match self.changed_job(old, change.job, has_room, &sink_secret_key(&name), SinkQueue::default()) {
+        let has_room = self.consumers.sinks.len() < SINKS_MAX;
+        match changed_job(
+            &mut self.rows,
+            old,
+            change.job,
+            has_room,
+            &sink_secret_key(&name),
+            SinkQueue::default(),
+        ) {
             Ok(new) => {
-                self.store_sink(name.clone(), new.map(|new| Sink { input: queue, ..new }));
+                self.consumers.store_sink(
+                    &mut self.rows,
+                    name.clone(),
+                    new.map(|new| Sink { input: queue, ..new }),
+                );
                 if let Some((give_up, cursor)) = change.give_up.zip(former_cursor) {
                     self.give_up_for_sink(&name, give_up, cursor, applied)?;
                 }
                 Ok(Outcome::Synced)
             }
             Err(refusal) => Ok(refusal.into()),
-        }
-    }
-
-    /// Lets a sink of the latest values begin a new pass.
-    pub(in crate::state) fn start_sink_over(&mut self, name: &str) {
-        if let Some(sink) = self.sinks.get(name).cloned() {
-            let revision = self.rows.next_revision();
-            self.store_sink(
-                name.to_owned(),
-                Some(Sink {
-                    revision,
-                    pass: revision,
-                    report: Bytes::new(),
-                    ..sink
-                }),
-            );
-        }
-    }
-
-    /// The names of the sinks that have yet to send the message of `topic` at `position`, by their filters.
-    pub(in crate::state) fn sinks_of(&self, topic: &TopicName, position: MessagePosition) -> Vec<String> {
-        let sinks = self.sinks.iter();
-        let waiting = sinks.filter(|(_, sink)| sink.input.cursor < position && sink.input.matches(topic, position));
-        waiting.map(|(name, _)| name.clone()).collect()
-    }
-
-    /// Counts messages that the sink `name` will not send.
-    pub(in crate::state) fn count_for_sink(&mut self, name: &str, fate: Fate, count: u64) {
-        self.report_fate(ConsumerKind::Sink, name.as_bytes(), fate, count);
-        self.annotate_sink(name, |queue| queue.tally.add(fate, count));
-    }
-
-    /// Changes the queue of the sink `name`, apart from its filters and its cursor.
-    pub(in crate::state) fn annotate_sink(&mut self, name: &str, change: impl FnOnce(&mut SinkQueue)) {
-        let Some(sink) = self.sinks.get_mut(name) else {
-            return;
-        };
-        let old = sink.to_row();
-        change(&mut sink.input);
-        let new = sink.to_row();
-        self.rows.add_work(ROW_WORK + new.len());
-        self.rows
-            .replace_row(Table::Sink.key(&[name.as_bytes()]), Some(old), Some(new));
-    }
-
-    /// Gives each sink the gap that the marks of its filters stand for. From now on, those marks are not set for sinks.
-    pub(in crate::state) fn begin_counting(&mut self) {
-        for (name, sink) in self.sinks.clone() {
-            if let Some(mark) = self.interest.index.mark_after(&sink.input, self.stored.dropped_through) {
-                self.annotate_sink(&name, |queue| queue.lost_through = mark);
-            }
-        }
-    }
-
-    pub(in crate::state) fn store_sink(&mut self, name: String, new: Option<Sink>) {
-        let old = self.sinks.remove(&name);
-        self.rows
-            .replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
-        self.interest.replace_sink(&name, old.as_ref(), new.as_ref());
-        self.sinks.extend(new.map(|sink| (name, sink)));
-    }
-
-    /// Adds the holders of a state that is being opened.
-    pub(in crate::state) fn open_sinks(&mut self) {
-        for (name, sink) in &self.sinks {
-            self.interest.replace_sink(name, None, Some(sink));
         }
     }
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use imbl::OrdMap;
 
 pub use self::sources::Sources;
+use super::rows::Rows;
 use super::sync::SyncRefusal;
 use super::{OpenError, Outcome, State, StateSnapshot};
 use crate::command::{ChangeJob, JobChange};
@@ -13,7 +14,6 @@ use crate::keyspace::job::{Job, secret_key};
 use crate::keyspace::sync::{Row, Table};
 use crate::limits::JOBS_MAX;
 use crate::store::{Direction, StoreError, StoreSnapshot};
-use crate::tally::Tally;
 use crate::topic::TopicName;
 
 /// All jobs of one kind, by name. Cheap to clone.
@@ -40,88 +40,27 @@ impl State {
     pub(super) fn change_job(&mut self, database: &TopicName, job: ChangeJob) -> Outcome {
         let (name, has_room) = (job.name.clone(), self.jobs.len() < JOBS_MAX);
         let old = self.jobs.get(&name).cloned();
-        match self.changed_job(old, job, has_room, &secret_key(&name), database.detach()) {
+        match changed_job(
+            &mut self.rows,
+            old,
+            job,
+            has_room,
+            &secret_key(&name),
+            database.detach(),
+        ) {
             Ok(new) => self.store_job(name, new),
             Err(refusal) => return refusal.into(),
         }
         Outcome::Synced
     }
 
-    /// Returns the job `old` after a change, and stores its secret. A `Put` gives it `input`. Fields are copied, so that they do not
-    /// keep the log entry in memory.
-    pub(in crate::state) fn changed_job<S>(
-        &mut self,
-        old: Option<Job<S>>,
-        ChangeJob { revision, change, .. }: ChangeJob,
-        has_room: bool,
-        secret_key: &[u8],
-        input: S,
-    ) -> Result<Option<Job<S>>, SyncRefusal> {
-        if old.as_ref().map_or(0, |job| job.revision) != revision {
-            return Err(SyncRefusal::Conflict);
-        }
-        Ok(match (change, old) {
-            (JobChange::Put { .. }, None) if !has_room => return Err(SyncRefusal::TooManyJobs),
-            (
-                JobChange::Put {
-                    definition,
-                    secret,
-                    is_paused,
-                    starts_over,
-                },
-                old,
-            ) => {
-                if let Some(secret) = secret {
-                    self.rows.store_secret(secret_key, &secret);
-                }
-                let (revision, continued) = (self.rows.next_revision(), old.as_ref().filter(|_| !starts_over));
-                Some(Job {
-                    input,
-                    revision,
-                    pass: continued.map_or(revision, |old| old.pass),
-                    node_id: old.as_ref().map_or(0, |old| old.node_id),
-                    is_paused,
-                    definition: Bytes::copy_from_slice(&definition),
-                    report: continued.map(|old| old.report.clone()).unwrap_or_default(),
-                })
-            }
-            (JobChange::Delete, _) => {
-                self.rows.store_secret(secret_key, &[]);
-                None
-            }
-            (JobChange::Assign(node_id), Some(old)) => Some(Job { node_id, ..old }),
-            (JobChange::Report(node_id, report), Some(old)) if old.node_id == node_id => {
-                let report = Bytes::copy_from_slice(&report);
-                Some(Job { report, ..old })
-            }
-            _ => return Err(SyncRefusal::Conflict),
-        })
-    }
-
-    /// The copy of a cluster must not write to the partners and targets of the original, or take the messages of its sources.
+    /// The copy of a cluster must not write to the partners of the original, or take the messages of its sources.
     pub(in crate::state) fn pause_restored_jobs(&mut self) {
         for (name, job) in self.jobs.clone() {
-            self.store_job(name, Some(self.restored(job)));
-        }
-        for (name, sink) in self.sinks.clone() {
-            let mut sink = self.restored(sink);
-            // The count of delivered messages is in the report.
-            sink.input.tally = Tally::default();
-            self.store_sink(name, Some(sink));
+            self.store_job(name, Some(restored(&self.rows, job)));
         }
         for (name, source) in self.sources.clone() {
-            self.store_source(name, Some(self.restored(source)));
-        }
-    }
-
-    fn restored<S>(&self, job: Job<S>) -> Job<S> {
-        Job {
-            revision: self.rows.revision(),
-            pass: self.rows.revision(),
-            node_id: 0,
-            is_paused: true,
-            report: Bytes::new(),
-            ..job
+            self.store_source(name, Some(restored(&self.rows, source)));
         }
     }
 
@@ -140,5 +79,68 @@ impl StateSnapshot {
     /// The store cannot be read.
     pub fn job_secret(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
         self.store.get(&secret_key(name))
+    }
+}
+
+/// Returns the job `old` after a change, and stores its secret. A `Put` gives it `input`. Fields are copied, so that they do not
+/// keep the log entry in memory.
+pub(in crate::state) fn changed_job<S>(
+    rows: &mut Rows,
+    old: Option<Job<S>>,
+    ChangeJob { revision, change, .. }: ChangeJob,
+    has_room: bool,
+    secret_key: &[u8],
+    input: S,
+) -> Result<Option<Job<S>>, SyncRefusal> {
+    if old.as_ref().map_or(0, |job| job.revision) != revision {
+        return Err(SyncRefusal::Conflict);
+    }
+    Ok(match (change, old) {
+        (JobChange::Put { .. }, None) if !has_room => return Err(SyncRefusal::TooManyJobs),
+        (
+            JobChange::Put {
+                definition,
+                secret,
+                is_paused,
+                starts_over,
+            },
+            old,
+        ) => {
+            if let Some(secret) = secret {
+                rows.store_secret(secret_key, &secret);
+            }
+            let (revision, continued) = (rows.next_revision(), old.as_ref().filter(|_| !starts_over));
+            Some(Job {
+                input,
+                revision,
+                pass: continued.map_or(revision, |old| old.pass),
+                node_id: old.as_ref().map_or(0, |old| old.node_id),
+                is_paused,
+                definition: Bytes::copy_from_slice(&definition),
+                report: continued.map(|old| old.report.clone()).unwrap_or_default(),
+            })
+        }
+        (JobChange::Delete, _) => {
+            rows.store_secret(secret_key, &[]);
+            None
+        }
+        (JobChange::Assign(node_id), Some(old)) => Some(Job { node_id, ..old }),
+        (JobChange::Report(node_id, report), Some(old)) if old.node_id == node_id => {
+            let report = Bytes::copy_from_slice(&report);
+            Some(Job { report, ..old })
+        }
+        _ => return Err(SyncRefusal::Conflict),
+    })
+}
+
+/// `job` in a restored cluster.
+pub(super) fn restored<S>(rows: &Rows, job: Job<S>) -> Job<S> {
+    Job {
+        revision: rows.revision(),
+        pass: rows.revision(),
+        node_id: 0,
+        is_paused: true,
+        report: Bytes::new(),
+        ..job
     }
 }

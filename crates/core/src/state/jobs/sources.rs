@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::Jobs;
+use super::{Jobs, changed_job};
 use crate::command::{ChangeSource, Delete, Import, Operation, Put};
 use crate::keyspace::job::{SourceJob, SourceOffset, source_secret_key};
 use crate::keyspace::sync::Table;
@@ -20,7 +20,7 @@ impl State {
         let (name, has_room) = (job.name.clone(), self.sources.len() < SOURCES_MAX);
         let old = self.sources.get(&name).cloned();
         let offset = old.as_ref().map(|old| old.input).unwrap_or_default();
-        match self.changed_job(old, job, has_room, &source_secret_key(&name), offset) {
+        match changed_job(&mut self.rows, old, job, has_room, &source_secret_key(&name), offset) {
             Ok(new) => self.store_source(name, new),
             Err(refusal) => return refusal.into(),
         }

@@ -101,7 +101,7 @@ impl State {
     /// rows written since the last snapshot.
     #[must_use]
     pub fn snapshot(&mut self) -> StateSnapshot {
-        self.write_appended();
+        self.consumers.write_appended(&mut self.rows);
         StateSnapshot {
             receipts: self.receipts.totals(),
             position: self.position(),
@@ -110,11 +110,11 @@ impl State {
             earlier: None,
             has_names: self.topics.unindexed().is_none(),
             membership: self.cluster.membership().clone(),
-            sessions: self.sessions.by_client(),
-            sessions_by_user: self.sessions.by_user().clone(),
-            connection_count: self.sessions.connection_count(),
-            groups: self.groups.clone(),
-            backlogs: self.interest.index.clone(),
+            sessions: self.consumers.sessions().by_client(),
+            sessions_by_user: self.consumers.sessions().by_user().clone(),
+            connection_count: self.consumers.sessions().connection_count(),
+            groups: self.consumers.groups().clone(),
+            backlogs: self.consumers.interest().index.clone(),
             recent_changes: self.rows.recent().changes(),
             store: self.rows.snapshot(),
         }

@@ -200,7 +200,7 @@ impl World {
         let (found, through) = self.check(&snapshot, at, waiting, rows_max);
         self.model.held.extend(found.get(holds).map(Change::position));
         if let Some(change) = found.get(holds) {
-            self.h.state.hold(change.position());
+            self.h.state.consumers.hold(change.position());
         }
         self.move_cursor(at, through);
     }
@@ -263,9 +263,15 @@ impl World {
             self.h
                 .move_holder(&session.filter, session.wants, None, Some(session.cursor));
         }
-        self.model.held.iter().for_each(|position| self.h.state.hold(*position));
+        self.model
+            .held
+            .iter()
+            .for_each(|position| self.h.state.consumers.hold(*position));
         assert_eq!(former.position(), self.h.state.position());
-        assert_eq!(format!("{:?}", former.interest), format!("{:?}", self.h.state.interest));
+        assert_eq!(
+            format!("{:?}", former.consumers.interest()),
+            format!("{:?}", self.h.state.consumers.interest())
+        );
     }
 
     fn step(&mut self, step: Step) {
@@ -343,7 +349,11 @@ impl World {
             Step::Release { held } => {
                 if held < self.model.held.len() {
                     let position = self.model.held.swap_remove(held);
-                    self.h.state.release(position).unwrap();
+                    self.h
+                        .state
+                        .consumers
+                        .release(&mut self.h.state.rows, position)
+                        .unwrap();
                 }
             }
             Step::Trim {
@@ -357,7 +367,11 @@ impl World {
                 };
                 let due = self.h.state.trim_due(retention).unwrap();
                 let before = self.h.state.snapshot();
-                self.h.state.trim(limit, retention).unwrap();
+                self.h
+                    .state
+                    .consumers
+                    .trim(&mut self.h.state.rows, limit, retention)
+                    .unwrap();
                 assert!(due || self.h.state.position() == before.position || limit > 16);
                 if keep_bytes.or(keep_us).is_none() {
                     let snapshot = self.h.state.snapshot();
@@ -395,10 +409,10 @@ proptest! {
             world.read(at, usize::MAX, usize::MAX, usize::MAX);
         }
         let forever = Retention { keep_bytes: u64::MAX, keep_us: u64::MAX };
-        world.h.state.trim(u32::MAX, forever).unwrap();
+        world.h.state.consumers.trim(&mut world.h.state.rows, u32::MAX, forever).unwrap();
         verify(&mut world.h.state);
         for position in std::mem::take(&mut world.model.held) {
-            world.h.state.release(position).unwrap();
+            world.h.state.consumers.release(&mut world.h.state.rows, position).unwrap();
         }
         prop_assert_eq!(world.h.state.message_count(), 0);
         verify(&mut world.h.state);

@@ -308,7 +308,7 @@ fn a_filter_of_several_users_counts_for_none_of_them() {
         session_of(&mut h, "b", topic, topic);
         publish(&mut h, topic, 4);
     }
-    let keep_bytes = h.state.waiting_bytes() - 1;
+    let keep_bytes = h.state.consumers.waiting_bytes() - 1;
     trim(&mut h, 30, keep_bytes);
     assert_eq!(backlogs(&mut h), "news 12, a/# 10, b/3 4, b/2 4, b/1 4, b/4 3");
 }

@@ -240,7 +240,7 @@ fn retention_counts_each_message_for_those_that_waited_for_it() {
         );
         assert_eq!(h.of_session(client).of(LOST), lost_count);
     }
-    assert!(h.state.interest.index.losses.is_empty());
+    assert!(h.state.consumers.interest().index.losses.is_empty());
 }
 
 #[test]

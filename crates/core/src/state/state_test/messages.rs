@@ -42,7 +42,7 @@ fn catch_up(h: &mut Harness, from: MessagePosition, to: MessagePosition) {
 }
 
 fn trim(h: &mut Harness, retention: Retention) {
-    h.state.trim(ALL, retention).unwrap();
+    h.state.consumers.trim(&mut h.state.rows, ALL, retention).unwrap();
     verify(&mut h.state);
 }
 
@@ -236,7 +236,7 @@ fn at_level_5_expired_records_are_moved_only_if_held() {
     };
     h.run(short("a"));
     h.run(short("b"));
-    h.state.hold(at(2));
+    h.state.consumers.hold(at(2));
     h.now_us += 1_000_000;
     h.items(&[Item::Expire { limit: 10 }]);
     assert_eq!(kept(&mut h), [2, 3, 3]);
@@ -359,9 +359,9 @@ fn a_trim_ends_at_its_limit() {
             h.run(event("a"));
         }
         catch_up(&mut h, MessagePosition::default(), at(4));
-        h.state.trim(3, FOREVER).unwrap();
+        h.state.consumers.trim(&mut h.state.rows, 3, FOREVER).unwrap();
         assert_eq!(kept(&mut h), [4, 5]);
-        h.state.trim(3, FOREVER).unwrap();
+        h.state.consumers.trim(&mut h.state.rows, 3, FOREVER).unwrap();
         assert_eq!(kept(&mut h), [5]);
     }
 }
@@ -373,9 +373,9 @@ fn held_messages_stay_until_released() {
         for payload in ["1", "2", "3"] {
             h.run(put("a", payload));
         }
-        h.state.hold(at(1));
-        h.state.hold(at(1));
-        h.state.hold(at(3));
+        h.state.consumers.hold(at(1));
+        h.state.consumers.hold(at(1));
+        h.state.consumers.hold(at(3));
         catch_up(&mut h, MessagePosition::default(), at(3));
         trim(&mut h, FOREVER);
         assert_eq!(kept(&mut h), [1]);
@@ -383,13 +383,13 @@ fn held_messages_stay_until_released() {
         h.move_holder(&filter("#"), Wants::Every, Some(at(3)), None);
         h.run(put("a", "4"));
         assert_eq!(kept(&mut h), [1, 3]);
-        h.state.release(at(1)).unwrap();
+        h.state.consumers.release(&mut h.state.rows, at(1)).unwrap();
         assert_eq!(kept(&mut h), [1, 3]);
-        h.state.release(at(1)).unwrap();
+        h.state.consumers.release(&mut h.state.rows, at(1)).unwrap();
         assert_eq!(kept(&mut h), [3]);
         trim(&mut h, FOREVER);
         h.checkpoint();
-        h.state.release(at(3)).unwrap();
+        h.state.consumers.release(&mut h.state.rows, at(3)).unwrap();
         verify(&mut h.state);
         assert_eq!(kept(&mut h), []);
     }
@@ -402,7 +402,7 @@ fn retention_drops_the_oldest_and_records_the_position() {
         for _ in 0..5 {
             h.run(event("a"));
         }
-        h.state.hold(at(2));
+        h.state.consumers.hold(at(2));
         let row_bytes = h.state.message_bytes() / 5;
         let retention = Retention {
             keep_bytes: 2 * row_bytes + 1,
@@ -422,7 +422,7 @@ fn retention_drops_the_oldest_and_records_the_position() {
         };
         trim(&mut h, nothing);
         assert_eq!(kept(&mut h), [2]);
-        h.state.release(at(2)).unwrap();
+        h.state.consumers.release(&mut h.state.rows, at(2)).unwrap();
         assert_eq!(h.state.message_count(), 0);
         // A session behind the dropped messages still receives the topic's latest value, from its record.
         h.run(put("a", "6"));
@@ -474,7 +474,9 @@ fn counts_and_bounds_survive_a_restart() {
             h.run(event("a"));
         }
         h.state
+            .consumers
             .trim(
+                &mut h.state.rows,
                 2,
                 Retention {
                     keep_bytes: 0,

@@ -47,7 +47,7 @@ fn later_commands_do_not_overtake_a_late_one() {
     node.checkpoint();
     let reopened = open(&node.store);
     assert!(
-        reopened.sessions.is_late(first.fence),
+        reopened.consumers.sessions().is_late(first.fence),
         "the state stores that the connection is late"
     );
     // Other connections are not affected, nor is the next connection of the client.

@@ -187,7 +187,8 @@ impl State {
             };
             self.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?
         };
-        self.published(std::slice::from_ref(&change), &mut applied.assigned)?;
+        self.consumers
+            .published(&mut self.rows, std::slice::from_ref(&change), &mut applied.assigned)?;
         applied.changes.push(change);
         Ok(())
     }

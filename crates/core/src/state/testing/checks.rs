@@ -143,7 +143,10 @@ fn verify_notes(state: &State, snapshot: &StateSnapshot) {
 fn verify_sessions(state: &State, snapshot: &StateSnapshot) {
     let rows = snapshot.store();
     let opened = opened_sessions(rows);
-    assert_eq!(state.sessions.contents(), opened.sessions.contents());
+    assert_eq!(
+        state.consumers.sessions().contents(),
+        opened.consumers.sessions().contents()
+    );
     let (lower, upper) = KeyKind::Will.range();
     let wills = rows.range(&lower, Some(&upper), Direction::Ascending);
     let wills: Vec<Bytes> = wills.map(|row| row.unwrap().0.slice(1..)).collect();
@@ -168,7 +171,7 @@ fn verify_sessions(state: &State, snapshot: &StateSnapshot) {
 /// A state that contains only the sessions in `rows`.
 fn opened_sessions(rows: &dyn StoreSnapshot) -> State {
     let mut state = open(&MemoryStore::new());
-    state.open_sessions(rows).unwrap();
+    state.consumers.open_sessions(rows).unwrap();
     state
 }
 
@@ -182,8 +185,14 @@ pub(in crate::state) fn verify_interest(state: &mut State) {
     let without_meta = rows.filter(|(key, _)| KeyKind::of_key(key) != Some(KeyKind::Meta));
     store.write(without_meta.chain([position]).collect()).unwrap();
     let opened = open(&store);
-    assert_eq!(format!("{:?}", state.interest), format!("{:?}", opened.interest));
-    assert_eq!(format!("{:?}", state.groups), format!("{:?}", opened.groups));
+    assert_eq!(
+        format!("{:?}", state.consumers.interest()),
+        format!("{:?}", opened.consumers.interest())
+    );
+    assert_eq!(
+        format!("{:?}", state.consumers.groups()),
+        format!("{:?}", opened.consumers.groups())
+    );
 }
 
 /// Checks the counts of stored messages, and that up to the trimmed position only held ones and those in backlogs are left.
@@ -200,7 +209,7 @@ fn verify_messages(state: &State, snapshot: &StateSnapshot) {
         assert_eq!(sizes, vec![row.len() as u32; Message::backlog_count(&row).into()]);
         if position <= state.position().trimmed_through && sizes.is_empty() {
             assert!(
-                state.interest.held.contains(position),
+                state.consumers.interest().held.contains(position),
                 "{position:?} is stored, but no session needs it"
             );
             held_bytes += row.len() as u64;
@@ -220,18 +229,21 @@ fn verify_messages(state: &State, snapshot: &StateSnapshot) {
 /// Checks the summaries of backlogs against their rows. Returns the sizes in the entries of each message.
 fn verify_backlogs(state: &State, snapshot: &StateSnapshot) -> std::collections::BTreeMap<MessagePosition, Vec<u32>> {
     let mut opened = open(&MemoryStore::new());
-    opened.open_backlogs(snapshot.store()).unwrap();
+    opened.consumers.open_backlogs(snapshot.store()).unwrap();
     assert_eq!(
-        format!("{:?}", opened.interest.index),
+        format!("{:?}", opened.consumers.interest().index),
         format!("{:?}", snapshot.backlogs)
     );
-    assert_eq!(opened.interest.oldest(), state.interest.oldest());
+    assert_eq!(
+        opened.consumers.interest().oldest(),
+        state.consumers.interest().oldest()
+    );
     let (lower, upper) = (BACKLOG_PREFIX, KeyKind::Group.range().1);
     let mut entries = std::collections::BTreeMap::<_, Vec<_>>::new();
     for row in snapshot.store().range(&lower, Some(&upper), Direction::Ascending) {
         let (key, value) = row.unwrap();
         let (name, row) = BacklogRow::parse(&key, &value).unwrap();
-        let contents = |state: &State| state.interest.backlog(&name).unwrap().contents();
+        let contents = |state: &State| state.consumers.interest().backlog(&name).unwrap().contents();
         assert_eq!(contents(state), contents(&opened));
         if let BacklogRow::Entry(position, entry) = row {
             entries.entry(position).or_default().push(entry.bytes);

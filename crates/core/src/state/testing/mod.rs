@@ -256,7 +256,7 @@ impl Harness {
     }
 
     pub(super) fn session(&self, client: &str) -> Option<Arc<Session>> {
-        self.state.sessions.get(client.as_bytes())
+        self.state.consumers.sessions().get(client.as_bytes())
     }
 
     pub(super) fn connect(&mut self, client: &str, clean_start: bool, expiry_s: u32) -> Connection {
@@ -314,7 +314,7 @@ impl Harness {
         old: Option<MessagePosition>,
         new: Option<MessagePosition>,
     ) {
-        let interest = &mut self.state.interest;
+        let interest = self.state.consumers.interest_mut();
         new.into_iter()
             .for_each(|new| interest.subscribe(filter, wants, new, None));
         old.into_iter()

@@ -26,23 +26,26 @@ pub(in crate::state) enum Author {
 impl State {
     /// Runs `write`, whose changes are those of `author`.
     pub(in crate::state) fn by_author<T>(&mut self, author: Author, write: impl FnOnce(&mut Self) -> T) -> T {
-        let former = std::mem::replace(&mut self.scratch.author, author);
+        let former = std::mem::replace(&mut self.author, author);
         let written = write(self);
-        self.scratch.author = former;
+        self.author = former;
         written
     }
 
     /// The user to store with a change of `topic`, unless `publisher` names it.
     pub(in crate::state) fn user_for(&self, topic: &TopicName, publisher: &[u8]) -> Option<Arc<str>> {
         self.histories.current().covering(topic)?;
-        match &self.scratch.author {
+        match &self.author {
             _ if self.rows.level() < STORES_USERS || is_signed(publisher) => None,
             Author::Publisher => {
                 let user = str::from_utf8(publisher).ok()?;
                 (!user.is_empty() && user != ANONYMOUS).then(|| user.into())
             }
             Author::Connection(fence) => {
-                let session = self.sessions.get(self.sessions.client_of(*fence)?)?;
+                let session = self
+                    .consumers
+                    .sessions()
+                    .get(self.consumers.sessions().client_of(*fence)?)?;
                 Some(Arc::clone(&session.credential.as_ref()?.user))
             }
             Author::User(user) => user.clone(),

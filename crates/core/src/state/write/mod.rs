@@ -36,7 +36,8 @@ impl State {
         let new = StoredRecord::of(&key, record);
         self.subtrees.use_quotas(topic, &key, current, Some(&new.head));
         if let Some(old) = current.record() {
-            self.keep_superseded(topic, &key, &old.head)?;
+            self.consumers
+                .keep_superseded(&mut self.rows, &self.topics, topic, &key, &old.head)?;
         }
         self.topics
             .put_record(&mut self.rows, topic, key, current, (new, record), has_history);
@@ -53,7 +54,8 @@ impl State {
     ) -> Result<(), ApplyError> {
         self.subtrees.use_quotas(topic, key, current, None);
         if let Some(old) = current.record() {
-            self.keep_superseded(topic, key, &old.head)?;
+            self.consumers
+                .keep_superseded(&mut self.rows, &self.topics, topic, key, &old.head)?;
         }
         self.topics
             .put_tombstone(&mut self.rows, topic, key, current, tombstone);

@@ -67,9 +67,10 @@ impl State {
                         let outcome = not_newer(order, put.condition, &current);
                         let record = |position| late_value(&put, user.as_deref(), timestamp_us, position);
                         if matches!(outcome, Outcome::Superseded { .. }) {
-                            self.count_late(&put.topic, put.qos, revision, |position| {
-                                MessageContent::Put(record(position))
-                            });
+                            self.consumers
+                                .count_late(&mut self.rows, &put.topic, put.qos, revision, |position| {
+                                    MessageContent::Put(record(position))
+                                });
                         }
                         return self
                             .histories
@@ -189,13 +190,16 @@ impl State {
                     order => {
                         let outcome = not_newer(order, delete.condition, &current);
                         if matches!(outcome, Outcome::Superseded { .. }) {
-                            self.count_late(&delete.topic, delete.qos, revision, |_| MessageContent::Delete {
-                                timestamp_us,
-                                publisher: delete.publisher.clone(),
-                                metadata: delete.metadata.clone(),
-                                qos: delete.qos,
-                                expired_at_us: None,
-                            });
+                            self.consumers
+                                .count_late(&mut self.rows, &delete.topic, delete.qos, revision, |_| {
+                                    MessageContent::Delete {
+                                        timestamp_us,
+                                        publisher: delete.publisher.clone(),
+                                        metadata: delete.metadata.clone(),
+                                        qos: delete.qos,
+                                        expired_at_us: None,
+                                    }
+                                });
                         }
                         let user = self.user_for(&delete.topic, &delete.publisher);
                         let deletion = |position| {
@@ -265,7 +269,7 @@ impl State {
         };
         self.store_tombstone(&topic, key, current, &tombstone)?;
         // In advance: groups get the deletions of a command only after the last one.
-        self.rows.add_work(self.groups.matching(&topic).len() * ROW_WORK);
+        self.rows.add_work(self.consumers.group_count_of(&topic) * ROW_WORK);
         Ok(Change {
             revision: position.revision,
             ordinal: position.ordinal,

@@ -219,7 +219,8 @@ impl State {
         for topic in &topics {
             let key = TopicKey::of(topic);
             if let Current::Record(stored) = self.topics.current(&self.rows, &key)?
-                && (self.histories.current().covering(topic).is_some() || self.is_awaited(topic, &stored.head))
+                && (self.histories.current().covering(topic).is_some()
+                    || self.consumers.is_awaited(&self.rows, topic, &stored.head))
             {
                 bytes += self.topics.record(&mut self.rows, &key)?.payload_bytes().len();
                 if bytes > TRANSACTION_COPIED_BYTES_MAX {
@@ -252,7 +253,8 @@ impl State {
                 ReadyStep::Patched(put) => {
                     let from = applied.changes.len();
                     let outcome = self.put(put, MissingExpiry::Stays, revision, &mut applied.changes)?;
-                    self.published(&applied.changes[from..], &mut applied.assigned)?;
+                    self.consumers
+                        .published(&mut self.rows, &applied.changes[from..], &mut applied.assigned)?;
                     StepResult::Written(outcome)
                 }
                 ReadyStep::Get(_) | ReadyStep::List(_) if budget.0 == 0 => StepResult::Read {

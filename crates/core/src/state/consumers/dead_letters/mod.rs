@@ -7,6 +7,7 @@ mod readers;
 use bytes::Bytes;
 
 use self::format::{Draft, Opened};
+use super::Consumers;
 use crate::command::{Condition, Delete, GiveUp, Put, RetryLetters};
 use crate::dead_letter::{Failure, LetterCause, LetterOwner};
 use crate::feature::{HAS_GROUP_POLICIES, RETRIES_LETTERS};
@@ -14,7 +15,8 @@ use crate::keyspace::message::message_key;
 use crate::keyspace::{Audience, Message, TopicRecord};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
-use crate::state::rows::{ROW_WORK, TopicKey};
+use crate::state::rows::{ROW_WORK, Rows, TopicKey};
+use crate::state::topics::Topics;
 use crate::state::write::Author;
 use crate::state::{Applied, ApplyError, Change, CloseReason, Group, Outcome, State};
 use crate::tally::{DropCause, Fate};
@@ -28,12 +30,37 @@ impl Group {
     }
 }
 
-impl State {
+impl Consumers {
     /// Whether `group` must not receive `change`, although its filter may match.
-    pub(super) fn is_withheld(&self, group: &Group, change: &Change) -> bool {
-        self.rows.level() >= HAS_GROUP_POLICIES && group.has_given_up(change)
+    pub(super) fn is_withheld(&self, rows: &Rows, group: &Group, change: &Change) -> bool {
+        rows.level() >= HAS_GROUP_POLICIES && group.has_given_up(change)
     }
 
+    fn letter_at(
+        &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
+        topic: &TopicName,
+    ) -> Result<Option<TopicRecord>, ApplyError> {
+        let key = TopicKey::of(topic);
+        let revision = topics.current(rows, &key)?.value_revision();
+        revision.map(|_| topics.record(rows, &key)).transpose()
+    }
+
+    /// The text of the group that gets the message of a letter: the one that has given it up, or else the first of that name whose
+    /// filter matches.
+    fn group_for(&mut self, rows: &mut Rows, owner: &LetterOwner, opened: &Opened) -> Option<Bytes> {
+        let LetterOwner::Group(name) = owner else { return None };
+        let texts = self.groups.matching(&opened.message.topic);
+        rows.add_work(texts.len() * ROW_WORK);
+        let groups = texts.iter().filter_map(|text| self.groups.get(text));
+        let named = groups.filter(|group| group.filter.group() == name && group.is_patient());
+        let best = named.min_by_key(|group| Some(group.filter.filter().as_str()) != opened.filter.as_deref());
+        best.map(|group| group.filter.as_bytes().clone())
+    }
+}
+
+impl State {
     /// Makes a dead letter of a message at an operator's request. The connection of a member that has the message ends: its client may
     /// still be working on it.
     pub(super) fn skip(
@@ -42,11 +69,11 @@ impl State {
         position: MessagePosition,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let Some(group) = self.groups.get(text) else {
+        let Some(group) = self.consumers.groups.get(text) else {
             return Ok(Outcome::NotFound);
         };
-        let holder = (group.holders().chain(self.groups.leavers_of(text)))
-            .filter_map(|client_id| self.sessions.get(client_id))
+        let holder = (group.holders().chain(self.consumers.groups.leavers_of(text)))
+            .filter_map(|client_id| self.consumers.sessions.get(client_id))
             .find(|session| session.positions_of(text).any(|held| held == position));
         let is_held = group.holds(position);
         let deliveries = group
@@ -65,7 +92,7 @@ impl State {
             return Ok(Outcome::NotFound);
         };
         if is_held {
-            self.drop_held(text, position)?;
+            self.consumers.drop_held(&mut self.rows, text, position)?;
         }
         if let Some(holder) = holder {
             let is_taken = |at, group: Option<&Bytes>| at == position && group == Some(text);
@@ -84,17 +111,24 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Option<Outcome>, ApplyError> {
         let change = self.rows.read_positions(|reader| reader.message_at(position))?;
-        let Some((group, change)) = self.groups.get(text).zip(change) else {
+        let Some((group, change)) = self.consumers.groups.get(text).zip(change) else {
             return Ok(None);
         };
         let shared = group.filter.clone();
         let (name, filter) = (shared.group(), shared.filter().as_str());
-        let subtree = self.letter_subtree(text, &change);
+        let subtree = self
+            .consumers
+            .letter_subtree(&mut self.rows, &self.access, text, &change);
         let has_details = self.rows.level() >= RETRIES_LETTERS;
         let mut topic = TopicName::parse(&format!("{subtree}/{position}")).ok();
         // Groups of one name may have overlapping filters, and each has a letter of its own.
         for number in (2..).take_while(|_| has_details) {
-            let Some(taken) = topic.as_ref().map(|topic| self.letter_at(topic)).transpose()?.flatten() else {
+            let Some(taken) = topic
+                .as_ref()
+                .map(|topic| self.consumers.letter_at(&mut self.rows, &self.topics, topic))
+                .transpose()?
+                .flatten()
+            else {
                 break;
             };
             if !format::is_of_other_filter(&taken, filter) {
@@ -114,7 +148,7 @@ impl State {
         let Some(put) = topic.and_then(|topic| draft.put(topic)) else {
             return Ok(None);
         };
-        self.count_for_group(text, Fate::DeadLetter, 1);
+        self.consumers.count_for_group(&self.rows, text, Fate::DeadLetter, 1);
         self.write_letter(put, applied).map(Some)
     }
 
@@ -131,14 +165,23 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let change = self.rows.read_positions(|reader| reader.message_at(position))?;
-        let keeps_latest = self.sinks.get(name).is_some_and(|sink| sink.input.filters.is_empty());
+        let keeps_latest = self
+            .consumers
+            .sinks
+            .get(name)
+            .is_some_and(|sink| sink.input.filters.is_empty());
         // An earlier copy of this command has counted it.
         if !keeps_latest && position <= cursor {
             return Ok(());
         }
         let Some(change) = change else {
             // Retention has dropped it meanwhile, and the report has taken it out of that count.
-            self.count_for_sink(name, Fate::Dropped(DropCause::Refused), (!keeps_latest).into());
+            self.consumers.count_for_sink(
+                &mut self.rows,
+                name,
+                Fate::Dropped(DropCause::Refused),
+                (!keeps_latest).into(),
+            );
             return Ok(());
         };
         let row = self.rows.get(&message_key(position))?;
@@ -157,10 +200,12 @@ impl State {
         };
         // Two sinks that refuse each other's letters would write letters without end.
         match draft.put(topic).filter(|_| !change.is_letter()) {
-            None => self.count_for_sink(name, Fate::Dropped(DropCause::Refused), 1),
+            None => self
+                .consumers
+                .count_for_sink(&mut self.rows, name, Fate::Dropped(DropCause::Refused), 1),
             Some(put) => {
                 if let Outcome::Applied { created: true, .. } = self.write_letter(put, applied)? {
-                    self.count_for_sink(name, Fate::DeadLetter, 1);
+                    self.consumers.count_for_sink(&mut self.rows, name, Fate::DeadLetter, 1);
                 }
             }
         }
@@ -173,12 +218,6 @@ impl State {
         self.by_author(Author::User(None), |state| state.write(put.into(), applied))
     }
 
-    fn letter_at(&mut self, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
-        let key = TopicKey::of(topic);
-        let revision = self.topics.current(&self.rows, &key)?.value_revision();
-        revision.map(|_| self.topics.record(&mut self.rows, &key)).transpose()
-    }
-
     /// Sends dead letters again, as far as the entry has room. A sink of the latest values begins a new pass instead.
     pub(in crate::state) fn retry_letters(
         &mut self,
@@ -187,7 +226,7 @@ impl State {
     ) -> Result<Outcome, ApplyError> {
         let sink = match &retry.owner {
             LetterOwner::Group(_) => None,
-            LetterOwner::Sink(name) => match self.sinks.get(name) {
+            LetterOwner::Sink(name) => match self.consumers.sinks.get(name) {
                 Some(sink) => Some((name, sink.input.filters.is_empty())),
                 None => return Ok(Outcome::NotFound),
             },
@@ -200,7 +239,10 @@ impl State {
             done_count += 1;
             self.rows.add_work(ROW_WORK);
             let position = MessagePosition::first_of(self.rows.revision() + 1);
-            let letter = self.letter_at(topic)?.filter(|letter| retry.owner.has_written(letter));
+            let letter = self
+                .consumers
+                .letter_at(&mut self.rows, &self.topics, topic)?
+                .filter(|letter| retry.owner.has_written(letter));
             let Some(opened) = letter.and_then(|letter| format::open(&letter, position)) else {
                 continue;
             };
@@ -212,16 +254,18 @@ impl State {
                         is_late: opened.is_late,
                     };
                     self.rows.next_revision();
-                    self.store_unannounced(position, opened.message, audience);
+                    self.consumers
+                        .store_unannounced(&mut self.rows, position, opened.message, audience);
                 }
                 None => {
-                    let Some(text) = self.group_for(&retry.owner, &opened) else {
+                    let Some(text) = self.consumers.group_for(&mut self.rows, &retry.owner, &opened) else {
                         continue;
                     };
                     self.rows.next_revision();
-                    self.hold(position);
-                    self.store_unannounced(position, opened.message, Audience::default());
-                    self.put_returned(&text, position);
+                    self.consumers.hold(position);
+                    self.consumers
+                        .store_unannounced(&mut self.rows, position, opened.message, Audience::default());
+                    self.consumers.put_returned(&mut self.rows, &text, position);
                 }
             }
             sent_count += 1;
@@ -237,20 +281,8 @@ impl State {
             self.by_author(Author::User(None), |state| state.write(delete.into(), applied))?;
         }
         if let (Some((name, true)), 1..) = (sink, sent_count) {
-            self.start_sink_over(name);
+            self.consumers.start_sink_over(&mut self.rows, name);
         }
         Ok(Outcome::Retried { done_count, sent_count })
-    }
-
-    /// The text of the group that gets the message of a letter: the one that has given it up, or else the first of that name whose
-    /// filter matches.
-    fn group_for(&mut self, owner: &LetterOwner, opened: &Opened) -> Option<Bytes> {
-        let LetterOwner::Group(name) = owner else { return None };
-        let texts = self.groups.matching(&opened.message.topic);
-        self.rows.add_work(texts.len() * ROW_WORK);
-        let groups = texts.iter().filter_map(|text| self.groups.get(text));
-        let named = groups.filter(|group| group.filter.group() == name && group.is_patient());
-        let best = named.min_by_key(|group| Some(group.filter.filter().as_str()) != opened.filter.as_deref());
-        best.map(|group| group.filter.as_bytes().clone())
     }
 }

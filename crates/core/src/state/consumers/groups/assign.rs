@@ -35,8 +35,9 @@ use crate::limits::{
 };
 use crate::position::MessagePosition;
 use crate::security::Credential;
+use crate::state::consumers::Consumers;
 use crate::state::consumers::retention::Wants;
-use crate::state::rows::{ROW_WORK, SMALL_WORK};
+use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::snapshot::Waiting;
 use crate::state::{ApplyError, Assigned, Change, ChangeKind, Session, State};
 use crate::store::StoreError;
@@ -58,13 +59,19 @@ pub(in crate::state) struct GroupMarks {
     pub(in crate::state::consumers) changed: BTreeSet<Bytes>,
 }
 
-impl State {
+impl Consumers {
     /// Adds a session to the group, or changes its QoS.
-    pub(in crate::state::consumers) fn group_join(&mut self, filter: &SharedFilter, session: &Session, qos: u8) {
+    pub(in crate::state::consumers) fn group_join(
+        &mut self,
+        rows: &Rows,
+        filter: &SharedFilter,
+        session: &Session,
+        qos: u8,
+    ) {
         let unacknowledged = session.unacknowledged_of(filter.as_bytes());
         let group = self.groups.open(filter);
         // While it has a cursor, its backlog counts for the party that it had then.
-        if self.rows.level() >= SCOPES_POLICIES && group.book.party.is_none() && group.cursor.is_none() {
+        if rows.level() >= SCOPES_POLICIES && group.book.party.is_none() && group.cursor.is_none() {
             group.book.party = session.credential.as_ref().map(Credential::party);
         }
         group.join(&session.client_id, qos, session.open_window(), unacknowledged);
@@ -75,6 +82,7 @@ impl State {
     /// Removes a session from the group. Its messages must have been returned before.
     pub(in crate::state::consumers) fn group_leave(
         &mut self,
+        rows: &mut Rows,
         text: &Bytes,
         client_id: &Bytes,
     ) -> Result<(), ApplyError> {
@@ -82,8 +90,8 @@ impl State {
             let was_patient = group.is_patient();
             group.leave(client_id);
             if group.is_empty() {
-                if !(was_patient && self.begin_idle(text)) {
-                    self.end_group(text)?;
+                if !(was_patient && self.begin_idle(rows, text)) {
+                    self.end_group(rows, text)?;
                 }
             } else if group.key_levels().is_some() {
                 // It may have waited for this member.
@@ -119,6 +127,7 @@ impl State {
     /// the message, and has lost its connection.
     pub(in crate::state::consumers) fn group_return(
         &mut self,
+        rows: &mut Rows,
         text: &Bytes,
         client_id: &Bytes,
         position: MessagePosition,
@@ -126,30 +135,30 @@ impl State {
     ) -> Result<(), ApplyError> {
         let Some(group) = self.groups.get_mut(text) else {
             // The group ended while the message was in flight.
-            self.count_for_group(text, Fate::Dropped(DropCause::Ended), 1);
-            return self.release(position);
+            self.count_for_group(rows, text, Fate::Dropped(DropCause::Ended), 1);
+            return self.release(rows, position);
         };
         group.finished(client_id, 1);
         if group.holds(position) {
             // Both a member that left with the message in flight and its next receiver have returned it: hold it only
             // once.
-            self.release(position)?;
-        } else if !(has_failed && self.count_failure(text, position, Blame::Suspected)) {
-            self.put_returned(text, position);
+            self.release(rows, position)?;
+        } else if !(has_failed && self.count_failure(rows, text, position, Blame::Suspected)) {
+            self.put_returned(rows, text, position);
         }
         self.touch_group(text);
         Ok(())
     }
 
     /// Returns the message at `position` to the group with `text`, while its member still holds it.
-    pub(in crate::state::consumers) fn take_back(&mut self, text: &Bytes, position: MessagePosition) {
+    pub(in crate::state::consumers) fn take_back(&mut self, rows: &mut Rows, text: &Bytes, position: MessagePosition) {
         match self.groups.get(text).map(|group| group.holds(position)) {
-            None => self.count_for_group(text, Fate::Dropped(DropCause::Ended), 1),
+            None => self.count_for_group(rows, text, Fate::Dropped(DropCause::Ended), 1),
             Some(true) => {}
             Some(false) => {
-                self.rows.add_work(ROW_WORK);
+                rows.add_work(ROW_WORK);
                 self.hold(position);
-                self.put_returned(text, position);
+                self.put_returned(rows, text, position);
             }
         }
     }
@@ -171,11 +180,16 @@ impl State {
     /// stored.
     pub(in crate::state) fn offer(
         &mut self,
+        rows: &mut Rows,
         text: &Bytes,
         change: &Change,
         assigned: &mut Vec<Assigned>,
     ) -> Result<bool, ApplyError> {
-        let Some(group) = self.groups.get(text).filter(|group| !self.is_withheld(group, change)) else {
+        let Some(group) = self
+            .groups
+            .get(text)
+            .filter(|group| !self.is_withheld(rows, group, change))
+        else {
             return Ok(false);
         };
         let must_wait = group.is_behind() || group.is_held_up();
@@ -187,7 +201,7 @@ impl State {
             group.next_ready(&change.topic)
         };
         if let Some(client_id) = next.cloned() {
-            let is_tracked = self.assign_to(text, &client_id, change, assigned)?;
+            let is_tracked = self.assign_to(rows, text, &client_id, change, assigned)?;
             if is_tracked {
                 self.hold(change.position());
             }
@@ -201,30 +215,34 @@ impl State {
             self.await_owner(text, &change.topic);
         }
         match self.groups.get_mut(text).filter(|_| waits) {
-            Some(group) if self.rows.level() >= COUNTS_MESSAGES => {
+            Some(group) if rows.level() >= COUNTS_MESSAGES => {
                 group.book.unread_count += 1;
                 self.group_marks.changed.insert(text.clone());
             }
             Some(_) => {}
-            None => self.count_for_group(text, Fate::Dropped(DropCause::Qos0), 1),
+            None => self.count_for_group(rows, text, Fate::Dropped(DropCause::Qos0), 1),
         }
         Ok(waits)
     }
 
     /// Assigns waiting messages of the groups that this command has touched.
-    pub(in crate::state) fn serve_groups(&mut self, assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
+    pub(in crate::state) fn serve_groups(
+        &mut self,
+        rows: &mut Rows,
+        assigned: &mut Vec<Assigned>,
+    ) -> Result<(), ApplyError> {
         while let Some(text) = self.group_marks.touched.pop_first() {
             self.settle_handover(&text);
-            match self.rows.level() >= HAS_GROUP_WINDOWS {
-                true => self.fill_windows(&text, assigned)?,
-                false => drop(self.serve(&text, GROUP_SERVE_ROWS, assigned)?),
+            match rows.level() >= HAS_GROUP_WINDOWS {
+                true => self.fill_windows(rows, &text, assigned)?,
+                false => drop(self.serve(rows, &text, GROUP_SERVE_ROWS, assigned)?),
             }
         }
         Ok(())
     }
 
     /// Assigns waiting messages until the members have no room, or the entry has read its share.
-    fn fill_windows(&mut self, text: &Bytes, assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
+    fn fill_windows(&mut self, rows: &mut Rows, text: &Bytes, assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
         while let Some(group) = self.groups.get(text).filter(|group| group.is_due()) {
             // Returned messages are read one by one, without a limit of bytes.
             let rows_max = match group.returned.is_empty() {
@@ -232,10 +250,10 @@ impl State {
                 false => 0,
             };
             let first = assigned.len();
-            let rows = self.serve(text, rows_max.max(GROUP_SERVE_ROWS), assigned)?;
+            let row_count = self.serve(rows, text, rows_max.max(GROUP_SERVE_ROWS), assigned)?;
             let bytes: usize = assigned[first..].iter().map(|one| payload_bytes(&one.change)).sum();
-            self.scratch.served_rows += rows + bytes / GROUP_SERVE_ROW_BYTES;
-            if self.scratch.served_rows >= ENTRY_SERVE_ROWS_MAX || self.rows.is_item_full() {
+            self.scratch.served_rows += row_count + bytes / GROUP_SERVE_ROW_BYTES;
+            if self.scratch.served_rows >= ENTRY_SERVE_ROWS_MAX || rows.is_item_full() {
                 break;
             }
         }
@@ -243,95 +261,89 @@ impl State {
     }
 
     /// Assigns waiting messages of groups that have members with room, reading up to `limit` messages.
-    pub(in crate::state) fn assign(&mut self, limit: u32, assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
+    pub(in crate::state) fn assign(
+        &mut self,
+        rows: &mut Rows,
+        limit: u32,
+        assigned: &mut Vec<Assigned>,
+    ) -> Result<(), ApplyError> {
         let mut left = limit.min(ASSIGN_CHUNK_MESSAGES_MAX) as usize;
         let behind: Vec<_> = self.group_marks.behind.iter().cloned().collect();
         for text in behind {
-            left -= self.serve(&text, left, assigned)?;
+            left -= self.serve(rows, &text, left, assigned)?;
         }
         Ok(())
     }
 
-    /// Whether there are shared subscriptions.
-    #[must_use]
-    pub fn has_groups(&self) -> bool {
-        !self.groups.is_empty()
-    }
-
-    /// Whether there are sinks, or policies of groups.
-    #[must_use]
-    pub fn has_defined_consumers(&self) -> bool {
-        !self.sinks.is_empty() || !self.groups.policies.is_empty()
-    }
-
-    /// Whether an `Assign` would find a waiting message and a member with room.
-    #[must_use]
-    pub fn assign_due(&self) -> bool {
-        let mut behind = self.group_marks.behind.iter();
-        behind.any(|text| self.groups.get(text).is_some_and(Group::is_due))
-    }
-
     /// Assigns waiting messages while a member has room, reading up to `rows_max` messages. Returns an upper bound of
     /// the number of messages read.
-    fn serve(&mut self, text: &Bytes, rows_max: usize, assigned: &mut Vec<Assigned>) -> Result<usize, ApplyError> {
-        let mut rows = 0;
-        while rows < rows_max && !self.rows.is_item_full() {
+    fn serve(
+        &mut self,
+        rows: &mut Rows,
+        text: &Bytes,
+        rows_max: usize,
+        assigned: &mut Vec<Assigned>,
+    ) -> Result<usize, ApplyError> {
+        let mut row_count = 0;
+        while row_count < rows_max && !rows.is_item_full() {
             let Some(group) = self.groups.get(text).filter(|group| group.is_due()) else {
-                return Ok(rows);
+                return Ok(row_count);
             };
             match (group.returned.get_min().copied(), group.cursor) {
                 (Some(position), _) => {
-                    self.serve_returned(text, position, assigned)?;
-                    rows += 1;
+                    self.serve_returned(rows, text, position, assigned)?;
+                    row_count += 1;
                 }
                 (None, Some(cursor)) => {
-                    self.serve_waiting(text, cursor, rows_max - rows, assigned)?;
+                    self.serve_waiting(rows, text, cursor, rows_max - row_count, assigned)?;
                     return Ok(rows_max);
                 }
-                (None, None) => return Ok(rows),
+                (None, None) => return Ok(row_count),
             }
         }
-        Ok(rows)
+        Ok(row_count)
     }
 
     fn serve_returned(
         &mut self,
+        rows: &mut Rows,
         text: &Bytes,
         position: MessagePosition,
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
-        let change = self.rows.read_positions(|reader| reader.message_at(position))?;
-        self.rows.add_work(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
+        let change = rows.read_positions(|reader| reader.message_at(position))?;
+        rows.add_work(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
         let mut is_tracked = false;
         let cause = change.as_ref().map_or(DropCause::Retention, |_| DropCause::Expired);
-        if let Some(change) = change.filter(|change| !self.is_expired(change)) {
+        if let Some(change) = change.filter(|change| !self.is_expired(rows, change)) {
             let next = self.groups.get(text).and_then(|group| group.next_ready(&change.topic));
             let Some(client_id) = next.cloned() else {
                 self.await_owner(text, &change.topic);
                 return Ok(());
             };
-            is_tracked = self.assign_to(text, &client_id, &change, assigned)?;
+            is_tracked = self.assign_to(rows, text, &client_id, &change, assigned)?;
         } else {
-            self.count_for_group(text, Fate::Dropped(cause), 1);
+            self.count_for_group(rows, text, Fate::Dropped(cause), 1);
         }
-        self.take_returned(text, position);
+        self.take_returned(rows, text, position);
         // The session holds the message instead of the group; if it is not tracked, it is no longer held.
         if is_tracked {
             return Ok(());
         }
-        self.set_retry(text, position, None);
-        self.release(position)
+        self.set_retry(rows, text, position, None);
+        self.release(rows, position)
     }
 
     fn serve_waiting(
         &mut self,
+        rows: &mut Rows,
         text: &Bytes,
         cursor: MessagePosition,
         rows_max: usize,
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
-        let waiting = self.waiting_for_group(text, cursor, rows_max)?;
-        self.rows.add_work(
+        let waiting = self.waiting_for_group(rows, text, cursor, rows_max)?;
+        rows.add_work(
             waiting
                 .rows
                 .iter()
@@ -344,16 +356,16 @@ impl State {
                 return Ok(());
             };
             let is_matched = change.qos() > 0 && group.filter.filter().matches(&change.topic);
-            if !is_matched || self.is_withheld(group, &change) {
+            if !is_matched || self.is_withheld(rows, group, &change) {
                 continue;
             }
             let (filter, next) = (group.filter.filter().clone(), group.next_ready(&change.topic).cloned());
-            if self.is_dropped_for(&filter, change.position())? {
+            if self.is_dropped_for(rows, &filter, change.position())? {
                 continue;
             }
-            if self.is_expired(&change) {
+            if self.is_expired(rows, &change) {
                 self.count_read(text, 1);
-                self.count_for_group(text, Fate::Dropped(DropCause::Expired), 1);
+                self.count_for_group(rows, text, Fate::Dropped(DropCause::Expired), 1);
                 continue;
             }
             let Some(client_id) = next else {
@@ -362,7 +374,7 @@ impl State {
                 return Ok(());
             };
             self.count_read(text, 1);
-            if self.assign_to(text, &client_id, &change, assigned)? {
+            if self.assign_to(rows, text, &client_id, &change, assigned)? {
                 self.hold(change.position());
             }
         }
@@ -378,22 +390,25 @@ impl State {
     }
 
     /// The waiting messages that the group may have to assign next, and the cursor after them.
-    fn waiting_for_group(&self, text: &Bytes, cursor: MessagePosition, rows_max: usize) -> Result<Waiting, StoreError> {
-        if self.rows.level() < SERVES_GROUPS_ALIKE {
+    fn waiting_for_group(
+        &self,
+        rows: &Rows,
+        text: &Bytes,
+        cursor: MessagePosition,
+        rows_max: usize,
+    ) -> Result<Waiting, StoreError> {
+        if rows.level() < SERVES_GROUPS_ALIKE {
             // The end of this read depends on the replica's checkpoints. Members of the first level support no other
             // way.
-            return self
-                .rows
-                .read_positions(|reader| reader.waiting_after(cursor, None, rows_max, GROUP_SERVE_BYTES_MAX));
+            return rows.read_positions(|reader| reader.waiting_after(cursor, None, rows_max, GROUP_SERVE_BYTES_MAX));
         }
         let revisions = rows_max as u64 * GROUP_SERVE_REVISIONS;
         let group = self.groups.get(text);
         let ahead = group.map_or(cursor.revision, |group| group.revision_ahead(cursor, revisions));
         let through = MessagePosition::end_of(ahead);
-        let mut waiting = self
-            .rows
-            .read_positions(|reader| reader.waiting_through(cursor, through, rows_max, GROUP_SERVE_BYTES_MAX))?;
-        if through.revision < self.rows.revision() {
+        let mut waiting =
+            rows.read_positions(|reader| reader.waiting_through(cursor, through, rows_max, GROUP_SERVE_BYTES_MAX))?;
+        if through.revision < rows.revision() {
             waiting.next = waiting.next.or(Some(through));
         }
         Ok(waiting)
@@ -403,6 +418,7 @@ impl State {
     /// caller must then hold the message.
     fn assign_to(
         &mut self,
+        rows: &mut Rows,
         text: &Bytes,
         client_id: &Bytes,
         change: &Change,
@@ -415,12 +431,11 @@ impl State {
             return Err(FormatError::new("shared group", "has a member that is not connected").into());
         };
         let mut qos = change.qos().min(group.qos_of(client_id).unwrap_or(0));
-        let assignment = group.assignment_of(change.position()).at(self.rows.level());
+        let assignment = group.assignment_of(change.position()).at(rows.level());
         if assignment.key_levels.is_some() {
             // With QoS 2 it would stay with a lost member.
             qos = qos.min(1);
-            self.rows
-                .add_work(group.connected_count().min(GROUP_OWNERS_MAX) * SMALL_WORK);
+            rows.add_work(group.connected_count().min(GROUP_OWNERS_MAX) * SMALL_WORK);
         }
         group.latest = client_id.clone();
         self.group_marks.changed.insert(text.clone());
@@ -429,7 +444,7 @@ impl State {
             group.assigned(client_id);
             self.session_assigned(client_id, (change.position(), text.clone()), qos);
         } else {
-            self.count_for_group(text, Fate::Delivered, 1);
+            self.count_for_group(rows, text, Fate::Delivered, 1);
         }
         assigned.push(Assigned {
             node_id: receiver.node_id,
@@ -444,10 +459,8 @@ impl State {
         Ok(qos > 0)
     }
 
-    fn is_expired(&self, change: &Change) -> bool {
-        change
-            .expires_at_us()
-            .is_some_and(|time| time <= self.rows.log_time_us())
+    fn is_expired(&self, rows: &Rows, change: &Change) -> bool {
+        change.expires_at_us().is_some_and(|time| time <= rows.log_time_us())
     }
 
     /// Moves the group's cursor. While the group has one, it counts as a disconnected session in the summary of
@@ -496,9 +509,9 @@ impl State {
     }
 
     /// Ends a group after its last member has left, and releases its messages.
-    pub(super) fn end_group(&mut self, text: &Bytes) -> Result<(), ApplyError> {
+    pub(super) fn end_group(&mut self, rows: &mut Rows, text: &Bytes) -> Result<(), ApplyError> {
         let waiting_count = self.groups.get(text).map_or(0, Group::waiting_count);
-        self.count_for_group(text, Fate::Dropped(DropCause::Ended), waiting_count);
+        self.count_for_group(rows, text, Fate::Dropped(DropCause::Ended), waiting_count);
         self.set_idle(text, None);
         self.set_group_cursor(text, None);
         if let Some(group) = self.groups.get(text).cloned() {
@@ -507,16 +520,37 @@ impl State {
                 .iter()
                 .chain(group.paused.iter().map(|(_, position)| position))
             {
-                self.drop_held(text, *position)?;
+                self.drop_held(rows, text, *position)?;
             }
             for position in group.retries.keys() {
-                self.set_retry(text, *position, None);
+                self.set_retry(rows, text, *position, None);
             }
         }
         self.groups.remove(text);
         self.group_marks.changed.insert(text.clone());
         self.mark_behind(text);
         Ok(())
+    }
+}
+
+impl State {
+    /// Whether there are shared subscriptions.
+    #[must_use]
+    pub fn has_groups(&self) -> bool {
+        !self.consumers.groups.is_empty()
+    }
+
+    /// Whether there are sinks, or policies of groups.
+    #[must_use]
+    pub fn has_defined_consumers(&self) -> bool {
+        !self.consumers.sinks.is_empty() || !self.consumers.groups.policies.is_empty()
+    }
+
+    /// Whether an `Assign` would find a waiting message and a member with room.
+    #[must_use]
+    pub fn assign_due(&self) -> bool {
+        let mut behind = self.consumers.group_marks.behind.iter();
+        behind.any(|text| self.consumers.groups.get(text).is_some_and(Group::is_due))
     }
 }
 

@@ -6,7 +6,8 @@ use crate::command::GroupPolicy;
 use crate::feature::HAS_IDLE_GROUPS;
 use crate::limits::IDLE_GROUPS_MAX;
 use crate::share::has_room;
-use crate::state::rows::SMALL_WORK;
+use crate::state::consumers::Consumers;
+use crate::state::rows::{Rows, SMALL_WORK};
 use crate::state::{ApplyError, Group, State};
 
 impl Group {
@@ -28,24 +29,24 @@ impl Group {
     }
 }
 
-impl State {
+impl Consumers {
     /// Lets the group with `text` outlive its last member, if it may. Returns whether it does.
-    pub(super) fn begin_idle(&mut self, text: &Bytes) -> bool {
+    pub(super) fn begin_idle(&mut self, rows: &mut Rows, text: &Bytes) -> bool {
         let Some(group) = self.groups.get(text) else {
             return false;
         };
-        if self.rows.level() < HAS_IDLE_GROUPS || group.idle_timeout_us() == 0 {
+        if rows.level() < HAS_IDLE_GROUPS || group.idle_timeout_us() == 0 {
             return false;
         }
         let idle = &self.group_marks.idle;
-        self.rows.add_work(idle.len() * SMALL_WORK);
+        rows.add_work(idle.len() * SMALL_WORK);
         let all = idle.iter().filter_map(|text| self.groups.get(text));
         let own = Vec::from_iter(all.filter(|other| other.party() == group.party()));
         let namesakes = own.iter().filter(|other| other.filter.group() == group.filter.group());
         let may_outlive = namesakes.count() < IDLE_GROUPS_MAX.1
             && has_room(own.len() as u64, idle.len() as u64, IDLE_GROUPS_MAX.0 as u64);
         if may_outlive {
-            self.set_idle(text, Some(self.rows.log_time_us().max(1)));
+            self.set_idle(text, Some(rows.log_time_us().max(1)));
         }
         may_outlive
     }
@@ -62,17 +63,11 @@ impl State {
         };
     }
 
-    /// Whether an `Assign` at `now_us` would end a group without members.
-    #[must_use]
-    pub fn is_idle_group_ending(&self, now_us: u64) -> bool {
-        self.timed_out_groups(now_us).next().is_some()
-    }
-
     /// Ends the groups that have had no members for their whole timeout.
-    pub(in crate::state) fn end_idle_groups(&mut self) -> Result<(), ApplyError> {
-        for text in Vec::from_iter(self.timed_out_groups(self.rows.log_time_us()).cloned()) {
-            if !self.rows.is_item_full() {
-                self.end_group(&text)?;
+    pub(in crate::state) fn end_idle_groups(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+        for text in Vec::from_iter(self.timed_out_groups(rows.log_time_us()).cloned()) {
+            if !rows.is_item_full() {
+                self.end_group(rows, &text)?;
             }
         }
         Ok(())
@@ -81,5 +76,13 @@ impl State {
     fn timed_out_groups(&self, now_us: u64) -> impl Iterator<Item = &Bytes> {
         let idle = self.group_marks.idle.iter();
         idle.filter(move |text| self.groups.get(text).is_some_and(|group| group.is_timed_out(now_us)))
+    }
+}
+
+impl State {
+    /// Whether an `Assign` at `now_us` would end a group without members.
+    #[must_use]
+    pub fn is_idle_group_ending(&self, now_us: u64) -> bool {
+        self.consumers.timed_out_groups(now_us).next().is_some()
     }
 }

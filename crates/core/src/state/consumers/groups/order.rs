@@ -15,7 +15,8 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::limits::GROUP_OWNERS_MAX;
-use crate::state::{Assignment, Group, Session, State};
+use crate::state::consumers::Consumers;
+use crate::state::{Assignment, Group, Session};
 use crate::topic::TopicName;
 
 impl Assignment {
@@ -65,7 +66,7 @@ impl Group {
     }
 }
 
-impl State {
+impl Consumers {
     /// Records that the next message of the group, which has `topic`, has found no room.
     pub(super) fn await_owner(&mut self, text: &Bytes, topic: &TopicName) {
         if let Some(group) = self.groups.get_mut(text) {

@@ -18,7 +18,8 @@ use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::group::{Retry, retry_key};
 use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_SUSPECT_DELIVERIES};
 use crate::position::MessagePosition;
-use crate::state::rows::ROW_WORK;
+use crate::state::consumers::Consumers;
+use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::{Applied, ApplyError, Assignment, Group, Session, State, StateSnapshot};
 
 /// The evidence that a message has caused a failed delivery.
@@ -92,10 +93,14 @@ impl Group {
     }
 }
 
-impl State {
+impl Consumers {
     /// The messages of groups whose delivery fails if `session` loses its connection now.
-    pub(in crate::state::consumers) fn failing(&self, session: &Session) -> BTreeSet<(MessagePosition, Bytes)> {
-        if self.rows.level() < HAS_GROUP_POLICIES {
+    pub(in crate::state::consumers) fn failing(
+        &self,
+        rows: &Rows,
+        session: &Session,
+    ) -> BTreeSet<(MessagePosition, Bytes)> {
+        if rows.level() < HAS_GROUP_POLICIES {
             return BTreeSet::new();
         }
         let is_alone = |(position, text): &(MessagePosition, Bytes)| {
@@ -113,7 +118,13 @@ impl State {
     }
 
     /// Counts a failed delivery of a message that is being returned. Returns whether it pauses.
-    pub(super) fn count_failure(&mut self, text: &Bytes, position: MessagePosition, blame: Blame) -> bool {
+    pub(super) fn count_failure(
+        &mut self,
+        rows: &mut Rows,
+        text: &Bytes,
+        position: MessagePosition,
+        blame: Blame,
+    ) -> bool {
         let Some(group) = self.groups.get(text) else {
             return false;
         };
@@ -130,40 +141,20 @@ impl State {
             } else {
                 pause_us.min(GROUP_PAUSE_MAX_US)
             };
-            self.rows.log_time_us().saturating_add(pause_us).max(1)
+            rows.log_time_us().saturating_add(pause_us).max(1)
         });
-        self.set_retry(text, position, Some(Retry { deliveries, due_us }));
+        self.set_retry(rows, text, position, Some(Retry { deliveries, due_us }));
         due_us.is_some()
     }
 
-    /// Handles the report of a member that the message at `position`, which it still holds, has failed with `error`.
-    pub(in crate::state::consumers) fn fail_delivery(
-        &mut self,
-        text: &Bytes,
-        position: MessagePosition,
-        error: &str,
-        applied: &mut Applied,
-    ) -> Result<(), ApplyError> {
-        let Some(group) = self.groups.get(text).filter(|group| !group.holds(position)) else {
-            self.take_back(text, position);
-            return Ok(());
-        };
-        let deliveries = group.retry_of(position).deliveries.saturating_add(1);
-        let failure = Failure {
-            cause: LetterCause::Failed,
-            error: error.to_owned(),
-            deliveries,
-        };
-        if !(group.is_exhausted(deliveries) && self.give_up_for_group(text, position, &failure, applied)?.is_some()) {
-            self.hold(position);
-            self.count_failure(text, position, Blame::Certain);
-            self.touch_group(text);
-        }
-        Ok(())
-    }
-
     /// Removes the counts of the messages of the group with `text` that `old` has and `new` has not, unless they were returned.
-    pub(in crate::state::consumers) fn end_retries(&mut self, text: &Bytes, old: &Session, new: Option<&Session>) {
+    pub(in crate::state::consumers) fn end_retries(
+        &mut self,
+        rows: &mut Rows,
+        text: &Bytes,
+        old: &Session,
+        new: Option<&Session>,
+    ) {
         let Some(group) = self.groups.get(text).filter(|group| !group.retries.is_empty()) else {
             return;
         };
@@ -173,16 +164,16 @@ impl State {
             ended.remove(&position);
         }
         for position in ended {
-            self.set_retry(text, position, None);
+            self.set_retry(rows, text, position, None);
         }
     }
 
     /// Replaces the count of a message, in its group and in its row.
-    pub(super) fn set_retry(&mut self, text: &Bytes, position: MessagePosition, retry: Option<Retry>) {
+    pub(super) fn set_retry(&mut self, rows: &mut Rows, text: &Bytes, position: MessagePosition, retry: Option<Retry>) {
         let former = self.index_retry(text, position, retry);
         if former != retry {
-            self.rows.add_work(ROW_WORK);
-            self.rows.replace_row(
+            rows.add_work(ROW_WORK);
+            rows.replace_row(
                 retry_key(text, position),
                 former.map(Retry::encode),
                 retry.map(Retry::encode),
@@ -215,60 +206,23 @@ impl State {
     }
 
     /// Ends the pauses of the messages that have used up their deliveries under a new policy.
-    pub(super) fn cut_exhausted_pauses(&mut self, text: &Bytes) {
+    pub(super) fn cut_exhausted_pauses(&mut self, rows: &mut Rows, text: &Bytes) {
         let Some(group) = self.groups.get(text) else { return };
         let paused = group
             .paused
             .iter()
             .map(|(_, position)| (*position, group.retry_of(*position)));
         let exhausted = Vec::from_iter(paused.filter(|(_, retry)| group.is_exhausted(retry.deliveries)));
-        let due_us = Some(self.rows.log_time_us().max(1));
+        let due_us = Some(rows.log_time_us().max(1));
         for (position, retry) in exhausted {
-            self.set_retry(text, position, Some(Retry { due_us, ..retry }));
+            self.set_retry(rows, text, position, Some(Retry { due_us, ..retry }));
         }
-    }
-
-    /// Whether an `Assign` at `now_us` would end a pause.
-    #[must_use]
-    pub fn is_pause_ending(&self, now_us: u64) -> bool {
-        let mut groups = self.group_marks.pausing.iter().filter_map(|text| self.groups.get(text));
-        groups.any(|group| group.pause_ending(now_us).is_some())
-    }
-
-    /// Returns the messages whose pauses have ended to their groups, or makes dead letters of them.
-    pub(in crate::state) fn end_pauses(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
-        for text in self.group_marks.pausing.clone() {
-            while !self.rows.is_item_full()
-                && let Some(group) = self.groups.get(&text)
-                && let Some(position) = group.pause_ending(self.rows.log_time_us())
-            {
-                let deliveries = group.retry_of(position).deliveries;
-                let is_exhausted = group.is_exhausted(deliveries);
-                self.set_retry(
-                    &text,
-                    position,
-                    Some(Retry {
-                        deliveries,
-                        due_us: None,
-                    }),
-                );
-                self.put_returned(&text, position);
-                let failure = Failure {
-                    cause: LetterCause::Unacknowledged,
-                    error: String::new(),
-                    deliveries,
-                };
-                if is_exhausted && self.give_up_for_group(&text, position, &failure, applied)?.is_some() {
-                    self.drop_held(&text, position)?;
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Removes a message that the group [holds](Group::holds).
     pub(in crate::state::consumers) fn drop_held(
         &mut self,
+        rows: &mut Rows,
         text: &Bytes,
         position: MessagePosition,
     ) -> Result<(), ApplyError> {
@@ -277,11 +231,84 @@ impl State {
             .get(text)
             .is_some_and(|group| group.returned.contains(&position))
         {
-            self.take_returned(text, position);
+            self.take_returned(rows, text, position);
         }
-        self.set_retry(text, position, None);
+        self.set_retry(rows, text, position, None);
         self.touch_group(text);
-        self.release(position)
+        self.release(rows, position)
+    }
+}
+
+impl State {
+    /// Handles the report of a member that the message at `position`, which it still holds, has failed with `error`.
+    pub(in crate::state::consumers) fn fail_delivery(
+        &mut self,
+        text: &Bytes,
+        position: MessagePosition,
+        error: &str,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let Some(group) = self.consumers.groups.get(text).filter(|group| !group.holds(position)) else {
+            self.consumers.take_back(&mut self.rows, text, position);
+            return Ok(());
+        };
+        let deliveries = group.retry_of(position).deliveries.saturating_add(1);
+        let failure = Failure {
+            cause: LetterCause::Failed,
+            error: error.to_owned(),
+            deliveries,
+        };
+        if !(group.is_exhausted(deliveries) && self.give_up_for_group(text, position, &failure, applied)?.is_some()) {
+            self.consumers.hold(position);
+            self.consumers
+                .count_failure(&mut self.rows, text, position, Blame::Certain);
+            self.consumers.touch_group(text);
+        }
+        Ok(())
+    }
+
+    /// Whether an `Assign` at `now_us` would end a pause.
+    #[must_use]
+    pub fn is_pause_ending(&self, now_us: u64) -> bool {
+        let mut groups = self
+            .consumers
+            .group_marks
+            .pausing
+            .iter()
+            .filter_map(|text| self.consumers.groups.get(text));
+        groups.any(|group| group.pause_ending(now_us).is_some())
+    }
+
+    /// Returns the messages whose pauses have ended to their groups, or makes dead letters of them.
+    pub(in crate::state) fn end_pauses(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
+        for text in self.consumers.group_marks.pausing.clone() {
+            while !self.rows.is_item_full()
+                && let Some(group) = self.consumers.groups.get(&text)
+                && let Some(position) = group.pause_ending(self.rows.log_time_us())
+            {
+                let deliveries = group.retry_of(position).deliveries;
+                let is_exhausted = group.is_exhausted(deliveries);
+                self.consumers.set_retry(
+                    &mut self.rows,
+                    &text,
+                    position,
+                    Some(Retry {
+                        deliveries,
+                        due_us: None,
+                    }),
+                );
+                self.consumers.put_returned(&mut self.rows, &text, position);
+                let failure = Failure {
+                    cause: LetterCause::Unacknowledged,
+                    error: String::new(),
+                    deliveries,
+                };
+                if is_exhausted && self.give_up_for_group(&text, position, &failure, applied)?.is_some() {
+                    self.consumers.drop_held(&mut self.rows, &text, position)?;
+                }
+            }
+        }
+        Ok(())
     }
 }
 

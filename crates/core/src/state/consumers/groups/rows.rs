@@ -6,35 +6,40 @@ use crate::keyspace::group::{GroupKey, GroupRow, Retry, group_key, group_of_key,
 use crate::keyspace::loss::LOSS_PREFIX;
 use crate::keyspace::{FormatError, KeyKind};
 use crate::position::MessagePosition;
+use crate::state::consumers::Consumers;
 use crate::state::consumers::sessions::Kept;
-use crate::state::{ApplyError, OpenError, Session, State};
+use crate::state::rows::Rows;
+use crate::state::{ApplyError, OpenError, Session};
 use crate::store::Direction;
 use crate::topic::SubscriptionFilter;
 
-impl State {
+impl Consumers {
     /// Adds the message at `position` to the returned ones of the group with `text`.
-    pub(in crate::state::consumers) fn put_returned(&mut self, text: &Bytes, position: MessagePosition) {
+    pub(in crate::state::consumers) fn put_returned(
+        &mut self,
+        rows: &mut Rows,
+        text: &Bytes,
+        position: MessagePosition,
+    ) {
         if let Some(group) = self.groups.get_mut(text) {
             group.returned.insert(position);
         }
         self.touch_group(text);
         self.mark_behind(text);
-        self.rows
-            .replace_row(returned_key(text, position), None, Some(Bytes::new()));
+        rows.replace_row(returned_key(text, position), None, Some(Bytes::new()));
     }
 
     /// Removes the returned message at `position` from the group with `text`.
-    pub(super) fn take_returned(&mut self, text: &Bytes, position: MessagePosition) {
+    pub(super) fn take_returned(&mut self, rows: &mut Rows, text: &Bytes, position: MessagePosition) {
         if let Some(group) = self.groups.get_mut(text) {
             group.returned.remove(&position);
         }
         self.mark_behind(text);
-        self.rows
-            .replace_row(returned_key(text, position), Some(Bytes::new()), None);
+        rows.replace_row(returned_key(text, position), Some(Bytes::new()), None);
     }
 
     /// Writes the rows of the groups that this entry has changed.
-    pub(in crate::state) fn settle_groups(&mut self) -> Result<(), ApplyError> {
+    pub(in crate::state) fn settle_groups(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         while let Some(text) = self.group_marks.changed.pop_first() {
             let new = self.groups.get(&text).map(|group| {
                 let row = GroupRow {
@@ -47,20 +52,20 @@ impl State {
                 };
                 row.encode()
             });
-            self.rows.set_row(&group_key(&text), new)?;
+            rows.set_row(&group_key(&text), new)?;
         }
         Ok(())
     }
 
     /// Builds the groups of a state that is being opened, from its sessions and the rows of groups.
-    pub(in crate::state) fn open_groups(&mut self) -> Result<(), OpenError> {
+    pub(in crate::state) fn open_groups(&mut self, rows: &Rows) -> Result<(), OpenError> {
         let sessions = self.sessions.by_client();
         for kept in sessions.values() {
             // Members of groups are never packed.
             let Kept::Open(session) = kept else { continue };
             for row in session.subscriptions.values() {
                 if let SubscriptionFilter::Shared(filter) = &row.subscription.filter {
-                    self.group_join(filter, session, row.subscription.options.qos);
+                    self.group_join(rows, filter, session, row.subscription.options.qos);
                 }
             }
             for text in session.shared_texts() {
@@ -68,7 +73,7 @@ impl State {
             }
         }
         let (lower, _) = KeyKind::Group.range();
-        let base = self.rows.layer().base_snapshot().clone();
+        let base = rows.layer().base_snapshot().clone();
         for row in base.range(&lower, Some(&LOSS_PREFIX), Direction::Ascending) {
             let (key, value) = row?;
             let (text, kind) = group_of_key(&key)?;

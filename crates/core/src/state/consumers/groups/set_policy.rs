@@ -3,30 +3,20 @@
 use std::sync::Arc;
 
 use crate::command::{ChangeGroup, GroupPolicy, PolicyScope};
-use crate::state::rows::ROW_WORK;
+use crate::state::consumers::Consumers;
+use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome, State, StateSnapshot};
 use crate::store::StoreSnapshot;
 use crate::topic::SharedFilter;
 
-impl State {
-    pub(in crate::state) fn change_group(
-        &mut self,
-        change: ChangeGroup,
-        applied: &mut Applied,
-    ) -> Result<Outcome, ApplyError> {
-        match change {
-            ChangeGroup::SetPolicy { scope, policy } => self.set_policy(&scope, policy),
-            ChangeGroup::Skip { filter, position } => self.skip(filter.as_bytes(), position, applied),
-        }
-    }
-
-    fn set_policy(&mut self, scope: &str, policy: Option<GroupPolicy>) -> Result<Outcome, ApplyError> {
+impl Consumers {
+    fn set_policy(&mut self, rows: &mut Rows, scope: &str, policy: Option<GroupPolicy>) -> Result<Outcome, ApplyError> {
         let (policies, is_set) = (&mut self.groups.policies.0, policy.is_some());
         let created = match policies.set(scope, policy.map(Arc::new)) {
             Ok(former) => former.is_none(),
             Err(refusal) => return Ok(refusal),
         };
-        policies.write_rows(&mut self.rows)?;
+        policies.write_rows(rows)?;
         let name = PolicyScope::of(scope).name;
         let scope_count = self.groups.policies.named(name).count();
         for filter in Vec::from_iter(self.groups.named(name).map(|group| group.filter.clone())) {
@@ -44,11 +34,11 @@ impl State {
             if group.key_levels() != former_levels {
                 (group.is_handing_over, group.awaited) = (group.key_levels().is_some(), None);
             }
-            self.rows.add_work(ROW_WORK * scope_count.max(1));
-            self.cut_exhausted_pauses(&text);
+            rows.add_work(ROW_WORK * scope_count.max(1));
+            self.cut_exhausted_pauses(rows, &text);
             self.touch_group(&text);
         }
-        let revision = self.rows.next_revision();
+        let revision = rows.next_revision();
         Ok(match is_set {
             true => Outcome::Applied { revision, created },
             false => Outcome::Deleted { revision },
@@ -59,6 +49,19 @@ impl State {
     pub(in crate::state) fn open_policies(&mut self, rows: &dyn StoreSnapshot) -> Result<(), OpenError> {
         self.groups.policies.0 = DefinitionTable::read(rows)?;
         Ok(())
+    }
+}
+
+impl State {
+    pub(in crate::state) fn change_group(
+        &mut self,
+        change: ChangeGroup,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        match change {
+            ChangeGroup::SetPolicy { scope, policy } => self.consumers.set_policy(&mut self.rows, &scope, policy),
+            ChangeGroup::Skip { filter, position } => self.skip(filter.as_bytes(), position, applied),
+        }
     }
 }
 

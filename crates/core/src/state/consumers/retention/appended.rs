@@ -8,8 +8,8 @@
 
 use crate::keyspace::backlog::{BacklogEntry, BacklogName, BacklogRow, VALUE_BYTES};
 use crate::position::MessagePosition;
-use crate::state::State;
-use crate::state::rows::row_hash;
+use crate::state::consumers::Consumers;
+use crate::state::rows::{Rows, row_hash};
 use crate::store::Strip;
 
 /// Size of the collected rows at which they are written: a few thousand, which take a millisecond or two.
@@ -57,9 +57,15 @@ impl Appended {
     }
 }
 
-impl State {
+impl Consumers {
     /// Adds the message at `position` to the tail of a backlog.
-    pub(super) fn append(&mut self, TailId(id): TailId, position: MessagePosition, entry: BacklogEntry) {
+    pub(super) fn append(
+        &mut self,
+        rows: &mut Rows,
+        TailId(id): TailId,
+        position: MessagePosition,
+        entry: BacklogEntry,
+    ) {
         let tail = &mut self.appended.tails[usize::from(id)];
         let start = tail.rows.len();
         BacklogRow::Entry(position, entry).put(&tail.name, &mut tail.rows);
@@ -68,11 +74,11 @@ impl State {
         let row = &tail.rows[start..];
         self.appended.bytes += row.len();
         let (key, value) = row.split_at(row.len() - VALUE_BYTES);
-        self.rows.replace_hash(None, Some(row_hash(key, value)));
+        rows.replace_hash(None, Some(row_hash(key, value)));
     }
 
     /// Writes the collected entries to the layer, and adds them to the summaries of their backlogs.
-    pub(in crate::state) fn write_appended(&mut self) {
+    pub(in crate::state) fn write_appended(&mut self, rows: &mut Rows) {
         for tail in std::mem::take(&mut self.appended).tails {
             self.interest.change(tail.name.as_ref(), |backlog| {
                 let mut contents = backlog.contents();
@@ -82,7 +88,7 @@ impl State {
                 backlog.tail = None;
             });
             let key_bytes = tail.rows.len() / tail.count - VALUE_BYTES;
-            self.rows.put_strip(Strip::new(&tail.rows, key_bytes, VALUE_BYTES));
+            rows.put_strip(Strip::new(&tail.rows, key_bytes, VALUE_BYTES));
         }
     }
 }

@@ -26,7 +26,8 @@ use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::{FormatError, KeyKind, Message, MessageContent};
 use crate::limits::TRIM_CHUNK_BYTES_MAX;
 use crate::position::MessagePosition;
-use crate::state::rows::SMALL_WORK;
+use crate::state::consumers::Consumers;
+use crate::state::rows::{Rows, SMALL_WORK};
 use crate::state::snapshot::damaged;
 use crate::state::{ApplyError, OpenError, Retention, State, StateSnapshot};
 use crate::store::{Direction, StoreError, StoreSnapshot};
@@ -67,11 +68,17 @@ impl Allowance {
     }
 }
 
-impl State {
+impl Consumers {
     /// Adds the message at `position` to a backlog.
-    pub(super) fn add_to_backlog(&mut self, backlog: Awaiting, position: MessagePosition, mut entry: BacklogEntry) {
+    pub(super) fn add_to_backlog(
+        &mut self,
+        rows: &mut Rows,
+        backlog: Awaiting,
+        position: MessagePosition,
+        mut entry: BacklogEntry,
+    ) {
         let name = match backlog {
-            Awaiting::Tail(tail) => return self.append(tail, position, entry),
+            Awaiting::Tail(tail) => return self.append(rows, tail, position, entry),
             Awaiting::Named(name) => name,
         };
         let tail = self.interest.change(name.as_ref(), |backlog| {
@@ -89,25 +96,31 @@ impl State {
             None
         });
         if let Some(tail) = tail {
-            return self.append(tail, position, entry);
+            return self.append(rows, tail, position, entry);
         }
         let (key, value) = BacklogRow::Entry(position, entry).encode(&name);
-        self.rows.replace_row(key, None, Some(value));
+        rows.replace_row(key, None, Some(value));
     }
 
     /// Removes up to `limit` entries that are received or exceed `retention`. Returns whether it has done all it may.
-    pub(super) fn trim_backlogs(&mut self, limit: u32, retention: Retention) -> Result<bool, ApplyError> {
+    pub(super) fn trim_backlogs(
+        &mut self,
+        rows: &mut Rows,
+        limit: u32,
+        retention: Retention,
+    ) -> Result<bool, ApplyError> {
         let mut allowance = Allowance {
             entries: limit,
             bytes: TRIM_CHUNK_BYTES_MAX,
             run_bytes: TRIM_CHUNK_BYTES_MAX,
         };
-        self.enter_former_messages(&mut allowance)?;
-        self.write_appended();
+        self.enter_former_messages(rows, &mut allowance)?;
+        self.write_appended(rows);
         while allowance.is_left()
-            && let Some((name, keep_bytes)) = self.next_to_trim(retention)
+            && let Some((name, keep_bytes)) = self.next_to_trim(rows, retention)
         {
             self.trim_backlog(
+                rows,
                 &name,
                 Retention {
                     keep_bytes,
@@ -120,34 +133,29 @@ impl State {
     }
 
     /// Whether [`trim_backlogs`](Self::trim_backlogs) has work.
-    pub(super) fn backlogs_due(&self, retention: Retention) -> bool {
-        self.stored.trimmed_through < MessagePosition::END || self.next_to_trim(retention).is_some()
-    }
-
-    /// Whether a `Trim` would only remove received messages from backlogs, so that no limit of `retention` depends on it.
-    #[must_use]
-    pub fn trim_can_wait(&self, retention: Retention) -> bool {
-        let oldest = self.interest.oldest();
-        self.stored.trimmed_through == MessagePosition::END
-            && self.waiting_bytes() <= retention.keep_bytes
-            && !oldest.is_some_and(|(kept_at_us, _)| self.is_too_old(*kept_at_us, retention))
+    pub(super) fn backlogs_due(&self, rows: &Rows, retention: Retention) -> bool {
+        self.stored.trimmed_through < MessagePosition::END || self.next_to_trim(rows, retention).is_some()
     }
 
     /// Begins to use backlogs at once if the level permits and no message lacks its entries.
-    pub(in crate::state) fn begin_backlogs(&mut self) {
-        if self.rows.level() >= HAS_BACKLOGS && self.waiting_bytes() == 0 {
+    pub(in crate::state) fn begin_backlogs(&mut self, rows: &Rows) {
+        if rows.level() >= HAS_BACKLOGS && self.waiting_bytes() == 0 {
             self.stored.trimmed_through = MessagePosition::END;
         }
     }
 
     /// The highest mark of the backlogs of a session's own subscriptions.
-    pub(in crate::state::consumers) fn mark_of(&mut self, client_id: &Bytes) -> Option<MessagePosition> {
+    pub(in crate::state::consumers) fn mark_of(
+        &mut self,
+        rows: &mut Rows,
+        client_id: &Bytes,
+    ) -> Option<MessagePosition> {
         let marks = &self.interest.index.marks;
         if marks.is_empty() {
             return None;
         }
         let session = self.sessions.get(client_id)?;
-        self.rows.add_work(session.subscriptions.len() * SMALL_WORK);
+        rows.add_work(session.subscriptions.len() * SMALL_WORK);
         let names = session
             .subscriptions
             .values()
@@ -159,26 +167,27 @@ impl State {
     }
 
     /// A backlog to shorten, and the size limit that applies to it.
-    fn next_to_trim(&self, retention: Retention) -> Option<(BacklogName, u64)> {
+    fn next_to_trim(&self, rows: &Rows, retention: Retention) -> Option<(BacklogName, u64)> {
         let oldest = self.interest.oldest();
-        let too_old = oldest.filter(|(kept_at_us, _)| self.is_too_old(*kept_at_us, retention));
+        let too_old = oldest.filter(|(kept_at_us, _)| self.is_too_old(rows, *kept_at_us, retention));
         if let Some(name) = self.interest.first_surplus().or(too_old.map(|(_, name)| name)) {
             return Some((name.clone(), u64::MAX));
         }
         let largest = self.interest.index.by_size.get_max();
         let largest = largest.filter(|_| self.waiting_bytes() > retention.keep_bytes)?;
         let of_user = self.interest.shares.largest_above(largest.bytes);
-        let of_user = of_user.filter(|_| self.rows.level() >= SHARES_BACKLOGS);
+        let of_user = of_user.filter(|_| rows.level() >= SHARES_BACKLOGS);
         Some((of_user.or(largest.name.as_ref()).cloned(), retention.keep_bytes))
     }
 
-    const fn is_too_old(&self, kept_at_us: u64, retention: Retention) -> bool {
-        self.rows.log_time_us().saturating_sub(kept_at_us) >= retention.keep_us
+    const fn is_too_old(&self, rows: &Rows, kept_at_us: u64, retention: Retention) -> bool {
+        rows.log_time_us().saturating_sub(kept_at_us) >= retention.keep_us
     }
 
     /// Removes entries from the front of one backlog. The size limit takes at most half of it: then another may be the largest.
     fn trim_backlog(
         &mut self,
+        rows: &mut Rows,
         name: &BacklogName,
         retention: Retention,
         allowance: &mut Allowance,
@@ -190,42 +199,44 @@ impl State {
         while let Some((position, entry)) = new.first {
             let is_received = position <= received_through;
             let is_too_much = self.waiting_bytes() > retention.keep_bytes && 2 * new.bytes > old.bytes;
-            if !allowance.is_left() || !(is_received || is_too_much || self.is_too_old(entry.kept_at_us, retention)) {
+            if !allowance.is_left()
+                || !(is_received || is_too_much || self.is_too_old(rows, entry.kept_at_us, retention))
+            {
                 break;
             }
             allowance.spend(1, entry.bytes as usize);
             let (key, value) = BacklogRow::Entry(position, entry).encode(name);
-            self.rows.replace_row(key, Some(value), None);
+            rows.replace_row(key, Some(value), None);
             while run.pop_front_if(|(other, _)| *other < position).is_some() {}
             if run.is_empty() && allowance.run_bytes > 0 {
-                run = self.read_run(position, ahead.as_slice())?;
+                run = self.read_run(rows, position, ahead.as_slice())?;
                 let bytes = run.iter().map(|(_, row)| row.len()).sum();
                 allowance.run_bytes = allowance.run_bytes.saturating_sub(bytes);
             }
             let row = match run.pop_front_if(|(at, _)| *at == position) {
                 Some((_, row)) => Some(row),
-                None => self.rows.get(&message_key(position))?,
+                None => rows.get(&message_key(position))?,
             };
-            if !self.rows.counts_messages() {
+            if !rows.counts_messages() {
                 new.mark = new.mark.max(Some(position));
             } else if let Some(row) = row.as_ref().filter(|_| !is_received) {
-                let examined_count = self.note_loss(&mut losses, name, position, row)?;
+                let examined_count = self.note_loss(rows, &mut losses, name, position, row)?;
                 allowance.spend((examined_count / EXAMINED_PER_ENTRY) as u32, 0);
             }
-            self.leave_backlog(position, row)?;
+            self.leave_backlog(rows, position, row)?;
             new.count -= 1;
             new.bytes -= u64::from(entry.bytes);
             if let Some(next) = position.next().filter(|_| ahead.len() == 0 && new.count > 0) {
                 // Read ahead in growing pieces. While a snapshot is open, each deletion copies a path of the layer.
                 let count = new.count.min(READ_AHEAD * (old.count - new.count));
-                let snapshot = self.rows.layer().settled_snapshot();
+                let snapshot = rows.layer().settled_snapshot();
                 let entries = entries_of(&snapshot, name, next).take(count as usize);
                 ahead = entries.collect::<Result<Vec<_>, _>>()?.into_iter();
             }
             new.first = ahead.next();
         }
         new.mark = new.mark.filter(|mark| *mark > received_through);
-        self.replace_mark_row(name, old.mark, new.mark);
+        self.replace_mark_row(rows, name, old.mark, new.mark);
         allowance.spend(
             if old.count > 1 {
                 RANGE_COST
@@ -238,12 +249,12 @@ impl State {
         if let Some(mark) = new.mark.filter(|_| new.mark != old.mark) {
             self.groups_missed(name, mark);
         }
-        self.record_losses(losses);
+        self.record_losses(rows, losses);
         Ok(())
     }
 
     /// Records that the holders of `filter` have missed messages up to `position`.
-    pub(super) fn raise_mark(&mut self, filter: &TopicFilter, position: MessagePosition) {
+    pub(super) fn raise_mark(&mut self, rows: &mut Rows, filter: &TopicFilter, position: MessagePosition) {
         let old = self.interest.change(Some(filter), |backlog| {
             let old = backlog.contents();
             backlog.set_contents(Contents {
@@ -252,20 +263,27 @@ impl State {
             });
             old.mark
         });
-        self.replace_mark_row(&Some(filter.clone()), old, old.max(Some(position)));
+        self.replace_mark_row(rows, &Some(filter.clone()), old, old.max(Some(position)));
     }
 
-    fn replace_mark_row(&mut self, name: &BacklogName, old: Option<MessagePosition>, new: Option<MessagePosition>) {
+    fn replace_mark_row(
+        &mut self,
+        rows: &mut Rows,
+        name: &BacklogName,
+        old: Option<MessagePosition>,
+        new: Option<MessagePosition>,
+    ) {
         if old != new {
             let value = |mark: Option<_>| mark.map(|mark| BacklogRow::Mark(mark).encode(name).1);
             let (key, _) = BacklogRow::Mark(MessagePosition::END).encode(name);
-            self.rows.replace_row(key, value(old), value(new));
+            rows.replace_row(key, value(old), value(new));
         }
     }
 
     /// Whether retention has dropped the stored message at `position` for the holders of `filter`. Other filters may still keep it.
     pub(in crate::state::consumers) fn is_dropped_for(
         &mut self,
+        rows: &mut Rows,
         filter: &TopicFilter,
         position: MessagePosition,
     ) -> Result<bool, StoreError> {
@@ -273,26 +291,25 @@ impl State {
             .interest
             .backlog_of(filter)
             .and_then(|backlog| backlog.contents().mark);
-        if !self.rows.counts_messages() || mark < Some(position) || self.rows.get(&message_key(position))?.is_none() {
+        if !rows.counts_messages() || mark < Some(position) || rows.get(&message_key(position))?.is_none() {
             return Ok(false);
         }
-        self.write_appended();
-        Ok(!has_entry([Some(filter.clone()), None], position, |key| {
-            self.rows.get(key)
-        })?)
+        self.write_appended(rows);
+        Ok(!has_entry([Some(filter.clone()), None], position, |key| rows.get(key))?)
     }
 
     /// The number of stored messages that wait for these filters, each after its position. It may be too low if more than
     /// [`COUNTED_ENTRIES_MAX`] of a backlog lie on each side of the position.
     pub(in crate::state::consumers) fn count_stored(
         &mut self,
+        rows: &mut Rows,
         holders: &[(TopicFilter, MessagePosition)],
     ) -> Result<u64, ApplyError> {
         if holders.is_empty() || self.waiting_bytes() == 0 {
             return Ok(0);
         }
-        self.write_appended();
-        let (snapshot, mut count, mut read_count) = (self.rows.layer().settled_snapshot(), 0, 0);
+        self.write_appended(rows);
+        let (snapshot, mut count, mut read_count) = (rows.layer().settled_snapshot(), 0, 0);
         for (filter, after) in holders {
             let (name, contents) = (
                 Some(filter.clone()),
@@ -333,7 +350,7 @@ impl State {
             .take(COUNTED_COMMON_MAX)
         {
             let (position, _) = entry?;
-            let Some(row) = self.rows.get(&message_key(position))? else {
+            let Some(row) = rows.get(&message_key(position))? else {
                 continue;
             };
             let Message { topic, audience, .. } = Message::parse(&row)?;
@@ -341,7 +358,7 @@ impl State {
             let waits = |(filter, after): &(TopicFilter, _)| *after < position && filter.matches(&topic);
             count += u64::from(audience.is_none() && holders.iter().any(waits));
         }
-        self.rows.add_work(read_count * SMALL_WORK);
+        rows.add_work(read_count * SMALL_WORK);
         Ok(count)
     }
 
@@ -349,37 +366,42 @@ impl State {
     /// range several times as fast as its single rows.
     fn read_run(
         &self,
+        rows: &Rows,
         first: MessagePosition,
         ahead: &[(MessagePosition, BacklogEntry)],
     ) -> Result<VecDeque<(MessagePosition, Bytes)>, StoreError> {
         match ahead.get(RUN_ENTRIES) {
             Some(&(last, _)) if last.revision - first.revision <= 2 * RUN_ENTRIES as u64 => {
-                let (rows, _) = self
-                    .rows
-                    .read_positions(|reader| reader.message_rows(first, last, 2 * RUN_ENTRIES, RUN_BYTES_MAX))?;
-                Ok(rows.into())
+                let (run, _) =
+                    rows.read_positions(|reader| reader.message_rows(first, last, 2 * RUN_ENTRIES, RUN_BYTES_MAX))?;
+                Ok(run.into())
             }
             _ => Ok(VecDeque::new()),
         }
     }
 
     /// Updates the `row` of a message after one of its entries was removed.
-    fn leave_backlog(&mut self, position: MessagePosition, row: Option<Bytes>) -> Result<(), ApplyError> {
+    fn leave_backlog(
+        &mut self,
+        rows: &mut Rows,
+        position: MessagePosition,
+        row: Option<Bytes>,
+    ) -> Result<(), ApplyError> {
         let Some(row) = row.filter(|row| Message::backlog_count(row) > 0) else {
             return Err(FormatError::new("backlog", "contains a message that is not stored").into());
         };
         let stays = Message::backlog_count(&row) > 1 || self.interest.held.contains(position);
         let new = stays.then(|| Message::with_one_backlog_less(&row));
-        self.replace_message(position, Some(row), new);
+        self.replace_message(rows, position, Some(row), new);
         Ok(())
     }
 
     /// Stores the messages of a lower level again, with their entries.
-    fn enter_former_messages(&mut self, allowance: &mut Allowance) -> Result<(), ApplyError> {
+    fn enter_former_messages(&mut self, rows: &mut Rows, allowance: &mut Allowance) -> Result<(), ApplyError> {
         let Some(first) = self.stored.trimmed_through.next() else {
             return Ok(());
         };
-        let (snapshot, (_, upper)) = (self.rows.layer().settled_snapshot(), KeyKind::Message.range());
+        let (snapshot, (_, upper)) = (rows.layer().settled_snapshot(), KeyKind::Message.range());
         for row in snapshot.range(&message_key(first), Some(&upper), Direction::Ascending) {
             if !allowance.is_left() {
                 return Ok(());
@@ -387,16 +409,16 @@ impl State {
             let (key, row) = row?;
             let (position, message) = (message_of_key(&key)?, Message::parse(&row)?);
             allowance.spend(1, row.len());
-            self.replace_message(position, Some(row), None);
+            self.replace_message(rows, position, Some(row), None);
             self.stored.trimmed_through = position;
             let backlogs = self.interest.waiting(
                 &message.topic,
                 position,
                 matches!(message.content, MessageContent::Put(_)),
-                self.marks(),
+                self.marks(rows),
             );
             if !backlogs.is_empty() || self.interest.held.contains(position) {
-                self.store_message(position, message, backlogs);
+                self.store_message(rows, position, message, backlogs);
             }
         }
         self.stored.trimmed_through = MessagePosition::END;
@@ -423,6 +445,17 @@ impl State {
         self.interest
             .change(current.0.as_ref(), |backlog| backlog.set_contents(current.1));
         self.open_losses(snapshot)
+    }
+}
+
+impl State {
+    /// Whether a `Trim` would only remove received messages from backlogs, so that no limit of `retention` depends on it.
+    #[must_use]
+    pub fn trim_can_wait(&self, retention: Retention) -> bool {
+        let oldest = self.consumers.interest.oldest();
+        self.consumers.stored.trimmed_through == MessagePosition::END
+            && self.consumers.waiting_bytes() <= retention.keep_bytes
+            && !oldest.is_some_and(|(kept_at_us, _)| self.consumers.is_too_old(&self.rows, *kept_at_us, retention))
     }
 }
 

@@ -17,10 +17,10 @@ use crate::keyspace::job::own_backlog;
 use crate::keyspace::loss::{LOSS_PREFIX, Loss, loss_key};
 use crate::keyspace::{Audience, Message, MessageContent};
 use crate::position::MessagePosition;
-use crate::state::consumers::has_entry_for;
-use crate::state::rows::ROW_WORK;
+use crate::state::consumers::{Consumers, has_entry_for};
+use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::snapshot::change_of;
-use crate::state::{ApplyError, ChangeKind, OpenError, State};
+use crate::state::{ApplyError, ChangeKind, OpenError};
 use crate::store::{Direction, StoreSnapshot};
 use crate::tally::{ConsumerKind, DropCause, Fate};
 use crate::topic::{TopicFilter, TopicName};
@@ -52,11 +52,12 @@ impl BacklogIndex {
     }
 }
 
-impl State {
+impl Consumers {
     /// Adds the consumers that lose the message in `row`, whose entry retention has removed from the backlog `name`. Returns the number
     /// of filters, groups and sinks that it has examined.
     pub(super) fn note_loss(
         &self,
+        rows: &Rows,
         losses: &mut Losses,
         name: &BacklogName,
         position: MessagePosition,
@@ -78,7 +79,7 @@ impl State {
             };
             if has_waited
                 && !change.is_letter_of_sink(sink_name)
-                && !has_entry_for(sink_name, queue, position, |key| self.rows.get(key))?
+                && !has_entry_for(sink_name, queue, position, |key| rows.get(key))?
             {
                 add(losses.sinks.entry(sink_name.clone()).or_default());
             }
@@ -90,7 +91,7 @@ impl State {
         for (text, group) in texts.iter().filter_map(|text| Some((text, self.groups.get(text)?))) {
             if is_of(group.filter.filter())
                 && group.cursor.is_some_and(|cursor| cursor < position)
-                && !self.is_withheld(group, &change)
+                && !self.is_withheld(rows, group, &change)
             {
                 add(losses.groups.entry(text.clone()).or_default());
             }
@@ -128,6 +129,7 @@ impl State {
     /// Counts `losses`, and gives exactly their consumers a gap.
     pub(super) fn record_losses(
         &mut self,
+        rows: &mut Rows,
         Losses {
             sessions,
             groups,
@@ -136,16 +138,16 @@ impl State {
     ) {
         let fate = Fate::Dropped(DropCause::Retention);
         for (name, (last, count)) in sinks {
-            self.count_for_sink(&name, fate, count);
-            self.annotate_sink(&name, |queue| queue.lost_through = queue.lost_through.max(last));
+            self.count_for_sink(rows, &name, fate, count);
+            self.annotate_sink(rows, &name, |queue| queue.lost_through = queue.lost_through.max(last));
         }
         for (text, (last, count)) in groups {
             self.count_read(&text, count);
-            self.count_for_group(&text, fate, count);
+            self.count_for_group(rows, &text, fate, count);
             let Some(group) = self.groups.get(&text).cloned() else {
                 continue;
             };
-            self.raise_mark(group.filter.filter(), last);
+            self.raise_mark(rows, group.filter.filter(), last);
             let gap = Gap {
                 from: group.cursor.unwrap_or(last).revision,
                 through: last.revision,
@@ -160,8 +162,8 @@ impl State {
                     fate,
                     loss.events + loss.superseded,
                 );
-                self.raise_mark(&filter, position);
-                self.add_loss(&filter, position, loss);
+                self.raise_mark(rows, &filter, position);
+                self.add_loss(rows, &filter, position, loss);
             }
         }
     }
@@ -170,23 +172,25 @@ impl State {
     /// `revision`, which it has for itself: the steps of a transaction have no timestamps.
     pub(in crate::state) fn count_late(
         &mut self,
+        rows: &mut Rows,
         topic: &TopicName,
         qos: u8,
         revision: u64,
         content: impl FnOnce(MessagePosition) -> MessageContent,
     ) {
-        if !self.rows.counts_messages() {
+        if !rows.counts_messages() {
             return;
         }
         let (position, fate) = (MessagePosition::first_of(revision), Fate::Dropped(DropCause::Late));
         for text in self.groups.matching(topic) {
-            self.rows.add_work(ROW_WORK);
-            self.count_for_group(&text, fate, 1);
+            rows.add_work(ROW_WORK);
+            self.count_for_group(rows, &text, fate, 1);
         }
         if qos > 0 {
             for filter in self.interest.session_filters(topic, position, true).0 {
                 self.report_fate(ConsumerKind::Session, filter.as_bytes(), fate, 1);
                 self.add_loss(
+                    rows,
                     &filter,
                     position,
                     Loss {
@@ -198,39 +202,39 @@ impl State {
         }
         let (sinks, others): (Vec<_>, _) =
             (self.sinks_of(topic, position).into_iter()).partition(|name| self.sinks[name].input.sends_late);
-        others.iter().for_each(|name| self.count_for_sink(name, fate, 1));
+        others.iter().for_each(|name| self.count_for_sink(rows, name, fate, 1));
         if !sinks.is_empty() {
-            self.rows.take_revision(revision);
-            let message = self.message_of(topic, content(position));
-            self.store_unannounced(position, message, Audience { sinks, is_late: true });
+            rows.take_revision(revision);
+            let message = self.message_of(rows, topic, content(position));
+            self.store_unannounced(rows, position, message, Audience { sinks, is_late: true });
         }
     }
 
     /// Adds `loss` for the sessions of `filter` that are before `position`.
-    fn add_loss(&mut self, filter: &TopicFilter, position: MessagePosition, mut loss: Loss) {
+    fn add_loss(&mut self, rows: &mut Rows, filter: &TopicFilter, position: MessagePosition, mut loss: Loss) {
         let Some(backlog) = self.interest.backlog_of(filter) else {
             return;
         };
-        let rows = &self.interest.index.losses;
+        let losses = &self.interest.index.losses;
         let key = (filter.clone(), position);
-        let earlier = rows
+        let earlier = losses
             .range(..=key.clone())
             .rev()
             .take_while(|((other, at), _)| other == filter && !backlog.has_session_between(*at, position));
-        let later = rows.range(key..).next().filter(|((other, at), _)| {
+        let later = losses.range(key..).next().filter(|((other, at), _)| {
             other == filter && *at > position && !backlog.has_session_between(position, *at)
         });
         let mut last = position;
         for (at, merged) in Vec::from_iter(earlier.chain(later).map(|((_, at), loss)| (*at, *loss))) {
             loss.add(merged);
             last = last.max(at);
-            self.set_loss(filter, at, None);
+            self.set_loss(rows, filter, at, None);
         }
-        self.set_loss(filter, last, Some(loss));
+        self.set_loss(rows, filter, last, Some(loss));
     }
 
     /// Removes the losses of `filter` that all of its sessions have counted.
-    pub(in crate::state::consumers) fn remove_counted_losses(&mut self, filter: &TopicFilter) {
+    pub(in crate::state::consumers) fn remove_counted_losses(&mut self, rows: &mut Rows, filter: &TopicFilter) {
         let backlog = self.interest.backlog_of(filter);
         let all = self
             .interest
@@ -239,18 +243,18 @@ impl State {
         let counted =
             all.take_while(|(position, _)| !backlog.is_some_and(|backlog| backlog.has_session_for(*position, false)));
         for (position, _) in Vec::from_iter(counted) {
-            self.set_loss(filter, position, None);
+            self.set_loss(rows, filter, position, None);
         }
     }
 
-    fn set_loss(&mut self, filter: &TopicFilter, position: MessagePosition, loss: Option<Loss>) {
-        let (rows, key) = (&mut self.interest.index.losses, (filter.detach(), position));
+    fn set_loss(&mut self, rows: &mut Rows, filter: &TopicFilter, position: MessagePosition, loss: Option<Loss>) {
+        let (losses, key) = (&mut self.interest.index.losses, (filter.detach(), position));
         let former = match loss {
-            Some(loss) => rows.insert(key, loss),
-            None => rows.remove(&key),
+            Some(loss) => losses.insert(key, loss),
+            None => losses.remove(&key),
         };
-        self.rows.add_work(ROW_WORK + filter.as_bytes().len());
-        self.rows.replace_row(
+        rows.add_work(ROW_WORK + filter.as_bytes().len());
+        rows.replace_row(
             loss_key(filter, position),
             former.map(Loss::encode),
             loss.map(Loss::encode),

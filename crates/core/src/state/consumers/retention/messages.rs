@@ -27,7 +27,9 @@ use crate::keyspace::{Audience, Message, MessageContent, RecordHead};
 use crate::limits::MESSAGE_BACKLOGS_MAX;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
-use crate::state::rows::TopicKey;
+use crate::state::consumers::Consumers;
+use crate::state::rows::{Rows, TopicKey};
+use crate::state::topics::Topics;
 use crate::state::{ApplyError, Change, ChangeKind, State};
 use crate::topic::TopicName;
 
@@ -111,14 +113,11 @@ impl Change {
     }
 }
 
-impl State {
-    /// No persistent session needs a message up to this position; `None`: no session or group waits for messages.
-    ///
-    /// Messages that sessions and groups hold for deliveries in progress are not considered.
-    #[must_use]
-    pub fn low_water(&self) -> Option<MessagePosition> {
+impl Consumers {
+    /// See [`State::low_water`].
+    pub(in crate::state) fn low_water(&self, rows: &Rows) -> Option<MessagePosition> {
         // No session waits for messages that retention has dropped, wherever its cursor is.
-        let gone_through = match self.rows.level() >= HAS_BACKLOGS {
+        let gone_through = match rows.level() >= HAS_BACKLOGS {
             true => self.stored.dropped_through,
             false => self.stored.trimmed_through,
         };
@@ -131,21 +130,26 @@ impl State {
     }
 
     /// Stores a new change if a session needs it, or a group (`is_shared`), unless the topic's record already contains it.
-    pub(in crate::state) fn keep(&mut self, change: &Change, is_shared: bool) {
+    pub(in crate::state) fn keep(&mut self, rows: &mut Rows, change: &Change, is_shared: bool) {
         // A record contains its message until it is superseded.
         if matches!(change.kind, ChangeKind::Put { .. }) {
             return;
         }
         let position = change.position();
         if change.qos() == 0 {
-            if let Some(audience) = self.audience_of_qos_0(&change.topic, position) {
-                self.store_addressed(position, self.message_of(&change.topic, change.content()), audience);
+            if let Some(audience) = self.audience_of_qos_0(rows, &change.topic, position) {
+                self.store_addressed(
+                    rows,
+                    position,
+                    self.message_of(rows, &change.topic, change.content()),
+                    audience,
+                );
             }
             return;
         }
         let mut backlogs = Vec::new();
-        let is_needed = if self.has_backlogs_at(position) {
-            backlogs = self.interest.waiting(&change.topic, position, false, self.marks());
+        let is_needed = if self.has_backlogs_at(rows, position) {
+            backlogs = self.interest.waiting(&change.topic, position, false, self.marks(rows));
             !backlogs.is_empty() || is_shared && self.interest.held.contains(position)
         } else {
             is_shared || self.interest.wants(&change.topic)
@@ -153,79 +157,94 @@ impl State {
         if !is_needed {
             return;
         }
-        self.store_message(position, self.message_of(&change.topic, change.content()), backlogs);
+        self.store_message(
+            rows,
+            position,
+            self.message_of(rows, &change.topic, change.content()),
+            backlogs,
+        );
     }
 
     /// The record of `topic`, which has `head`, is about to be superseded: moves its message into a row if a session
     /// may wait for it.
     pub(in crate::state) fn keep_superseded(
         &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
         topic: &TopicName,
         key: &TopicKey,
         head: &RecordHead,
     ) -> Result<(), ApplyError> {
         let position = head.position();
         let is_held = self.interest.held.contains(position);
-        if !is_held && !self.may_be_awaited(head) {
+        if !is_held && !self.may_be_awaited(rows, head) {
             return Ok(());
         }
         if head.qos == 0
-            && let Some(audience) = self.audience_of_qos_0(topic, position)
+            && let Some(audience) = self.audience_of_qos_0(rows, topic, position)
         {
-            let content = MessageContent::Put(self.topics.record(&mut self.rows, key)?);
-            self.store_addressed(position, self.message_of(topic, content), audience);
+            let content = MessageContent::Put(topics.record(rows, key)?);
+            self.store_addressed(rows, position, self.message_of(rows, topic, content), audience);
             return Ok(());
         }
         if head.qos == 0 && !is_held {
             return Ok(());
         }
         let mut backlogs = Vec::new();
-        let is_awaited = if self.rows.level() >= HAS_BACKLOGS {
-            backlogs = self.interest.waiting(topic, position, true, self.marks());
+        let is_awaited = if rows.level() >= HAS_BACKLOGS {
+            backlogs = self.interest.waiting(topic, position, true, self.marks(rows));
             !backlogs.is_empty()
         } else {
             self.interest.wants_every(topic)
         };
-        if !self.has_backlogs_at(position) {
+        if !self.has_backlogs_at(rows, position) {
             backlogs.clear();
         }
         if is_held || is_awaited {
-            let record = self.topics.record(&mut self.rows, key)?;
-            self.store_message(position, self.message_of(topic, MessageContent::Put(record)), backlogs);
+            let record = topics.record(rows, key)?;
+            self.store_message(
+                rows,
+                position,
+                self.message_of(rows, topic, MessageContent::Put(record)),
+                backlogs,
+            );
         }
         Ok(())
     }
 
     /// Whether [`keep_superseded`](Self::keep_superseded) would copy this record.
-    pub(in crate::state) fn is_awaited(&self, topic: &TopicName, head: &RecordHead) -> bool {
+    pub(in crate::state) fn is_awaited(&self, rows: &Rows, topic: &TopicName, head: &RecordHead) -> bool {
         let is_wanted = || match head.qos {
-            0 => self.audience_of_qos_0(topic, head.position()).is_some(),
+            0 => self.audience_of_qos_0(rows, topic, head.position()).is_some(),
             _ => !self
                 .interest
-                .waiting(topic, head.position(), true, self.marks())
+                .waiting(topic, head.position(), true, self.marks(rows))
                 .is_empty(),
         };
-        self.interest.held.contains(head.position()) || self.may_be_awaited(head) && is_wanted()
+        self.interest.held.contains(head.position()) || self.may_be_awaited(rows, head) && is_wanted()
     }
 
     /// The checks that are cheaper than a search of the filters.
-    fn may_be_awaited(&self, head: &RecordHead) -> bool {
-        let is_kept = match self.rows.level() >= ADDRESSES_SINKS {
+    fn may_be_awaited(&self, rows: &Rows, head: &RecordHead) -> bool {
+        let is_kept = match rows.level() >= ADDRESSES_SINKS {
             true => head.qos > 0 || !self.sinks.is_empty(),
-            false => head.qos > 0 && head.expires_at_us.is_none_or(|time| time > self.rows.log_time_us()),
+            false => head.qos > 0 && head.expires_at_us.is_none_or(|time| time > rows.log_time_us()),
         };
-        is_kept && self.low_water().is_some_and(|low_water| head.position() > low_water)
+        is_kept
+            && self
+                .low_water(rows)
+                .is_some_and(|low_water| head.position() > low_water)
     }
 
     /// The sinks that wait for a message of QoS 0, if there are any.
-    fn audience_of_qos_0(&self, topic: &TopicName, position: MessagePosition) -> Option<Audience> {
-        let sinks = (self.rows.level() >= ADDRESSES_SINKS).then(|| self.sinks_of(topic, position))?;
+    fn audience_of_qos_0(&self, rows: &Rows, topic: &TopicName, position: MessagePosition) -> Option<Audience> {
+        let sinks = (rows.level() >= ADDRESSES_SINKS).then(|| self.sinks_of(topic, position))?;
         (!sinks.is_empty() && !planted(Bug::Unstored)).then_some(Audience { sinks, is_late: false })
     }
 
     /// The effect of marks at this feature level.
-    pub(super) fn marks(&self) -> Marks {
-        if self.rows.counts_messages() {
+    pub(super) fn marks(&self, rows: &Rows) -> Marks {
+        if rows.counts_messages() {
             Marks::Ignored
         } else {
             Marks::Final
@@ -233,14 +252,14 @@ impl State {
     }
 
     /// Whether a message at `position` gets its entries in backlogs when it is stored.
-    fn has_backlogs_at(&self, position: MessagePosition) -> bool {
-        self.rows.level() >= HAS_BACKLOGS && position <= self.stored.trimmed_through
+    fn has_backlogs_at(&self, rows: &Rows, position: MessagePosition) -> bool {
+        rows.level() >= HAS_BACKLOGS && position <= self.stored.trimmed_through
     }
 
     /// A message for all subscribers that is stored now.
-    pub(super) fn message_of(&self, topic: &TopicName, content: MessageContent) -> Message {
+    pub(super) fn message_of(&self, rows: &Rows, topic: &TopicName, content: MessageContent) -> Message {
         Message {
-            kept_at_us: self.rows.log_time_us(),
+            kept_at_us: rows.log_time_us(),
             topic: topic.clone(),
             content,
             backlog_count: 0,
@@ -249,9 +268,9 @@ impl State {
     }
 
     /// Stores a message for `audience` alone, in the own backlogs of its sinks.
-    fn store_addressed(&mut self, position: MessagePosition, message: Message, audience: Audience) {
+    fn store_addressed(&mut self, rows: &mut Rows, position: MessagePosition, message: Message, audience: Audience) {
         let backlogs = match audience.sinks.len() {
-            _ if !self.has_backlogs_at(position) => Vec::new(),
+            _ if !self.has_backlogs_at(rows, position) => Vec::new(),
             0..=MESSAGE_BACKLOGS_MAX => audience
                 .sinks
                 .iter()
@@ -260,6 +279,7 @@ impl State {
             _ => vec![Awaiting::Named(None)],
         };
         self.store_message(
+            rows,
             position,
             Message {
                 audience: Some(audience),
@@ -272,18 +292,25 @@ impl State {
     /// As [`store_addressed`](Self::store_addressed), for a message that is not among the changes of the entry.
     pub(in crate::state::consumers) fn store_unannounced(
         &mut self,
+        rows: &mut Rows,
         position: MessagePosition,
         message: Message,
         audience: Audience,
     ) {
         for name in &audience.sinks {
-            self.annotate_sink(name, |queue| queue.addressed_through = position);
+            self.annotate_sink(rows, name, |queue| queue.addressed_through = position);
         }
-        self.store_addressed(position, message, audience);
+        self.store_addressed(rows, position, message, audience);
     }
 
     /// Writes the row of a message, and its entries in the `backlogs` that wait for it.
-    pub(super) fn store_message(&mut self, position: MessagePosition, mut message: Message, backlogs: Vec<Awaiting>) {
+    pub(super) fn store_message(
+        &mut self,
+        rows: &mut Rows,
+        position: MessagePosition,
+        mut message: Message,
+        backlogs: Vec<Awaiting>,
+    ) {
         message.backlog_count = backlogs.len() as u8;
         let row = message.encode();
         let entry = BacklogEntry {
@@ -292,19 +319,25 @@ impl State {
             kept_at_us: message
                 .audience
                 .as_ref()
-                .map_or(message.kept_at_us, |_| self.rows.log_time_us()),
+                .map_or(message.kept_at_us, |_| rows.log_time_us()),
         };
-        self.replace_message(position, None, Some(row));
+        self.replace_message(rows, position, None, Some(row));
         for backlog in backlogs {
-            self.add_to_backlog(backlog, position, entry);
+            self.add_to_backlog(rows, backlog, position, entry);
         }
         if self.appended.is_full() {
-            self.write_appended();
+            self.write_appended(rows);
         }
     }
 
     /// Replaces the row of the message at `position`, and updates the counts.
-    pub(super) fn replace_message(&mut self, position: MessagePosition, old: Option<Bytes>, new: Option<Bytes>) {
+    pub(super) fn replace_message(
+        &mut self,
+        rows: &mut Rows,
+        position: MessagePosition,
+        old: Option<Bytes>,
+        new: Option<Bytes>,
+    ) {
         let counts = &mut self.stored;
         let is_trimmed = position <= counts.trimmed_through;
         let bytes = |row: Option<&Bytes>| row.map_or(0, |row| row.len() as u64);
@@ -312,7 +345,7 @@ impl State {
         counts.message_count = counts.message_count + u64::from(new.is_some()) - u64::from(old.is_some());
         counts.message_bytes = counts.message_bytes + bytes(new.as_ref()) - bytes(old.as_ref());
         counts.held_bytes = counts.held_bytes + held_bytes(new.as_ref()) - held_bytes(old.as_ref());
-        self.rows.replace_row(message_key(position), old, new);
+        rows.replace_row(message_key(position), old, new);
     }
 
     /// Holds the message at `position` for a delivery: it is stored until it has been released as often as it was held.
@@ -324,16 +357,26 @@ impl State {
     ///
     /// # Panics
     /// If the message is not held.
-    pub(in crate::state) fn release(&mut self, position: MessagePosition) -> Result<(), ApplyError> {
+    pub(in crate::state) fn release(&mut self, rows: &mut Rows, position: MessagePosition) -> Result<(), ApplyError> {
         // Sessions may still wait for messages after `trimmed_through`, and for those in a backlog.
         if self.interest.held.remove(position)
             && position <= self.stored.trimmed_through
             && self.stored.held_bytes > 0
-            && let Some(row) = self.rows.get(&message_key(position))?
+            && let Some(row) = rows.get(&message_key(position))?
             && Message::backlog_count(&row) == 0
         {
-            self.replace_message(position, Some(row), None);
+            self.replace_message(rows, position, Some(row), None);
         }
         Ok(())
+    }
+}
+
+impl State {
+    /// No persistent session needs a message up to this position; `None`: no session or group waits for messages.
+    ///
+    /// Messages that sessions and groups hold for deliveries in progress are not considered.
+    #[must_use]
+    pub fn low_water(&self) -> Option<MessagePosition> {
+        self.consumers.low_water(&self.rows)
     }
 }

@@ -17,6 +17,8 @@ use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::{KeyKind, Message};
 use crate::limits::{TRIM_CHUNK_BYTES_MAX, TRIM_CHUNK_MESSAGES_MAX};
 use crate::position::MessagePosition;
+use crate::state::consumers::Consumers;
+use crate::state::rows::Rows;
 use crate::state::{ApplyError, State};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 
@@ -39,28 +41,36 @@ struct Front {
     due: usize,
 }
 
-impl State {
+impl Consumers {
     /// Drops up to `limit` messages that no session waits for or that exceed `retention`, except held ones.
-    pub(in crate::state) fn trim(&mut self, limit: u32, retention: Retention) -> Result<(), ApplyError> {
+    pub(in crate::state) fn trim(
+        &mut self,
+        rows: &mut Rows,
+        limit: u32,
+        retention: Retention,
+    ) -> Result<(), ApplyError> {
         let limit = limit.min(TRIM_CHUNK_MESSAGES_MAX);
-        if self.rows.level() >= HAS_BACKLOGS {
-            self.trim_was_full = self.trim_backlogs(limit, retention)?;
+        if rows.level() >= HAS_BACKLOGS {
+            self.trim_was_full = self.trim_backlogs(rows, limit, retention)?;
             return Ok(());
         }
-        let floor = self.floor();
-        let Front { mut rows, due } = self.front(limit, retention)?;
+        let floor = self.floor(rows);
+        let Front {
+            rows: mut front_rows,
+            due,
+        } = self.front(rows, limit, retention)?;
         self.trim_was_full = due == limit as usize;
-        rows.truncate(due);
-        let Some((through, _)) = rows.last() else {
+        front_rows.truncate(due);
+        let Some((through, _)) = front_rows.last() else {
             return Ok(());
         };
         let through = *through;
-        for (position, row) in rows {
+        for (position, row) in front_rows {
             if self.interest.held.contains(position) {
                 self.stored.held_bytes += row.len() as u64;
                 continue;
             }
-            self.replace_message(position, Some(row), None);
+            self.replace_message(rows, position, Some(row), None);
         }
         if through > floor {
             // Even if all of them were held: a record up to here will not be stored when it is superseded.
@@ -70,36 +80,14 @@ impl State {
         Ok(())
     }
 
-    /// Whether trimming with `retention` would drop anything now.
-    ///
-    /// # Errors
-    /// The store could not be read, or is damaged.
-    pub fn trim_due(&self, retention: Retention) -> Result<bool, StoreError> {
-        if self.rows.level() >= HAS_BACKLOGS {
-            return Ok(self.backlogs_due(retention));
-        }
-        match self.front(LOOK_AHEAD_ROWS, retention) {
-            Ok(front) => Ok(front.due > 0),
-            Err(ApplyError::Store(error)) => Err(error),
-            Err(other) => Err(StoreError(other.to_string())),
-        }
-    }
-
-    /// Whether the last `Trim` has ended at its limit. A hint for the leader, and no part of the state.
-    #[must_use]
-    pub const fn trim_was_full(&self) -> bool {
-        self.trim_was_full
-    }
-
     /// No session waits for a message up to here.
-    fn floor(&self) -> MessagePosition {
-        self.low_water()
-            .unwrap_or(MessagePosition::end_of(self.rows.revision()))
+    fn floor(&self, rows: &Rows) -> MessagePosition {
+        self.low_water(rows).unwrap_or(MessagePosition::end_of(rows.revision()))
     }
 
     /// Up to `limit` rows after the trimmed ones. All rows up to the last one that must go are due: the earlier of two
     /// messages has waited longer, even if it became a row later.
-    fn front(&self, limit: u32, retention: Retention) -> Result<Front, ApplyError> {
+    fn front(&self, rows: &Rows, limit: u32, retention: Retention) -> Result<Front, ApplyError> {
         let mut front = Front {
             rows: Vec::new(),
             due: 0,
@@ -108,19 +96,19 @@ impl State {
         if waiting_bytes == 0 {
             return Ok(front);
         }
-        let floor = self.floor();
+        let floor = self.floor(rows);
         let Some(first) = self.stored.trimmed_through.next() else {
             return Ok(front);
         };
         let (_, upper) = KeyKind::Message.range();
         // Rows of this kind are never in the hash table of hot rows.
-        let snapshot = self.rows.layer().settled_snapshot();
+        let snapshot = rows.layer().settled_snapshot();
         let range = snapshot.range(&message_key(first), Some(&upper), Direction::Ascending);
         let mut looked_bytes = 0;
         for row in range.take(limit as usize) {
             let (key, row) = row?;
             let position = message_of_key(&key)?;
-            let waited_us = self.rows.log_time_us().saturating_sub(Message::kept_at_us(&row)?);
+            let waited_us = rows.log_time_us().saturating_sub(Message::kept_at_us(&row)?);
             let must_go = position <= floor || waiting_bytes > retention.keep_bytes || waited_us >= retention.keep_us;
             waiting_bytes -= row.len() as u64;
             looked_bytes += row.len();
@@ -133,5 +121,28 @@ impl State {
             }
         }
         Ok(front)
+    }
+}
+
+impl State {
+    /// Whether trimming with `retention` would drop anything now.
+    ///
+    /// # Errors
+    /// The store could not be read, or is damaged.
+    pub fn trim_due(&self, retention: Retention) -> Result<bool, StoreError> {
+        if self.rows.level() >= HAS_BACKLOGS {
+            return Ok(self.consumers.backlogs_due(&self.rows, retention));
+        }
+        match self.consumers.front(&self.rows, LOOK_AHEAD_ROWS, retention) {
+            Ok(front) => Ok(front.due > 0),
+            Err(ApplyError::Store(error)) => Err(error),
+            Err(other) => Err(StoreError(other.to_string())),
+        }
+    }
+
+    /// Whether the last `Trim` has ended at its limit. A hint for the leader, and no part of the state.
+    #[must_use]
+    pub const fn trim_was_full(&self) -> bool {
+        self.consumers.trim_was_full
     }
 }

@@ -13,9 +13,75 @@ use crate::limits::GROUP_WINDOW_MIN;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::security::{Credential, Mode};
+use crate::state::access::Access;
+use crate::state::consumers::Consumers;
+use crate::state::rows::Rows;
 use crate::state::{Applied, ApplyError, CloseReason, Closed, Outcome, State};
 use crate::tenant::Qualified;
 use crate::topic::SubscriptionFilter;
+
+impl Consumers {
+    /// The limit of the user's sessions, if `connect` would add one beyond it.
+    fn reached_limit(&self, access: &Access, former: Option<&Session>, connect: &Connect) -> Option<u64> {
+        let credential = connect.credential.as_ref()?;
+        let limit = access.directory().limits(credential).sessions?.get();
+        let user = credential.user_key();
+        let owner = former.and_then(|former| former.credential.as_ref());
+        let is_reached = access.directory().mode() == Mode::Enforce
+            && owner.is_none_or(|owner| owner.user_key() != user)
+            && self.sessions.by_user().get(&user).is_some_and(|count| *count >= limit);
+        is_reached.then_some(limit)
+    }
+
+    /// Whether the session belongs to the user who connects, or has no owner.
+    fn is_owned(&self, access: &Access, session: &Session, connect: &Connect) -> bool {
+        let identity = |credential: &Credential| (Arc::clone(&credential.user), credential.created);
+        let owner = session.credential.as_ref().map(identity);
+        let user = connect.credential.as_ref().map(identity);
+        access.directory().mode() != Mode::Enforce || owner.is_none() || owner == user || planted(Bug::P59)
+    }
+
+    /// Whether a connecting client may take over or end the session: the session is its own or has ended, its user was deleted,
+    /// or the client's credentials prescribe this identifier.
+    fn may_take(&self, rows: &Rows, access: &Access, session: &Session, connect: &Connect) -> bool {
+        let is_prescribed = || {
+            let client_id = Qualified::of_bytes(&connect.client_id).name;
+            let credential = connect.credential.as_ref();
+            credential.is_some_and(|credential| access.directory().names_client(credential, client_id))
+        };
+        self.is_owned(access, session, connect)
+            || session
+                .credential
+                .as_ref()
+                .is_some_and(|owner| !access.directory().knows(owner))
+            || (session.connection.is_none() && !self.is_resumable(rows, session))
+            || is_prescribed()
+    }
+
+    /// Whether a connecting client finds the session: a session without expiry ends with its connection, even by a
+    /// takeover, and an expired session counts as ended even if the leader has not removed it yet.
+    fn is_resumable(&self, rows: &Rows, session: &Session) -> bool {
+        match session.expires_at_us() {
+            Some(expires_at_us) => expires_at_us > rows.log_time_us(),
+            None => session.expiry_s > 0,
+        }
+    }
+
+    /// After a reconnect, the will is due if its delay has passed or was 0, and is deleted otherwise [MQTT-3.1.3-9].
+    /// Returns the will if it must be published.
+    fn settle_will(&mut self, rows: &mut Rows, session: &Session) -> Result<Option<Will>, ApplyError> {
+        if !session.has_will {
+            return Ok(None);
+        }
+        let will = self.take_will(rows, &session.client_id)?;
+        let now_us = rows.log_time_us();
+        let is_due = match session.will_due_us {
+            Some(due_us) => due_us <= now_us,
+            None => will.delay_s == 0 && session.will_grace_s == 0,
+        };
+        Ok(is_due.then_some(will))
+    }
+}
 
 impl State {
     /// Connects a client to the node that sends the batch. An older connection is closed at its node; its will is
@@ -26,42 +92,48 @@ impl State {
         batch: BatchId,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let former = self.sessions.get(&connect.client_id);
-        if former.as_ref().is_some_and(|former| !self.may_take(former, connect)) {
+        let former = self.consumers.sessions.get(&connect.client_id);
+        if former
+            .as_ref()
+            .is_some_and(|former| !self.consumers.may_take(&self.rows, &self.access, former, connect))
+        {
             return Ok(Outcome::NotOwner);
         }
-        if let Some(limit) = self.reached_limit(former.as_deref(), connect) {
+        if let Some(limit) = self.consumers.reached_limit(&self.access, former.as_deref(), connect) {
             return Ok(Outcome::TooManySessions { limit });
         }
-        self.fence += 1;
-        let fence = self.fence;
+        self.consumers.fence += 1;
+        let fence = self.consumers.fence;
         let took_over = former.as_ref().is_some_and(|former| former.connection.is_some());
         if let Some(former) = &former {
             applied.closed.extend(closed(former, CloseReason::TakenOver));
         }
-        let resumed = former
-            .as_ref()
-            .filter(|former| !connect.clean_start && self.is_resumable(former) && self.is_owned(former, connect));
+        let resumed = former.as_ref().filter(|former| {
+            !connect.clean_start
+                && self.consumers.is_resumable(&self.rows, former)
+                && self.consumers.is_owned(&self.access, former, connect)
+        });
         let session_present = resumed.is_some();
         let mut due_will = None;
         let mut session = match (resumed, &former) {
             (Some(resumed), _) => {
-                due_will = self.settle_will(resumed)?;
+                due_will = self.consumers.settle_will(&mut self.rows, resumed)?;
                 Session::clone(resumed)
             }
             (None, former) => {
                 if let Some(former) = former {
-                    let is_spared = self.is_back_in_time(former) && self.is_owned(former, connect);
+                    let is_spared = self.consumers.is_back_in_time(&self.rows, former)
+                        && self.consumers.is_owned(&self.access, former, connect);
                     if is_spared {
-                        self.take_will(&former.client_id)?;
+                        self.consumers.take_will(&mut self.rows, &former.client_id)?;
                     }
-                    let is_alive = former.connection.is_some() || self.is_resumable(former);
-                    if is_alive && !self.is_owned(former, connect) {
-                        self.report_displaced(former, connect.credential.as_ref());
-                        self.scratch.is_displacing = true;
+                    let is_alive = former.connection.is_some() || self.consumers.is_resumable(&self.rows, former);
+                    if is_alive && !self.consumers.is_owned(&self.access, former, connect) {
+                        self.consumers.report_displaced(former, connect.credential.as_ref());
+                        self.consumers.scratch.is_displacing = true;
                     }
                     self.end_session_as(former, former.has_will && !is_spared, applied)?;
-                    self.scratch.is_displacing = false;
+                    self.consumers.scratch.is_displacing = false;
                 }
                 // A copy, which does not keep the log entry in memory.
                 let client_id = session_key(&connect.client_id).slice(1..);
@@ -92,12 +164,13 @@ impl State {
         session.will_grace_s = 0;
         session.has_will = connect.will.is_some();
         if let Some(will) = &connect.will {
-            self.put_will(&session.client_id, will);
+            self.consumers.put_will(&mut self.rows, &session.client_id, will);
         }
         let credential = former.as_ref().and_then(|former| former.credential.clone());
         let former = former.filter(|_| session_present);
         let client_id = session.client_id.clone();
-        self.replace_session(former.as_deref(), Some(session))?;
+        self.consumers
+            .replace_session(&mut self.rows, former.as_deref(), Some(session))?;
         // Last, because the session itself may receive the will.
         if let Some(will) = due_will {
             self.publish_will(client_id, credential.as_ref(), will, applied)?;
@@ -109,67 +182,6 @@ impl State {
             applied,
         )?;
         Ok(Outcome::Connected { fence, session_present })
-    }
-
-    /// The limit of the user's sessions, if `connect` would add one beyond it.
-    fn reached_limit(&self, former: Option<&Session>, connect: &Connect) -> Option<u64> {
-        let credential = connect.credential.as_ref()?;
-        let limit = self.access.directory().limits(credential).sessions?.get();
-        let user = credential.user_key();
-        let owner = former.and_then(|former| former.credential.as_ref());
-        let is_reached = self.access.directory().mode() == Mode::Enforce
-            && owner.is_none_or(|owner| owner.user_key() != user)
-            && self.sessions.by_user().get(&user).is_some_and(|count| *count >= limit);
-        is_reached.then_some(limit)
-    }
-
-    /// Whether the session belongs to the user who connects, or has no owner.
-    fn is_owned(&self, session: &Session, connect: &Connect) -> bool {
-        let identity = |credential: &Credential| (Arc::clone(&credential.user), credential.created);
-        let owner = session.credential.as_ref().map(identity);
-        let user = connect.credential.as_ref().map(identity);
-        self.access.directory().mode() != Mode::Enforce || owner.is_none() || owner == user || planted(Bug::P59)
-    }
-
-    /// Whether a connecting client may take over or end the session: the session is its own or has ended, its user was deleted,
-    /// or the client's credentials prescribe this identifier.
-    fn may_take(&self, session: &Session, connect: &Connect) -> bool {
-        let is_prescribed = || {
-            let client_id = Qualified::of_bytes(&connect.client_id).name;
-            let credential = connect.credential.as_ref();
-            credential.is_some_and(|credential| self.access.directory().names_client(credential, client_id))
-        };
-        self.is_owned(session, connect)
-            || session
-                .credential
-                .as_ref()
-                .is_some_and(|owner| !self.access.directory().knows(owner))
-            || (session.connection.is_none() && !self.is_resumable(session))
-            || is_prescribed()
-    }
-
-    /// Whether a connecting client finds the session: a session without expiry ends with its connection, even by a
-    /// takeover, and an expired session counts as ended even if the leader has not removed it yet.
-    fn is_resumable(&self, session: &Session) -> bool {
-        match session.expires_at_us() {
-            Some(expires_at_us) => expires_at_us > self.rows.log_time_us(),
-            None => session.expiry_s > 0,
-        }
-    }
-
-    /// After a reconnect, the will is due if its delay has passed or was 0, and is deleted otherwise [MQTT-3.1.3-9].
-    /// Returns the will if it must be published.
-    fn settle_will(&mut self, session: &Session) -> Result<Option<Will>, ApplyError> {
-        if !session.has_will {
-            return Ok(None);
-        }
-        let will = self.take_will(&session.client_id)?;
-        let now_us = self.rows.log_time_us();
-        let is_due = match session.will_due_us {
-            Some(due_us) => due_us <= now_us,
-            None => will.delay_s == 0 && session.will_grace_s == 0,
-        };
-        Ok(is_due.then_some(will))
     }
 }
 

@@ -4,14 +4,23 @@ use std::sync::Arc;
 
 use crate::keyspace::Session;
 use crate::limits::SESSION_CHUNK_MAX;
+use crate::state::consumers::Consumers;
 use crate::state::{Applied, ApplyError, State};
+
+impl Consumers {
+    fn oldest_connection(&self, node_id: u64) -> Option<(u64, Arc<Session>)> {
+        let fence = self.sessions.fences_of(node_id).next()?;
+        let session = self.sessions.get(self.sessions.client_of(fence)?)?;
+        Some((fence, session))
+    }
+}
 
 impl State {
     /// Time of the next work for an [`EndDue`](crate::command::Item::EndDue), microseconds of log time; it may already
     /// have passed.
     #[must_use]
     pub fn next_due_us(&self) -> Option<u64> {
-        let due_us = self.sessions.first_due().map(|(due_us, _)| due_us);
+        let due_us = self.consumers.sessions.first_due().map(|(due_us, _)| due_us);
         match self
             .cluster
             .origins()
@@ -33,8 +42,12 @@ impl State {
         }
         let now_us = self.rows.log_time_us();
         while left > 0 && !self.rows.is_item_full() {
-            let due = self.sessions.first_due().filter(|(due_us, _)| *due_us <= now_us);
-            let Some(session) = due.and_then(|(_, client_id)| self.sessions.get(client_id)) else {
+            let due = self
+                .consumers
+                .sessions
+                .first_due()
+                .filter(|(due_us, _)| *due_us <= now_us);
+            let Some(session) = due.and_then(|(_, client_id)| self.consumers.sessions.get(client_id)) else {
                 break;
             };
             left = left.saturating_sub(cost(&session));
@@ -44,13 +57,14 @@ impl State {
             {
                 self.end_session(&session, applied)?;
             } else {
-                let will = self.take_will(&session.client_id)?;
+                let will = self.consumers.take_will(&mut self.rows, &session.client_id)?;
                 let without_will = Session {
                     has_will: false,
                     will_due_us: None,
                     ..Session::clone(&session)
                 };
-                self.replace_session(Some(&session), Some(without_will))?;
+                self.consumers
+                    .replace_session(&mut self.rows, Some(&session), Some(without_will))?;
                 self.publish_will(session.client_id.clone(), session.credential.as_ref(), will, applied)?;
             }
         }
@@ -68,6 +82,7 @@ impl State {
         let mut left = limit.min(SESSION_CHUNK_MAX);
         while left > 0 && !self.rows.is_item_full() {
             let Some(session) = self
+                .consumers
                 .oldest_connection(node_id)
                 .filter(|(fence, _)| *fence <= through_fence)
             else {
@@ -101,16 +116,10 @@ impl State {
     /// A session whose connection belongs to an earlier incarnation of the node. Fences grow with incarnations, so only
     /// the oldest needs checking.
     fn stale_session(&self, node_id: u64) -> Option<Arc<Session>> {
-        let (_, session) = self.oldest_connection(node_id)?;
+        let (_, session) = self.consumers.oldest_connection(node_id)?;
         let incarnation = self.cluster.origins().get(&node_id)?.incarnation;
         let connection = session.connection?;
         (connection.incarnation != incarnation).then_some(session)
-    }
-
-    fn oldest_connection(&self, node_id: u64) -> Option<(u64, Arc<Session>)> {
-        let fence = self.sessions.fences_of(node_id).next()?;
-        let session = self.sessions.get(self.sessions.client_of(fence)?)?;
-        Some((fence, session))
     }
 
     /// Nodes with connections, and the greatest fence of each: the maximum that a
@@ -119,14 +128,14 @@ impl State {
     pub fn holders(&self) -> Vec<(u64, u64)> {
         let nodes = self.cluster.origins().keys();
         nodes
-            .filter_map(|node_id| Some((*node_id, self.sessions.fences_of(*node_id).next_back()?)))
+            .filter_map(|node_id| Some((*node_id, self.consumers.sessions.fences_of(*node_id).next_back()?)))
             .collect()
     }
 
     /// The last assigned fence; 0 before the first.
     #[must_use]
     pub const fn fence(&self) -> u64 {
-        self.fence
+        self.consumers.fence
     }
 }
 

@@ -13,6 +13,8 @@ use crate::feature::HAS_VERDICTS;
 use crate::keyspace::Session;
 use crate::keyspace::session::seconds_after;
 use crate::position::MessagePosition;
+use crate::state::consumers::Consumers;
+use crate::state::rows::Rows;
 use crate::state::{Applied, ApplyError, CloseReason, Outcome, State};
 
 /// Whether a connection has ended in order, or by a decision of the cluster, so that no message of a group can have been the cause.
@@ -20,6 +22,48 @@ const fn is_blameless(disconnect: Disconnect) -> bool {
     match disconnect.cause {
         Some(Cause::Drained | Cause::Unavailable | Cause::AccessEnded | Cause::Kicked) => true,
         _ => !disconnect.publishes_will,
+    }
+}
+
+impl Consumers {
+    /// From now on accepts only the end of a connection; has no effect if the connection is not the current one.
+    pub(in crate::state) fn take_no_more(
+        &mut self,
+        rows: &mut Rows,
+        fence: u64,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let Some(old) = self
+            .sessions
+            .client_of(fence)
+            .and_then(|client_id| self.sessions.get(client_id))
+        else {
+            return Ok(());
+        };
+        let mut session = Session::clone(&old);
+        if let Some(connection) = session.connection.as_mut().filter(|connection| !connection.is_late) {
+            connection.is_late = true;
+            applied.closed.extend(closed(&old, CloseReason::TooLate));
+            self.replace_session(rows, Some(&old), Some(session))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the unfinished messages of a member to their groups, without counting a failure. Its connection must end next. Returns
+    /// its session if that has changed.
+    fn return_without_blame(&mut self, rows: &mut Rows, client_id: &Bytes) -> Result<Option<Arc<Session>>, ApplyError> {
+        let session = self.sessions.get(client_id);
+        let Some(old) = session.filter(|old| rows.level() >= HAS_VERDICTS && old.shared_texts().next().is_some())
+        else {
+            return Ok(None);
+        };
+        for (position, text) in returned(Some(&old), None) {
+            self.take_back(rows, &text, position);
+        }
+        let mut session = Session::clone(&old);
+        session.give_up_shared();
+        self.replace_session(rows, Some(&old), Some(session))?;
+        Ok(self.sessions.get(client_id))
     }
 }
 
@@ -32,9 +76,9 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         if is_blameless(disconnect) {
-            self.return_without_blame(client_id)?;
+            self.consumers.return_without_blame(&mut self.rows, client_id)?;
         }
-        let Some(old) = self.sessions.get(client_id) else {
+        let Some(old) = self.consumers.sessions.get(client_id) else {
             return Ok(Outcome::Fenced);
         };
         let mut session = Session::clone(&old);
@@ -45,7 +89,7 @@ impl State {
             session.expiry_s = expiry_s;
         }
         if session.has_will && !disconnect.publishes_will {
-            self.take_will(client_id)?;
+            self.consumers.take_will(&mut self.rows, client_id)?;
             session.has_will = false;
         }
         self.end_connection(&old, session, applied)?;
@@ -67,10 +111,13 @@ impl State {
             let fence = session.connection.map_or(0, |connection| connection.fence);
             kick.fence.is_none_or(|expected| expected == fence)
         };
-        let Some(session) = self.sessions.get(&kick.client_id).filter(is_meant) else {
+        let Some(session) = self.consumers.sessions.get(&kick.client_id).filter(is_meant) else {
             return Ok(Outcome::NotFound);
         };
-        let session = self.return_without_blame(&kick.client_id)?.unwrap_or(session);
+        let session = self
+            .consumers
+            .return_without_blame(&mut self.rows, &kick.client_id)?
+            .unwrap_or(session);
         applied.closed.extend(closed(&session, CloseReason::Kicked));
         self.end_session(&session, applied)?;
         if session.connection.is_some() {
@@ -88,22 +135,24 @@ impl State {
         reason: CloseReason,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        self.change_session(client_id, Outcome::SessionChanged, |session| {
-            session
-                .assigned
-                .retain(|(position, text), _| !is_taken(*position, Some(text)));
-            session.in_flight.retain_mut(|message| {
-                let is_other = !is_taken(message.position, message.shared.as_ref());
-                if !is_other && message.qos == 2 {
-                    // The client may hold the packet identifier, so the exchange ends with PUBREL.
-                    (message.received, message.shared) = (true, None);
-                }
-                is_other || message.qos == 2
-            });
-            Ok(())
-        })?;
-        self.return_without_blame(client_id)?;
+        self.consumers
+            .change_session(&mut self.rows, client_id, Outcome::SessionChanged, |session| {
+                session
+                    .assigned
+                    .retain(|(position, text), _| !is_taken(*position, Some(text)));
+                session.in_flight.retain_mut(|message| {
+                    let is_other = !is_taken(message.position, message.shared.as_ref());
+                    if !is_other && message.qos == 2 {
+                        // The client may hold the packet identifier, so the exchange ends with PUBREL.
+                        (message.received, message.shared) = (true, None);
+                    }
+                    is_other || message.qos == 2
+                });
+                Ok(())
+            })?;
+        self.consumers.return_without_blame(&mut self.rows, client_id)?;
         if let Some(session) = self
+            .consumers
             .sessions
             .get(client_id)
             .filter(|session| session.connection.is_some())
@@ -120,48 +169,15 @@ impl State {
         Ok(())
     }
 
-    /// From now on accepts only the end of a connection; has no effect if the connection is not the current one.
-    pub(in crate::state) fn take_no_more(&mut self, fence: u64, applied: &mut Applied) -> Result<(), ApplyError> {
-        let Some(old) = self
-            .sessions
-            .client_of(fence)
-            .and_then(|client_id| self.sessions.get(client_id))
-        else {
-            return Ok(());
-        };
-        let mut session = Session::clone(&old);
-        if let Some(connection) = session.connection.as_mut().filter(|connection| !connection.is_late) {
-            connection.is_late = true;
-            applied.closed.extend(closed(&old, CloseReason::TooLate));
-            self.replace_session(Some(&old), Some(session))?;
-        }
-        Ok(())
-    }
-
     /// Ends a connection whose node is lost.
     pub(super) fn lose_connection(&mut self, session: &Session, applied: &mut Applied) -> Result<(), ApplyError> {
-        let relieved = self.return_without_blame(&session.client_id)?;
+        let relieved = self
+            .consumers
+            .return_without_blame(&mut self.rows, &session.client_id)?;
         let session = relieved.as_deref().unwrap_or(session);
         applied.closed.extend(closed(session, CloseReason::NodeLost));
         self.end_connection(session, session.clone(), applied)?;
         self.announce(&session.client_id, Attendance::Lost(Some(Cause::NodeLost)), applied)
-    }
-
-    /// Returns the unfinished messages of a member to their groups, without counting a failure. Its connection must end next. Returns
-    /// its session if that has changed.
-    fn return_without_blame(&mut self, client_id: &Bytes) -> Result<Option<Arc<Session>>, ApplyError> {
-        let session = self.sessions.get(client_id);
-        let Some(old) = session.filter(|old| self.rows.level() >= HAS_VERDICTS && old.shared_texts().next().is_some())
-        else {
-            return Ok(None);
-        };
-        for (position, text) in returned(Some(&old), None) {
-            self.take_back(&text, position);
-        }
-        let mut session = Session::clone(&old);
-        session.give_up_shared();
-        self.replace_session(Some(&old), Some(session))?;
-        Ok(self.sessions.get(client_id))
     }
 
     /// Ends the connection of `session`; `old` is the session before the change. The session ends too, or starts to
@@ -179,8 +195,8 @@ impl State {
                 will_grace_s: session.will_grace_s,
                 ..Session::new(session.client_id, session.cursor)
             };
-            self.replace_session(Some(old), None)?;
-            return self.replace_session(None, Some(keeper));
+            self.consumers.replace_session(&mut self.rows, Some(old), None)?;
+            return self.consumers.replace_session(&mut self.rows, None, Some(keeper));
         }
         if session.expiry_s == 0 {
             // With or without its will, according to the current state.
@@ -195,19 +211,21 @@ impl State {
         let mut published = None;
         if session.has_will {
             let delay_s = self
-                .will(&session.client_id)?
+                .consumers
+                .will(&self.rows, &session.client_id)?
                 .delay_s
                 .min(session.expiry_s)
                 .max(grace_s);
             if delay_s == 0 {
-                published = Some(self.take_will(&session.client_id)?);
+                published = Some(self.consumers.take_will(&mut self.rows, &session.client_id)?);
                 session.has_will = false;
             } else {
                 session.will_due_us = Some(seconds_after(now_us, delay_s));
             }
         }
         let client_id = session.client_id.clone();
-        self.replace_session(Some(old), Some(session))?;
+        self.consumers
+            .replace_session(&mut self.rows, Some(old), Some(session))?;
         match published {
             Some(will) => self.publish_will(client_id, old.credential.as_ref(), will, applied),
             None => Ok(()),
@@ -226,11 +244,11 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let will = if has_will {
-            Some(self.take_will(&session.client_id)?)
+            Some(self.consumers.take_will(&mut self.rows, &session.client_id)?)
         } else {
             None
         };
-        self.replace_session(Some(session), None)?;
+        self.consumers.replace_session(&mut self.rows, Some(session), None)?;
         match will {
             Some(will) => self.publish_will(session.client_id.clone(), session.credential.as_ref(), will, applied),
             None => Ok(()),

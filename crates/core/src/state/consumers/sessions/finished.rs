@@ -75,13 +75,16 @@ impl State {
     /// Counts the messages of groups in `finished`, or returns them. The session must still hold them.
     pub(super) fn finish_shared(&mut self, finished: Finished, applied: &mut Applied) -> Result<(), ApplyError> {
         for (text, count) in finished.delivered {
-            self.count_for_group(&text, Fate::Delivered, count);
+            self.consumers
+                .count_for_group(&self.rows, &text, Fate::Delivered, count);
         }
         for (text, position, verdict) in finished.undelivered {
             match verdict {
-                Verdict::Dropped(cause) => self.count_for_group(&text, Fate::Dropped(cause), 1),
+                Verdict::Dropped(cause) => self
+                    .consumers
+                    .count_for_group(&self.rows, &text, Fate::Dropped(cause), 1),
                 Verdict::Failed(error) => self.fail_delivery(&text, position, &error, applied)?,
-                Verdict::Unsent => self.take_back(&text, position),
+                Verdict::Unsent => self.consumers.take_back(&mut self.rows, &text, position),
             }
         }
         Ok(())

@@ -4,7 +4,29 @@ use bytes::Bytes;
 
 use crate::command::{Operation, Release};
 use crate::keyspace::Session;
+use crate::state::consumers::Consumers;
+use crate::state::rows::Rows;
 use crate::state::{Applied, ApplyError, Outcome, State};
+
+impl Consumers {
+    /// Frees an identifier.
+    pub(in crate::state) fn release_inbound(
+        &mut self,
+        rows: &mut Rows,
+        client_id: &Bytes,
+        release: Release,
+    ) -> Result<Outcome, ApplyError> {
+        let Some(old) = self.sessions.get(client_id) else {
+            return Ok(Outcome::Fenced);
+        };
+        let mut session = Session::clone(&old);
+        let known = session.inbound.remove(&release.packet_id);
+        if known {
+            self.replace_session(rows, Some(&old), Some(session))?;
+        }
+        Ok(Outcome::Released { known })
+    }
+}
 
 impl State {
     /// Publishes a message with a packet identifier once: until the identifier is released, a repetition is the same
@@ -17,7 +39,7 @@ impl State {
         operation: Operation,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let session = self.sessions.get(client_id);
+        let session = self.consumers.sessions.get(client_id);
         if session.is_some_and(|session| session.inbound.contains(&packet_id)) {
             return Ok(Outcome::Duplicate);
         }
@@ -27,27 +49,12 @@ impl State {
             | Outcome::TimestampAhead { .. }
             | Outcome::OverQuota(_)
             | Outcome::Deferred => Ok(outcome),
-            _ => self.change_session(client_id, outcome, |session| {
-                session.inbound.insert(packet_id);
-                Ok(())
-            }),
+            _ => self
+                .consumers
+                .change_session(&mut self.rows, client_id, outcome, |session| {
+                    session.inbound.insert(packet_id);
+                    Ok(())
+                }),
         }
-    }
-
-    /// Frees an identifier.
-    pub(in crate::state) fn release_inbound(
-        &mut self,
-        client_id: &Bytes,
-        release: Release,
-    ) -> Result<Outcome, ApplyError> {
-        let Some(old) = self.sessions.get(client_id) else {
-            return Ok(Outcome::Fenced);
-        };
-        let mut session = Session::clone(&old);
-        let known = session.inbound.remove(&release.packet_id);
-        if known {
-            self.replace_session(Some(&old), Some(session))?;
-        }
-        Ok(Outcome::Released { known })
     }
 }

@@ -9,9 +9,10 @@ use crate::command::{Progress, Undelivered};
 use crate::keyspace::message::message_key;
 use crate::keyspace::{Session, SubscriptionRow};
 use crate::position::MessagePosition;
+use crate::state::consumers::Consumers;
 use crate::state::consumers::retention::{BacklogIndex, Wants, has_entry};
-use crate::state::rows::SMALL_WORK;
-use crate::state::{ApplyError, ChangeKind, State, StateSnapshot};
+use crate::state::rows::{Rows, SMALL_WORK};
+use crate::state::{ApplyError, ChangeKind, StateSnapshot};
 use crate::tally::{DropCause, Fate, Tally};
 use crate::topic::TopicFilter;
 
@@ -43,15 +44,16 @@ impl BacklogIndex {
     }
 }
 
-impl State {
+impl Consumers {
     /// Counts the messages that a session loses by changing from `old` to `new`. Returns the filters whose losses it has passed.
     pub(super) fn count_losses(
         &mut self,
+        rows: &mut Rows,
         old: &Session,
         new: Option<&mut Session>,
     ) -> Result<Vec<TopicFilter>, ApplyError> {
         if new.is_none() {
-            self.count_in_flight(old);
+            self.count_in_flight(rows, old);
         }
         if !old.waits {
             return Ok(Vec::new());
@@ -73,7 +75,7 @@ impl State {
             .as_deref()
             .filter(|new| !index.losses.is_empty() && hold_cursor(new) > cursor)
         {
-            self.rows.add_work(new.subscriptions.len() * SMALL_WORK);
+            rows.add_work(new.subscriptions.len() * SMALL_WORK);
             let stays = |row: &&SubscriptionRow| new.subscriptions.get(row.text()).and_then(waits_for).is_some();
             old.subscriptions
                 .values()
@@ -86,7 +88,7 @@ impl State {
             self.end_cause()
         };
         let mut left = Tally::default();
-        left.add(Fate::Dropped(cause), self.count_stored(&ended)?);
+        left.add(Fate::Dropped(cause), self.count_stored(rows, &ended)?);
         self.report_for_session(&old.client_id, &left);
         if let Some(new) = new {
             new.tally.add_all(&tally);
@@ -96,11 +98,16 @@ impl State {
     }
 
     /// The number of messages that `progress` begins to send or passes, although retention has counted them as lost for this session.
-    pub(super) fn count_rescued(&mut self, client_id: &Bytes, progress: &Progress) -> Result<u64, ApplyError> {
+    pub(super) fn count_rescued(
+        &mut self,
+        rows: &mut Rows,
+        client_id: &Bytes,
+        progress: &Progress,
+    ) -> Result<u64, ApplyError> {
         if self.interest.index.losses.is_empty() {
             return Ok(0);
         }
-        self.write_appended();
+        self.write_appended(rows);
         let index = &self.interest.index;
         let Some(session) = self.sessions.get(client_id) else {
             return Ok(0);
@@ -145,15 +152,14 @@ impl State {
             read_count += holders.len();
             let names = holders.iter().map(|(filter, ..)| Some((*filter).clone())).chain([None]);
             // A record has no entry until it is superseded.
-            let waits = has_entry(names, position, |key| self.rows.get(key))?
-                || self.rows.get(&message_key(position))?.is_none()
-                    && self
-                        .rows
+            let waits = has_entry(names, position, |key| rows.get(key))?
+                || rows.get(&message_key(position))?.is_none()
+                    && rows
                         .read_positions(|reader| reader.message_at(position))?
                         .is_some_and(|change| matches!(change.kind, ChangeKind::Put { .. }));
             count += u64::from(!waits);
         }
-        self.rows.add_work((holders.len() + read_count) * SMALL_WORK);
+        rows.add_work((holders.len() + read_count) * SMALL_WORK);
         Ok(count)
     }
 
@@ -165,12 +171,12 @@ impl State {
     }
 
     /// Counts the messages in flight of a session that ends. Those of groups with QoS 1 go to other members.
-    fn count_in_flight(&mut self, session: &Session) {
+    fn count_in_flight(&mut self, rows: &Rows, session: &Session) {
         let mut own = Tally::default();
         let fate = Fate::Dropped(self.end_cause());
         for message in session.in_flight.iter().filter(|message| !message.received) {
             match &message.shared {
-                Some(text) if message.qos == 2 => self.count_for_group(text, fate, 1),
+                Some(text) if message.qos == 2 => self.count_for_group(rows, text, fate, 1),
                 Some(_) => {}
                 None => own.add(fate, 1),
             }

@@ -8,10 +8,11 @@ use super::kept::assemble;
 use crate::keyspace::session::session_of_key;
 use crate::keyspace::subscription::subscription_of_key;
 use crate::keyspace::{FormatError, KeyKind};
-use crate::state::{OpenError, State};
+use crate::state::OpenError;
+use crate::state::consumers::Consumers;
 use crate::store::{Direction, StoreSnapshot};
 
-impl State {
+impl Consumers {
     /// Creates the sessions from the rows in `snapshot`, one after another: both kinds of rows are in the order of their clients.
     pub(in crate::state) fn open_sessions(&mut self, snapshot: &dyn StoreSnapshot) -> Result<(), OpenError> {
         let rows_of = |kind: KeyKind| {

@@ -18,6 +18,9 @@ use crate::keyspace::presence::{PRESENCE_KEY, Place, PresenceRow, encode_count, 
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::Metadata;
 use crate::security::{Credential, Subject};
+use crate::state::access::Access;
+use crate::state::consumers::Consumers;
+use crate::state::rows::Rows;
 use crate::state::write::Author;
 use crate::state::{Applied, ApplyError, HistoryRefusal, OpenError, Outcome, State};
 use crate::store::{SearchKey, StoreSnapshot};
@@ -68,13 +71,80 @@ pub(in crate::state) fn read_presence(snapshot: &dyn StoreSnapshot) -> Result<Pr
     Ok(row.as_ref().map(PresenceRow::parse).transpose()?.unwrap_or_default())
 }
 
+impl Consumers {
+    fn store_presence(&mut self, rows: &mut Rows, row: PresenceRow) {
+        rows.replace_row(Bytes::from_static(PRESENCE_KEY), self.presence.encode(), row.encode());
+        self.presence = Arc::new(row);
+    }
+
+    fn new_place(
+        &self,
+        access: &Access,
+        setting: &Presence,
+        client_id: &[u8],
+        credential: Option<&Credential>,
+    ) -> Option<Place> {
+        let name = Qualified::of(str::from_utf8(client_id).ok()?).name;
+        Some(Place {
+            topic: setting.topic_of(client_id, &access.directory().subject(credential, name))?,
+            template: xxh3_64(setting.topic.as_bytes()),
+        })
+    }
+
+    fn place_of(&self, rows: &Rows, client_id: &[u8]) -> Result<Option<Place>, ApplyError> {
+        if rows.level() < PLACES_PRESENCE {
+            return Ok(None);
+        }
+        Ok(rows
+            .get(&Place::key(client_id))?
+            .as_ref()
+            .map(Place::parse)
+            .transpose()?)
+    }
+
+    /// Whether the present template has given `place`.
+    fn is_current(&self, place: &Place) -> bool {
+        let setting = self.presence.setting.as_ref();
+        setting.is_some_and(|setting| xxh3_64(setting.topic.as_bytes()) == place.template)
+    }
+
+    /// Changes the number of clients with the topic of `place`, and returns the new one.
+    fn count_at(&mut self, rows: &mut Rows, place: &Place, change: i32) -> Result<u32, ApplyError> {
+        let key = Place::count_key(&place.topic);
+        let row = rows.get(&key)?;
+        let count = row
+            .as_ref()
+            .map(parse_count)
+            .transpose()?
+            .unwrap_or(0)
+            .saturating_add_signed(change);
+        rows.replace_row(key, row, encode_count(count));
+        Ok(count)
+    }
+
+    /// Whether a topic of the former template shows another client under the present one, as after a change between `a/%c` and `a/%u`.
+    fn is_taken(&mut self, rows: &mut Rows, topic: &TopicName, client_id: &[u8]) -> Result<bool, ApplyError> {
+        let row = Arc::clone(&self.presence);
+        Ok(match &row.setting {
+            Some(setting) if setting.is_by_user() => rows.get(&Place::count_key(topic))?.is_some(),
+            Some(setting) if row.former.as_ref().is_some_and(Presence::is_by_user) => {
+                rows.read_value(topic)?.is_some_and(|record| {
+                    let owner = record.publisher().as_bytes();
+                    owner != client_id && setting.topic_of(owner, &Subject::default()).as_ref() == Some(topic)
+                })
+            }
+            _ => false,
+        })
+    }
+}
+
 impl State {
     pub(in crate::state) fn set_presence(
         &mut self,
         SetPresence(setting): SetPresence,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let mut row = PresenceRow::clone(&self.presence);
+        let mut row = PresenceRow::clone(&self.consumers.presence);
         let former = std::mem::replace(&mut row.setting, setting);
         let created = former.is_none();
         if former.as_ref().map(|former| &former.topic) != row.setting.as_ref().map(|setting| &setting.topic) {
@@ -83,7 +153,7 @@ impl State {
             }
             (row.former, row.swept_through) = (former, Some(String::new()));
         }
-        self.store_presence(row);
+        self.consumers.store_presence(&mut self.rows, row);
         let revision = self.rows.next_revision();
         self.sweep_presence(applied)?;
         Ok(Outcome::Applied { revision, created })
@@ -92,21 +162,26 @@ impl State {
     /// Whether a [`SweepPresence`](crate::command::Item::SweepPresence) has work.
     #[must_use]
     pub fn is_presence_changing(&self) -> bool {
-        self.presence.swept_through.is_some()
+        self.consumers.presence.swept_through.is_some()
     }
 
     pub(in crate::state) fn sweep_presence(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
-        let mut row = PresenceRow::clone(&self.presence);
+        let mut row = PresenceRow::clone(&self.consumers.presence);
         let Some(after) = row.swept_through.take() else {
             return Ok(());
         };
-        let sessions = self.sessions.by_client();
+        let sessions = self.consumers.sessions.by_client();
         let next = sessions.range((Bound::Excluded(SearchKey::new(after.as_bytes())), Bound::Unbounded));
         for (count, (client_id, kept)) in (1..=SESSION_CHUNK_MAX).zip(next) {
             let client_id = client_id.as_bytes();
             let session = kept.session(client_id);
             // One that has connected since the change has its place by claims that its session does not keep.
-            if session.connection.is_some() && !self.place_of(client_id)?.is_some_and(|place| self.is_current(&place)) {
+            if session.connection.is_some()
+                && !self
+                    .consumers
+                    .place_of(&self.rows, client_id)?
+                    .is_some_and(|place| self.consumers.is_current(&place))
+            {
                 let (credential, took_over) = (session.credential.as_ref(), false);
                 self.announce(client_id, Attendance::Online { credential, took_over }, applied)?;
             }
@@ -116,14 +191,8 @@ impl State {
             }
         }
         row.former.take_if(|_| row.swept_through.is_none());
-        self.store_presence(row);
+        self.consumers.store_presence(&mut self.rows, row);
         Ok(())
-    }
-
-    fn store_presence(&mut self, row: PresenceRow) {
-        self.rows
-            .replace_row(Bytes::from_static(PRESENCE_KEY), self.presence.encode(), row.encode());
-        self.presence = Arc::new(row);
     }
 
     /// Writes the topic of a client, with the client as the publisher.
@@ -133,10 +202,10 @@ impl State {
         attendance: Attendance<'_>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        if self.presence.setting.is_none() && self.presence.former.is_none() {
+        if self.consumers.presence.setting.is_none() && self.consumers.presence.former.is_none() {
             return Ok(());
         }
-        let (row, nobody) = (Arc::clone(&self.presence), Subject::default());
+        let (row, nobody) = (Arc::clone(&self.consumers.presence), Subject::default());
         let by_client = |setting: &Option<Presence>| setting.as_ref()?.topic_of(client_id, &nobody);
         let is_left_out = self.rows.level() >= PLACES_PRESENCE && is_of_library(client_id);
         // A library's connection can have a value from before the upgrade, which must end with it.
@@ -154,7 +223,7 @@ impl State {
         {
             let place = match (attendance, &row.setting) {
                 (Attendance::Online { credential, .. }, Some(setting)) if setting.is_by_user() && !is_left_out => {
-                    self.new_place(setting, client_id, credential)
+                    self.consumers.new_place(&self.access, setting, client_id, credential)
                 }
                 _ => None,
             };
@@ -168,32 +237,6 @@ impl State {
         Ok(())
     }
 
-    fn new_place(&self, setting: &Presence, client_id: &[u8], credential: Option<&Credential>) -> Option<Place> {
-        let name = Qualified::of(str::from_utf8(client_id).ok()?).name;
-        Some(Place {
-            topic: setting.topic_of(client_id, &self.access.directory().subject(credential, name))?,
-            template: xxh3_64(setting.topic.as_bytes()),
-        })
-    }
-
-    fn place_of(&self, client_id: &[u8]) -> Result<Option<Place>, ApplyError> {
-        if self.rows.level() < PLACES_PRESENCE {
-            return Ok(None);
-        }
-        Ok(self
-            .rows
-            .get(&Place::key(client_id))?
-            .as_ref()
-            .map(Place::parse)
-            .transpose()?)
-    }
-
-    /// Whether the present template has given `place`.
-    fn is_current(&self, place: &Place) -> bool {
-        let setting = self.presence.setting.as_ref();
-        setting.is_some_and(|setting| xxh3_64(setting.topic.as_bytes()) == place.template)
-    }
-
     /// Lets a client leave its former place, and take `place`.
     fn move_to(
         &mut self,
@@ -202,42 +245,28 @@ impl State {
         attendance: Attendance<'_>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        let former = self.place_of(client_id)?;
+        let former = self.consumers.place_of(&self.rows, client_id)?;
         if former != place {
             let [old, new] = [&former, &place].map(|place| place.as_ref().map(Place::encode));
             self.rows.replace_row(Place::key(client_id), old, new);
             if let Some(place) = &place {
-                self.count_at(place, 1)?;
+                self.consumers.count_at(&mut self.rows, place, 1)?;
             }
             if let Some(former) = former
-                && self.count_at(&former, -1)? == 0
+                && self.consumers.count_at(&mut self.rows, &former, -1)? == 0
             {
                 let ended = match attendance {
                     // A connection with another place has taken over the client identifier.
                     Attendance::Online { .. } => Attendance::Lost(Some(Cause::TakenOver)),
                     ended => ended,
                 };
-                match self.is_current(&former) {
+                match self.consumers.is_current(&former) {
                     true => self.show(former.topic, client_id, ended, applied)?,
                     false => self.withdraw(former.topic, client_id, applied)?,
                 }
             }
         }
         place.map_or(Ok(()), |place| self.show(place.topic, client_id, attendance, applied))
-    }
-
-    /// Changes the number of clients with the topic of `place`, and returns the new one.
-    fn count_at(&mut self, place: &Place, change: i32) -> Result<u32, ApplyError> {
-        let key = Place::count_key(&place.topic);
-        let row = self.rows.get(&key)?;
-        let count = row
-            .as_ref()
-            .map(parse_count)
-            .transpose()?
-            .unwrap_or(0)
-            .saturating_add_signed(change);
-        self.rows.replace_row(key, row, encode_count(count));
-        Ok(count)
     }
 
     fn show(
@@ -248,7 +277,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let is_online = matches!(attendance, Attendance::Online { .. });
-        let keep_s = self.presence.setting.as_ref().map(|setting| setting.keep_s);
+        let keep_s = self.consumers.presence.setting.as_ref().map(|setting| setting.keep_s);
         let put = Put {
             topic,
             payload: attendance.payload(self.rows.level()),
@@ -264,23 +293,8 @@ impl State {
             .map(drop)
     }
 
-    /// Whether a topic of the former template shows another client under the present one, as after a change between `a/%c` and `a/%u`.
-    fn is_taken(&mut self, topic: &TopicName, client_id: &[u8]) -> Result<bool, ApplyError> {
-        let row = Arc::clone(&self.presence);
-        Ok(match &row.setting {
-            Some(setting) if setting.is_by_user() => self.rows.get(&Place::count_key(topic))?.is_some(),
-            Some(setting) if row.former.as_ref().is_some_and(Presence::is_by_user) => {
-                self.rows.read_value(topic)?.is_some_and(|record| {
-                    let owner = record.publisher().as_bytes();
-                    owner != client_id && setting.topic_of(owner, &Subject::default()).as_ref() == Some(topic)
-                })
-            }
-            _ => false,
-        })
-    }
-
     fn withdraw(&mut self, topic: TopicName, client_id: &Bytes, applied: &mut Applied) -> Result<(), ApplyError> {
-        if self.is_taken(&topic, client_id)? {
+        if self.consumers.is_taken(&mut self.rows, &topic, client_id)? {
             return Ok(());
         }
         let delete = Delete {

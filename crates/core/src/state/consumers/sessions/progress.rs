@@ -12,8 +12,36 @@ use crate::gap::Gap;
 use crate::keyspace::{InFlight, Session};
 use crate::limits::{EXACT_CURSOR_SUBSCRIPTIONS_MAX, GROUP_WINDOW_MAX, GROUP_WINDOW_MIN};
 use crate::position::MessagePosition;
+use crate::state::consumers::Consumers;
+use crate::state::rows::Rows;
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::tally::{Fate, Tally};
+
+impl Consumers {
+    /// Adds `gap` to that of a session.
+    pub(in crate::state) fn session_missed(&mut self, client_id: &Bytes, gap: Gap) {
+        self.touch_session(client_id);
+        if let Some(session) = self.sessions.get_mut(client_id) {
+            session.gap = Some(gap.with(session.gap));
+        }
+    }
+
+    /// Advances the cursors of idle sessions. In a full entry, those with many subscriptions wait for the next such command.
+    pub(in crate::state) fn caught_up(&mut self, rows: &mut Rows, caught_up: &CaughtUp) -> Result<Outcome, ApplyError> {
+        let cursor = caught_up.cursor.min(MessagePosition::end_of(rows.revision()));
+        for fence in &caught_up.fences {
+            let session = self.sessions.client_of(*fence).and_then(|id| self.sessions.get(id));
+            if let Some(old) = session
+                && old.cursor < cursor
+                && (old.subscriptions.len() <= EXACT_CURSOR_SUBSCRIPTIONS_MAX || !rows.is_item_full())
+            {
+                let session = Session::clone(&old);
+                self.replace_session(rows, Some(&old), Some(Session { cursor, ..session }))?;
+            }
+        }
+        Ok(Outcome::SessionChanged)
+    }
+}
 
 impl State {
     /// Records messages that a connection has finished, and those it is about to send.
@@ -27,7 +55,9 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let end = MessagePosition::end_of(self.rows.revision());
-        let mark = (!progress.sent.is_empty()).then(|| self.mark_of(client_id)).flatten();
+        let mark = (!progress.sent.is_empty())
+            .then(|| self.consumers.mark_of(&mut self.rows, client_id))
+            .flatten();
         let done: BTreeSet<u16> = progress.done.iter().copied().collect();
         let received: BTreeSet<u16> = progress.received.iter().copied().collect();
         let mut own = Tally::default();
@@ -35,84 +65,64 @@ impl State {
             !(done.is_empty() && received.is_empty() && progress.settled.is_empty() && progress.undelivered.is_empty());
         if finishes
             && self.rows.counts_messages()
-            && let Some(session) = self.sessions.get(client_id)
+            && let Some(session) = self.consumers.sessions.get(client_id)
         {
             let finished = Finished::of(&session, progress, |packet_id| {
                 done.contains(&packet_id) || received.contains(&packet_id)
             });
             if session.expiry_s > 0 {
                 own = finished.own;
-                self.report_for_session(client_id, &own);
+                self.consumers.report_for_session(client_id, &own);
             }
             drop(session);
             self.finish_shared(finished, applied)?;
         }
         if !(progress.sent.is_empty() && progress.undelivered.is_empty()) {
-            own.add(Fate::Rescued, self.count_rescued(client_id, progress)?);
+            own.add(
+                Fate::Rescued,
+                self.consumers.count_rescued(&mut self.rows, client_id, progress)?,
+            );
         }
         let window_min = if self.rows.level() >= HAS_VERDICTS {
             1
         } else {
             GROUP_WINDOW_MIN
         };
-        self.change_session(client_id, Outcome::SessionChanged, |session| {
-            session.tally.add_all(&own);
-            session.in_flight.retain(|message| !done.contains(&message.packet_id));
-            for message in &mut session.in_flight {
-                message.received |= message.qos == 2 && received.contains(&message.packet_id);
-            }
-            for position in &progress.settled {
-                take_assigned(session, *position);
-            }
-            put_in_flight(session, &progress.sent, mark);
-            if let Some(window) = progress.window {
-                session.window = window.clamp(window_min, GROUP_WINDOW_MAX);
-            }
-            session
-                .gap
-                .take_if(|gap| progress.noticed.is_some_and(|noticed| noticed.contains(*gap)));
-            session.gap = progress.gap.map(|gap| gap.with(session.gap)).or(session.gap);
-            session.reads = progress.reads.unwrap_or(session.reads);
-            if let Some(credential) = &progress.credential {
-                session.credential = Some(credential.for_session(session.has_will));
-            }
-            if let Some(cursor) = progress.cursor {
-                session.cursor = session.cursor.max(cursor.min(end));
-            }
-            for (filter, replay) in &progress.replayed {
-                let filter = filter.as_bytes();
-                if let Some(row) = session.subscriptions.get(filter) {
-                    let mut row = row.clone();
-                    row.subscription.replay.clone_from(replay);
-                    session.subscriptions.insert(copied(&row)?);
+        self.consumers
+            .change_session(&mut self.rows, client_id, Outcome::SessionChanged, |session| {
+                session.tally.add_all(&own);
+                session.in_flight.retain(|message| !done.contains(&message.packet_id));
+                for message in &mut session.in_flight {
+                    message.received |= message.qos == 2 && received.contains(&message.packet_id);
                 }
-            }
-            Ok(())
-        })
-    }
-
-    /// Adds `gap` to that of a session.
-    pub(in crate::state) fn session_missed(&mut self, client_id: &Bytes, gap: Gap) {
-        self.touch_session(client_id);
-        if let Some(session) = self.sessions.get_mut(client_id) {
-            session.gap = Some(gap.with(session.gap));
-        }
-    }
-
-    /// Advances the cursors of idle sessions. In a full entry, those with many subscriptions wait for the next such command.
-    pub(in crate::state) fn caught_up(&mut self, caught_up: &CaughtUp) -> Result<Outcome, ApplyError> {
-        let cursor = caught_up.cursor.min(MessagePosition::end_of(self.rows.revision()));
-        for fence in &caught_up.fences {
-            let session = self.sessions.client_of(*fence).and_then(|id| self.sessions.get(id));
-            if let Some(old) = session
-                && old.cursor < cursor
-                && (old.subscriptions.len() <= EXACT_CURSOR_SUBSCRIPTIONS_MAX || !self.rows.is_item_full())
-            {
-                let session = Session::clone(&old);
-                self.replace_session(Some(&old), Some(Session { cursor, ..session }))?;
-            }
-        }
-        Ok(Outcome::SessionChanged)
+                for position in &progress.settled {
+                    take_assigned(session, *position);
+                }
+                put_in_flight(session, &progress.sent, mark);
+                if let Some(window) = progress.window {
+                    session.window = window.clamp(window_min, GROUP_WINDOW_MAX);
+                }
+                session
+                    .gap
+                    .take_if(|gap| progress.noticed.is_some_and(|noticed| noticed.contains(*gap)));
+                session.gap = progress.gap.map(|gap| gap.with(session.gap)).or(session.gap);
+                session.reads = progress.reads.unwrap_or(session.reads);
+                if let Some(credential) = &progress.credential {
+                    session.credential = Some(credential.for_session(session.has_will));
+                }
+                if let Some(cursor) = progress.cursor {
+                    session.cursor = session.cursor.max(cursor.min(end));
+                }
+                for (filter, replay) in &progress.replayed {
+                    let filter = filter.as_bytes();
+                    if let Some(row) = session.subscriptions.get(filter) {
+                        let mut row = row.clone();
+                        row.subscription.replay.clone_from(replay);
+                        session.subscriptions.insert(copied(&row)?);
+                    }
+                }
+                Ok(())
+            })
     }
 }
 

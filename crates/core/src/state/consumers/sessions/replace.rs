@@ -14,19 +14,21 @@ use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
 use crate::keyspace::{Session, SubscriptionRow, Subscriptions};
 use crate::position::MessagePosition;
-use crate::state::rows::{ROW_WORK, SMALL_WORK};
-use crate::state::{ApplyError, State};
+use crate::state::ApplyError;
+use crate::state::consumers::Consumers;
+use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::topic::SubscriptionFilter;
 
-impl State {
+impl Consumers {
     /// Replaces the session `old` of a client with `new`. `None` means no session.
     pub(super) fn replace_session(
         &mut self,
+        rows: &mut Rows,
         old: Option<&Session>,
         mut new: Option<Session>,
     ) -> Result<(), ApplyError> {
-        let passed = match old.filter(|_| self.rows.counts_messages()) {
-            Some(old) => self.count_losses(old, new.as_mut())?,
+        let passed = match old.filter(|_| rows.counts_messages()) {
+            Some(old) => self.count_losses(rows, old, new.as_mut())?,
             None => Vec::new(),
         };
         let new = new.map(Arc::new);
@@ -37,18 +39,18 @@ impl State {
             .touched_sessions
             .entry(client_id.clone())
             .or_insert_with(|| old.map(Session::encode));
-        self.rows
-            .add_work(old.map_or(0, |old| visiting_work(old, new.as_deref())));
+        rows.add_work(old.map_or(0, |old| visiting_work(old, new.as_deref())));
         for_each_difference(old, new.as_deref(), |filter, old, new| {
             // Each level is a branch in a tree of filters.
-            self.rows
-                .add_work(filter.len() + (1 + filter.split(|byte| *byte == b'/').count()) * ROW_WORK);
+            rows.add_work(filter.len() + (1 + filter.split(|byte| *byte == b'/').count()) * ROW_WORK);
             let (old, new) = (old.map(SubscriptionRow::encode), new.map(SubscriptionRow::encode));
-            self.rows.replace_row(subscription_key(&client_id, filter), old, new);
+            rows.replace_row(subscription_key(&client_id, filter), old, new);
         });
-        let returned = returned(old, self.continued(old, new.as_deref()));
+        let returned = returned(old, self.continued(rows, old, new.as_deref()));
         let let_go = self.index_session(old, new.as_ref());
-        passed.iter().for_each(|filter| self.remove_counted_losses(filter));
+        passed
+            .iter()
+            .for_each(|filter| self.remove_counted_losses(rows, filter));
         // The group continues to hold messages that are returned to it.
         let mut kept: BTreeMap<MessagePosition, usize> = BTreeMap::new();
         for (position, _) in &returned {
@@ -57,16 +59,16 @@ impl State {
         for position in let_go {
             match kept.get_mut(&position).filter(|count| **count > 0) {
                 Some(count) => *count -= 1,
-                None => self.release(position)?,
+                None => self.release(rows, position)?,
             }
         }
-        self.replace_member(&client_id, old, new.as_deref(), returned)
+        self.replace_member(rows, &client_id, old, new.as_deref(), returned)
     }
 
     /// `new`, if it keeps the messages of groups that `old` has: its connection goes on. At lower levels, one that takes over keeps them too.
-    fn continued<'a>(&self, old: Option<&Session>, new: Option<&'a Session>) -> Option<&'a Session> {
+    fn continued<'a>(&self, rows: &Rows, old: Option<&Session>, new: Option<&'a Session>) -> Option<&'a Session> {
         let fence = |session: Option<&Session>| Some(session?.connection?.fence);
-        let is_replaced = self.rows.level() >= HAS_GROUP_POLICIES && fence(old) != fence(new);
+        let is_replaced = rows.level() >= HAS_GROUP_POLICIES && fence(old) != fence(new);
         new.filter(|new| new.connection.is_some() && !is_replaced)
     }
 
@@ -85,13 +87,16 @@ impl State {
     /// Updates the groups of shared subscriptions after a change of a member.
     fn replace_member(
         &mut self,
+        rows: &mut Rows,
         client_id: &Bytes,
         old: Option<&Session>,
         new: Option<&Session>,
         returned: Vec<(MessagePosition, Bytes)>,
     ) -> Result<(), ApplyError> {
         let failing = match old {
-            Some(old) if !returned.is_empty() && self.continued(Some(old), new).is_none() => self.failing(old),
+            Some(old) if !returned.is_empty() && self.continued(rows, Some(old), new).is_none() => {
+                self.failing(rows, old)
+            }
             _ => BTreeSet::new(),
         };
         let mut unreturned = old.map(Session::shared_counts).unwrap_or_default();
@@ -100,14 +105,14 @@ impl State {
             if let Some(count) = unreturned.get_mut(text) {
                 *count = count.saturating_sub(1);
             }
-            self.group_return(text, client_id, *position, failing.contains(&message))?;
+            self.group_return(rows, text, client_id, *position, failing.contains(&message))?;
         }
         let remaining = new.map(Session::shared_counts).unwrap_or_default();
         for (text, count) in unreturned {
             let remaining = remaining.get(text).copied().unwrap_or(0);
             if let Some(old) = old.filter(|_| count > remaining) {
                 self.group_acknowledged(text, client_id, count - remaining);
-                self.end_retries(text, old, new);
+                self.end_retries(rows, text, old, new);
             }
             self.note_leaver(text, client_id, new.filter(|_| remaining > 0));
         }
@@ -115,13 +120,13 @@ impl State {
         for_each_difference(old, new, |text, _, row| match row.map(|row| &row.subscription) {
             Some(subscription) => {
                 if let (SubscriptionFilter::Shared(filter), Some(session)) = (&subscription.filter, new) {
-                    self.group_join(filter, session, subscription.options.qos);
+                    self.group_join(rows, filter, session, subscription.options.qos);
                 }
             }
             None => left.push(text.clone()),
         });
         for text in left {
-            self.group_leave(&text, client_id)?;
+            self.group_leave(rows, &text, client_id)?;
         }
         if let Some(session) = new
             && session.open_window() != old.and_then(Session::open_window)
@@ -151,11 +156,11 @@ impl State {
     }
 
     /// Writes the rows of the sessions changed by this log entry.
-    pub(in crate::state) fn settle_sessions(&mut self) {
+    pub(in crate::state) fn settle_sessions(&mut self, rows: &mut Rows) {
         while let Some((client_id, old)) = self.scratch.touched_sessions.pop_first() {
             let new = self.sessions.get(&client_id).map(|session| session.encode());
             if old != new {
-                self.rows.replace_row(session_key(&client_id), old, new);
+                rows.replace_row(session_key(&client_id), old, new);
             }
         }
     }

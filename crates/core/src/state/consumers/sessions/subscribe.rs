@@ -8,17 +8,20 @@ use super::holders::waits_for;
 use crate::command::{SessionSubscription, Subscribe, Unsubscribe};
 use crate::keyspace::{Session, SubscriptionRow};
 use crate::position::MessagePosition;
-use crate::state::{ApplyError, Outcome, State};
+use crate::state::consumers::Consumers;
+use crate::state::rows::Rows;
+use crate::state::{ApplyError, Outcome};
 
-impl State {
+impl Consumers {
     /// Adds subscriptions, or replaces those with the same filter; replacing loses no messages [MQTT-3.8.4-4].
     pub(in crate::state) fn subscribe(
         &mut self,
+        rows: &mut Rows,
         client_id: &Bytes,
         subscribe: &Subscribe,
     ) -> Result<Outcome, ApplyError> {
-        let revision = self.rows.revision();
-        self.change_session(client_id, Outcome::Subscribed { revision }, |session| {
+        let revision = rows.revision();
+        self.change_session(rows, client_id, Outcome::Subscribed { revision }, |session| {
             let waited = session.waits;
             let mut may_wait = waited;
             for subscription in &subscribe.subscriptions {
@@ -36,12 +39,13 @@ impl State {
     /// Removes subscriptions. Messages in flight are still completed (§3.10.4).
     pub(in crate::state) fn unsubscribe(
         &mut self,
+        rows: &mut Rows,
         client_id: &Bytes,
         unsubscribe: &Unsubscribe,
     ) -> Result<Outcome, ApplyError> {
         let filters = BTreeSet::from_iter(unsubscribe.filters.iter().map(|filter| &filter.as_bytes()[..]));
         let ordered = BTreeSet::from_iter(filters.iter().copied().filter(|text| self.is_ordered(text)));
-        self.change_session(client_id, Outcome::SessionChanged, |session| {
+        self.change_session(rows, client_id, Outcome::SessionChanged, |session| {
             for filter in &filters {
                 session.subscriptions.remove(filter);
             }
@@ -66,6 +70,7 @@ impl State {
     /// Changes the session of a client. The caller has checked the fence of its connection.
     pub(in crate::state) fn change_session(
         &mut self,
+        rows: &mut Rows,
         client_id: &Bytes,
         outcome: Outcome,
         change: impl FnOnce(&mut Session) -> Result<(), ApplyError>,
@@ -75,7 +80,7 @@ impl State {
         };
         let mut session = Session::clone(&old);
         change(&mut session)?;
-        self.replace_session(Some(&old), Some(session))?;
+        self.replace_session(rows, Some(&old), Some(session))?;
         Ok(outcome)
     }
 }

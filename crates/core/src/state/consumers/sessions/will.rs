@@ -10,11 +10,13 @@ use crate::keyspace::{FormatError, Session};
 use crate::planted::{Bug, planted};
 use crate::publisher;
 use crate::security::{Action, Credential, Mode};
+use crate::state::consumers::Consumers;
+use crate::state::rows::Rows;
 use crate::state::write::Author;
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::tenant::Qualified;
 
-impl State {
+impl Consumers {
     /// Gives the will of a connected client a grace period.
     pub(in crate::state) fn redirect(&mut self, client_id: &Bytes, redirect: Redirect) -> Outcome {
         self.touch_session(client_id);
@@ -25,36 +27,37 @@ impl State {
     }
 
     /// Whether a new connection of the session's client arrives within the grace period of its will.
-    pub(super) fn is_back_in_time(&self, session: &Session) -> bool {
-        let is_recent = |at_us| self.rows.log_time_us() < seconds_after(at_us, session.will_grace_s.into());
+    pub(super) fn is_back_in_time(&self, rows: &Rows, session: &Session) -> bool {
+        let is_recent = |at_us| rows.log_time_us() < seconds_after(at_us, session.will_grace_s.into());
         session.has_will && session.will_grace_s > 0 && session.disconnected_at_us.is_none_or(is_recent)
     }
 
     /// The will of a session, which must have one.
-    pub(super) fn will(&self, client_id: &[u8]) -> Result<Will, ApplyError> {
-        Ok(parse_will(&self.will_row(client_id)?)?)
+    pub(super) fn will(&self, rows: &Rows, client_id: &[u8]) -> Result<Will, ApplyError> {
+        Ok(parse_will(&self.will_row(rows, client_id)?)?)
     }
 
     /// As [`will`](Self::will), and removes it.
-    pub(super) fn take_will(&mut self, client_id: &[u8]) -> Result<Will, ApplyError> {
-        let row = self.will_row(client_id)?;
+    pub(super) fn take_will(&mut self, rows: &mut Rows, client_id: &[u8]) -> Result<Will, ApplyError> {
+        let row = self.will_row(rows, client_id)?;
         let will = parse_will(&row)?;
-        self.rows.add_work(row.len());
-        self.rows.replace_row(will_key(client_id), Some(row), None);
+        rows.add_work(row.len());
+        rows.replace_row(will_key(client_id), Some(row), None);
         Ok(will)
     }
 
     /// Stores the will of a session that has none.
-    pub(super) fn put_will(&mut self, client_id: &[u8], will: &Will) {
-        self.rows
-            .replace_row(will_key(client_id), None, Some(encode_will(will)));
+    pub(super) fn put_will(&mut self, rows: &mut Rows, client_id: &[u8], will: &Will) {
+        rows.replace_row(will_key(client_id), None, Some(encode_will(will)));
     }
 
-    fn will_row(&self, client_id: &[u8]) -> Result<Bytes, ApplyError> {
-        let row = self.rows.get(&will_key(client_id))?;
+    fn will_row(&self, rows: &Rows, client_id: &[u8]) -> Result<Bytes, ApplyError> {
+        let row = rows.get(&will_key(client_id))?;
         Ok(row.ok_or(FormatError::new("will", "is missing"))?)
     }
+}
 
+impl State {
     /// Publishes a will that was removed from its session, with the client as the publisher. With retain it is a write,
     /// or a delete if its payload is empty. Drops it if the client has lost the right to publish it.
     pub(super) fn publish_will(

@@ -67,7 +67,7 @@ impl World {
 
     /// The session of `client`, if it has one.
     fn session(&self, client: &str) -> Option<Arc<Session>> {
-        self.h.state.sessions.get(client.as_bytes())
+        self.h.state.consumers.sessions.get(client.as_bytes())
     }
 
     /// Applies one command, records the assigned messages, and checks the state.
@@ -262,7 +262,7 @@ impl World {
                 );
             }
             for text in session.subscriptions.keys() {
-                let group = self.h.state.groups.get(text).unwrap();
+                let group = self.h.state.consumers.groups.get(text).unwrap();
                 assert!(session.unacknowledged_of(text) <= self.window_max.into());
                 assert_eq!(
                     group.unacknowledged(&session.client_id),
@@ -273,7 +273,7 @@ impl World {
     }
 
     fn group(&self, text: &str) -> &Group {
-        self.h.state.groups.get(text.as_bytes()).unwrap()
+        self.h.state.consumers.groups.get(text.as_bytes()).unwrap()
     }
 }
 
@@ -460,7 +460,10 @@ fn waiting_messages_are_stored_once_and_assigned_in_order() {
         w.send("a");
         w.done("a");
     }
-    w.h.state.trim(u32::MAX, FOREVER).unwrap();
+    w.h.state
+        .consumers
+        .trim(&mut w.h.state.rows, u32::MAX, FOREVER)
+        .unwrap();
     assert_eq!(w.h.state.message_count(), 0);
 }
 
@@ -521,7 +524,10 @@ fn a_lost_members_messages_go_to_another_but_not_qos_2_in_flight() {
     );
     w.disconnect("b");
     w.end("b");
-    w.h.state.trim(u32::MAX, FOREVER).unwrap();
+    w.h.state
+        .consumers
+        .trim(&mut w.h.state.rows, u32::MAX, FOREVER)
+        .unwrap();
     assert_eq!(w.h.state.message_count(), 0);
 }
 

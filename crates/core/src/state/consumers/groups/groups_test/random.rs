@@ -60,7 +60,7 @@ impl Places {
 
     fn of(w: &World) -> Self {
         let mut places = Self::default();
-        for (client_id, kept) in &w.h.state.sessions.by_client() {
+        for (client_id, kept) in &w.h.state.consumers.sessions.by_client() {
             let session = kept.session(client_id.as_bytes());
             for (position, text) in session.assigned.keys() {
                 places.put(*position, text, "assigned");
@@ -70,7 +70,14 @@ impl Places {
             }
         }
         for text in GROUPS.map(bytes) {
-            for position in w.h.state.groups.get(&text).iter().flat_map(|group| &group.returned) {
+            for position in
+                w.h.state
+                    .consumers
+                    .groups
+                    .get(&text)
+                    .iter()
+                    .flat_map(|group| &group.returned)
+            {
                 places.put(*position, &text, "returned");
             }
         }
@@ -95,8 +102,8 @@ impl Follower {
 
     fn published(&mut self, changes: &[Change]) {
         for change in changes.iter().filter(|change| change.qos() > 0) {
-            for text in self.w.h.state.groups.matching(&change.topic) {
-                let group = self.w.h.state.groups.get(&text).unwrap();
+            for text in self.w.h.state.consumers.groups.matching(&change.topic) {
+                let group = self.w.h.state.consumers.groups.get(&text).unwrap();
                 if group.is_patient() || group.is_behind() {
                     self.due.insert((change.position(), text), change.qos());
                 }
@@ -108,7 +115,7 @@ impl Follower {
     fn settle(&mut self, finished: &[MessagePosition]) {
         let places = Places::of(&self.w);
         let untracked: Vec<_> = self.w.told().into_iter().filter(|(_, _, qos)| *qos == 0).collect();
-        let groups = &self.w.h.state.groups;
+        let groups = &self.w.h.state.consumers.groups;
         self.due.retain(|(position, text), _| {
             let Some(group) = groups.get(text) else {
                 return false;
@@ -163,12 +170,28 @@ impl Follower {
             Step::Send(at) if self.is_connected(CLIENTS[at]) == Some(true) => self.w.send(CLIENTS[at]),
             Step::Received(at) if self.is_connected(CLIENTS[at]) == Some(true) => self.w.received(CLIENTS[at]),
             Step::Done(at) if self.is_connected(CLIENTS[at]) == Some(true) => finished.extend(self.w.done(CLIENTS[at])),
-            Step::Trim(limit) => self.w.h.state.trim(limit, FOREVER).unwrap(),
+            Step::Trim(limit) => self
+                .w
+                .h
+                .state
+                .consumers
+                .trim(&mut self.w.h.state.rows, limit, FOREVER)
+                .unwrap(),
             Step::Assign(limit) => {
                 let mut assigned = Vec::new();
-                self.w.h.state.assign(limit, &mut assigned).unwrap();
-                self.w.h.state.settle_groups().unwrap();
-                self.w.h.state.settle_sessions();
+                self.w
+                    .h
+                    .state
+                    .consumers
+                    .assign(&mut self.w.h.state.rows, limit, &mut assigned)
+                    .unwrap();
+                self.w
+                    .h
+                    .state
+                    .consumers
+                    .settle_groups(&mut self.w.h.state.rows)
+                    .unwrap();
+                self.w.h.state.consumers.settle_sessions(&mut self.w.h.state.rows);
                 self.w.tell(assigned);
             }
             Step::Checkpoint => self.w.h.checkpoint(),
@@ -177,7 +200,7 @@ impl Follower {
         }
         self.w.check();
         let in_flight = Places::of(&self.w).0.into_keys();
-        let ended = in_flight.filter(|(_, text)| self.w.h.state.groups.get(text).is_none());
+        let ended = in_flight.filter(|(_, text)| self.w.h.state.consumers.groups.get(text).is_none());
         self.orphans.extend(ended);
         self.settle(&finished);
     }
@@ -212,7 +235,7 @@ proptest! {
             }
         }
         prop_assert!(follower.due.is_empty(), "{:?}", follower.due);
-        follower.w.h.state.trim(u32::MAX, FOREVER).unwrap();
+        follower.w.h.state.consumers.trim(&mut follower.w.h.state.rows, u32::MAX, FOREVER).unwrap();
         prop_assert_eq!(follower.w.h.state.message_count(), 0);
         follower.w.check();
     }

@@ -135,7 +135,7 @@ fn a_dead_letter_replaces_its_message_and_goes_only_to_other_groups() {
         ["bad", "event", &bad.to_string(), "3"]
     );
     assert_eq!(letter.payload(), "now");
-    assert!(!w.group(GROUP).retries.contains_key(&bad) && !w.h.state.interest.held.contains(bad));
+    assert!(!w.group(GROUP).retries.contains_key(&bad) && !w.h.state.consumers.interest.held.contains(bad));
 }
 
 #[test]
@@ -173,7 +173,10 @@ fn a_skip_takes_any_message_from_its_holder() {
 fn a_group_ends_with_its_paused_messages() {
     let (mut w, _) = with_failed_message();
     w.unsubscribe("a", GROUP);
-    w.h.state.trim(u32::MAX, FOREVER).unwrap();
+    w.h.state
+        .consumers
+        .trim(&mut w.h.state.rows, u32::MAX, FOREVER)
+        .unwrap();
     assert_eq!(w.h.state.message_count(), 0);
     assert!(!w.h.state.is_pause_ending(u64::MAX));
 }

@@ -261,8 +261,14 @@ impl Run {
         for state in [&mut self.frozen.0, reopened] {
             assert_eq!(state.position(), self.plain.position());
             assert_eq!(rows(state), expected);
-            assert_eq!(state.sessions.contents(), self.plain.sessions.contents());
-            assert_eq!(format!("{:?}", state.interest), format!("{:?}", self.plain.interest));
+            assert_eq!(
+                state.consumers.sessions.contents(),
+                self.plain.consumers.sessions.contents()
+            );
+            assert_eq!(
+                format!("{:?}", state.consumers.interest),
+                format!("{:?}", self.plain.consumers.interest)
+            );
         }
         let snapshot = self.plain.snapshot();
         self.model.check(&snapshot);

@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::Fates;
-use super::write::Author;
+use crate::state::Fates;
 
 /// The counts and unwritten rows of the current entry. Each entry begins with the default.
 #[derive(Default)]
-pub(super) struct EntryScratch {
+pub(in crate::state) struct EntryScratch {
     /// Waiting messages that it has read for groups, counted against
     /// [`ENTRY_SERVE_ROWS_MAX`](crate::limits::ENTRY_SERVE_ROWS_MAX).
     pub(super) served_rows: usize,
@@ -20,8 +19,6 @@ pub(super) struct EntryScratch {
     pub(super) fates: Fates,
     /// Whether the session that ends now is displaced by that of another user.
     pub(super) is_displacing: bool,
-    /// The source of the changes that are being applied.
-    pub(super) author: Author,
     /// The previous rows of the sessions that it has changed, by client identifier.
     pub(super) touched_sessions: BTreeMap<Bytes, Option<Bytes>>,
 }
