@@ -5,12 +5,11 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::rows::is_interruption_forced;
-use super::write::{Author, MissingExpiry};
+use super::write::{Author, writer};
 use super::{
     AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, Fates, OriginOpened, Outcome, Retention, State,
     invariants,
 };
-use crate::authorize::Sight;
 use crate::command::{Batch, BatchId, Command, Entry, Item, Operation, Sender};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::FormatError;
@@ -86,11 +85,11 @@ impl State {
                     let opened = self.cluster.open_origin(&mut self.rows, node_id, nonce);
                     applied.origins.push(opened);
                     // If there are more, `EndDue` ends the rest.
-                    self.end_former_life(node_id, SESSION_CHUNK_MAX, &mut applied)?;
+                    writer!(self).end_former_life(&self.cluster, node_id, SESSION_CHUNK_MAX, &mut applied)?;
                 }
                 Item::Expire { limit } => {
                     let from = applied.changes.len();
-                    self.expire(limit, &mut applied.changes)?;
+                    writer!(self).expire(limit, &mut applied.changes)?;
                     self.consumers
                         .published(&mut self.rows, &applied.changes[from..], &mut applied.assigned)?;
                 }
@@ -104,21 +103,21 @@ impl State {
                 } => self
                     .consumers
                     .trim(&mut self.rows, limit, Retention { keep_bytes, keep_us })?,
-                Item::EndDue { limit } => self.end_due(limit, &mut applied)?,
+                Item::EndDue { limit } => writer!(self).end_due(&self.cluster, limit, &mut applied)?,
                 Item::LoseNode {
                     node_id,
                     through_fence,
                     limit,
-                } => self.lose_node(node_id, through_fence, limit, &mut applied)?,
+                } => writer!(self).lose_node(node_id, through_fence, limit, &mut applied)?,
                 Item::Assign { limit } => {
-                    self.end_pauses(&mut applied)?;
+                    writer!(self).end_pauses(&mut applied)?;
                     self.consumers.end_idle_groups(&mut self.rows)?;
                     self.consumers.assign(&mut self.rows, limit, &mut applied.assigned)?;
                 }
                 Item::DropReceipts { limit } => self.receipts.drop_receipts(&mut self.rows, limit)?,
-                Item::TendDatabases => self.tend_databases(&mut applied)?,
+                Item::TendDatabases => self.sync.tend_databases(&mut writer!(self), &mut applied)?,
                 Item::TrimHistories => self.histories.trim_histories(&mut self.rows)?,
-                Item::SweepPresence => self.sweep_presence(&mut applied)?,
+                Item::SweepPresence => writer!(self).sweep_presence(&mut applied)?,
                 Item::IndexNames => self.topics.index_names(&mut self.rows)?,
                 Item::CountQuotas => self.subtrees.count_quotas(&mut self.rows)?,
                 Item::ResetTime => {
@@ -135,7 +134,7 @@ impl State {
                     self.consumers.begin_backlogs(&self.rows);
                     self.topics.begin_names(&mut self.rows);
                 }
-                Item::MemberChange(change) => self.change_members(&change, &mut applied)?,
+                Item::MemberChange(change) => self.cluster.change_members(&mut writer!(self), &change, &mut applied)?,
             }
             self.consumers.serve_groups(&mut self.rows, &mut applied.assigned)?;
         }
@@ -257,10 +256,10 @@ impl State {
     ) -> Result<Outcome, ApplyError> {
         let Some(Sender { fence, packet_id }) = sender else {
             return match operation {
-                Operation::Connect(connect) => self.connect(&connect, batch, applied),
+                Operation::Connect(connect) => writer!(self).connect(&connect, batch, applied),
                 Operation::CaughtUp(caught_up) => self.consumers.caught_up(&mut self.rows, &caught_up),
-                Operation::Kick(kick) => self.kick(&kick, applied),
-                Operation::Shed(shed) => self.shed(&shed, applied),
+                Operation::Kick(kick) => writer!(self).kick(&kick, applied),
+                Operation::Shed(shed) => writer!(self).shed(&shed, applied),
                 Operation::Security(change) => Ok(self.access.change_security(&mut self.rows, &change)),
                 Operation::SetDefaults(set) => Ok(self.subtrees.set_defaults(&mut self.rows, set)),
                 Operation::SetQuota(set) => self.subtrees.set_quota(&mut self.rows, set),
@@ -269,14 +268,16 @@ impl State {
                 Operation::ChangeHistory(change) => {
                     Ok(self.histories.change_history(&mut self.rows, &mut self.topics, change))
                 }
-                Operation::SetPresence(set) => self.set_presence(set, applied),
-                Operation::ChangeGroup(change) => self.change_group(*change, applied),
-                Operation::ChangeSink(change) => self.change_sink(*change, applied),
-                Operation::ChangeSource(change) => Ok(self.change_source(*change)),
-                Operation::Import(import) => self.import(*import, applied),
-                Operation::RetryLetters(retry) => self.retry_letters(&retry, applied),
-                Operation::Sync(sync) => self.change_sync(*sync, applied),
-                write => self.publish_message(write, applied),
+                Operation::SetPresence(set) => writer!(self).set_presence(set, applied),
+                Operation::ChangeGroup(change) => writer!(self).change_group(*change, applied),
+                Operation::ChangeSink(change) => writer!(self).change_sink(*change, applied),
+                Operation::ChangeSource(change) => Ok(self.jobs.change_source(&mut self.rows, *change)),
+                Operation::Import(import) => self.jobs.import(&mut writer!(self), *import, applied),
+                Operation::RetryLetters(retry) => writer!(self).retry_letters(&retry, applied),
+                Operation::Sync(sync) => self
+                    .sync
+                    .change_sync(&mut self.jobs, &mut writer!(self), *sync, applied),
+                write => writer!(self).publish_message(write, applied),
             };
         };
         let Some(client_id) = self.consumers.sessions().client_of(fence) else {
@@ -287,71 +288,18 @@ impl State {
             return Ok(Outcome::TooLate);
         }
         match (operation, packet_id) {
-            (Operation::Disconnect(disconnect), _) => self.disconnect(&client_id, disconnect, applied),
+            (Operation::Disconnect(disconnect), _) => writer!(self).disconnect(&client_id, disconnect, applied),
             (Operation::Redirect(redirect), _) => Ok(self.consumers.redirect(&client_id, redirect)),
             (Operation::Subscribe(subscribe), _) => self.consumers.subscribe(&mut self.rows, &client_id, &subscribe),
             (Operation::Unsubscribe(unsubscribe), _) => {
                 self.consumers.unsubscribe(&mut self.rows, &client_id, &unsubscribe)
             }
             (Operation::Release(release), _) => self.consumers.release_inbound(&mut self.rows, &client_id, release),
-            (Operation::Progress(progress), _) => self.progress(&client_id, &progress, applied),
-            (write, packet_id) => self.by_author(Author::Connection(fence), |state| match packet_id {
-                Some(packet_id) => state.receive(&client_id, packet_id, write, applied),
-                None => state.publish_message(write, applied),
+            (Operation::Progress(progress), _) => writer!(self).progress(&client_id, &progress, applied),
+            (write, packet_id) => writer!(self).by_author(Author::Connection(fence), |writer| match packet_id {
+                Some(packet_id) => writer.receive(&client_id, packet_id, write, applied),
+                None => writer.publish_message(write, applied),
             }),
-        }
-    }
-
-    /// Applies a write or an event of a client or a will.
-    ///
-    /// # Panics
-    /// If the operation belongs to a session: decoding refuses such an operation without a sender.
-    pub(super) fn write(&mut self, operation: Operation, applied: &mut Applied) -> Result<Outcome, ApplyError> {
-        self.write_at(self.rows.revision() + 1, operation, Sight::Full, applied)
-    }
-
-    /// As [`write`](Self::write). Changes get `revision`: the next one, which earlier steps of a transaction may have taken.
-    pub(super) fn write_at(
-        &mut self,
-        revision: u64,
-        operation: Operation,
-        sight: Sight,
-        applied: &mut Applied,
-    ) -> Result<Outcome, ApplyError> {
-        let from = applied.changes.len();
-        let changes = &mut applied.changes;
-        let outcome = match operation {
-            Operation::Put(put) => self.put(put, MissingExpiry::Default, revision, changes)?,
-            Operation::Delete(delete) => self.delete(delete, revision, changes)?,
-            Operation::DeleteFilter(delete_filter) => self.delete_filter(&delete_filter, revision, changes)?,
-            Operation::Revert(revert) => self.revert(revert, revision, changes)?,
-            Operation::Event(event) => self.event(event, false, revision, changes),
-            Operation::Blind(operation) => return self.write_at(revision, *operation, Sight::Blind, applied),
-            Operation::Attributed(attributed) => return self.write_at(revision, attributed.message, sight, applied),
-            Operation::Transaction(transaction) => return self.transact(*transaction, sight, applied),
-            other => unreachable!("decoded with a sender that it does not allow: {other:?}"),
-        };
-        self.consumers
-            .published(&mut self.rows, &applied.changes[from..], &mut applied.assigned)?;
-        Ok(match sight {
-            Sight::Full => outcome,
-            Sight::Blind => self.outcome_for_the_blind(outcome, revision),
-        })
-    }
-
-    /// The outcome for a client that may not read the topic: a revision, which is taken even if nothing has changed, since
-    /// a gap would tell that something has.
-    fn outcome_for_the_blind(&mut self, outcome: Outcome, revision: u64) -> Outcome {
-        match outcome {
-            Outcome::Applied { .. }
-            | Outcome::Deleted { .. }
-            | Outcome::Unchanged { .. }
-            | Outcome::Superseded { .. }
-            | Outcome::NotFound => {
-                self.rows.take_revision(revision);
-                Outcome::Published { revision }
-            }
-            outcome => outcome,
         }
     }
 }

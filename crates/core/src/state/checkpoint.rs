@@ -10,17 +10,17 @@ use super::access::Access;
 use super::cluster::Cluster;
 use super::consumers::Consumers;
 use super::history::HistoryState;
+use super::jobs::JobState;
 use super::receipt::Receipts;
 use super::rows::{Rows, StalePositions};
 use super::subtrees::Subtrees;
 use super::sync::SyncState;
 use super::topics::Topics;
 use super::views::Views;
-use super::{AppliedId, State, TombstoneBounds, jobs};
+use super::{AppliedId, State, TombstoneBounds};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::FormatError;
 use crate::keyspace::meta::{POSITION_KEY, StatePosition};
-use crate::keyspace::sync::Table;
 use crate::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use crate::store::{
     Direction, FrozenLayer, PARTITION_KIND, PartitionId, SortedChanges, Store, StoreError, TakeRow, WriteBatch,
@@ -126,6 +126,7 @@ impl State {
         let mut state = Self {
             consumers: Consumers::open(&mut rows, &*snapshot, &position)?,
             rows,
+            jobs: JobState::open(&*snapshot)?,
             subtrees: Subtrees::open(&*snapshot)?,
             histories: HistoryState::open(&*snapshot)?,
             sync: SyncState::open(&*snapshot)?,
@@ -134,9 +135,6 @@ impl State {
             receipts: Receipts::open(&*snapshot)?,
             views: Views::open(&*snapshot)?,
             access: Access::open(&*snapshot)?,
-            jobs: jobs::read_jobs(&*snapshot, Table::Job)?,
-            sources: jobs::read_jobs(&*snapshot, Table::Source)?,
-            author: super::write::Author::default(),
         };
         state.set_topic_cache_bytes(TOPIC_CACHE_BYTES_DEFAULT);
         Ok(state)

@@ -54,9 +54,9 @@ impl State {
             keeps: self.subtrees.keeps().clone(),
             catalog: Arc::clone(&self.views.catalog()),
             databases: self.sync.databases().clone(),
-            jobs: self.jobs.clone(),
+            jobs: self.jobs.sync_jobs().clone(),
             sinks: self.consumers.sinks().clone(),
-            sources: self.sources.clone(),
+            sources: self.jobs.sources().clone(),
             histories: self.histories.current().clone(),
             presence: Arc::clone(&self.consumers.presence()),
         }

@@ -54,7 +54,7 @@ impl State {
         };
         self.rows.restart_at(revision);
         self.sync.restart_databases(&mut self.rows);
-        self.pause_restored_jobs();
+        self.jobs.pause_restored_jobs(&mut self.rows);
         self.consumers.pause_restored_sinks(&mut self.rows);
         let gap = RevisionGap {
             after: former,

@@ -175,14 +175,9 @@ pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 ///
 /// One thread applies entries; any number of threads read [snapshots](State::snapshot).
 pub struct State {
-    /// The source of the changes that are being applied.
-    author: write::Author,
-    /// The sources, with their nodes and counts.
-    sources: Sources,
-    /// The jobs that replicate databases, with their nodes and progress.
-    jobs: Jobs,
     /// The rows, with the position of the log that they reflect.
     rows: rows::Rows,
+    jobs: jobs::JobState,
     consumers: consumers::Consumers,
     subtrees: subtrees::Subtrees,
     histories: history::HistoryState,

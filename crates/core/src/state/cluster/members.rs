@@ -12,7 +12,8 @@ use crate::keyspace::member::{MemberKey, MemberRow, TokenRow, member_key, member
 use crate::keyspace::origin::origin_key;
 use crate::limits::{JOIN_TOKENS_MAX, SESSION_CHUNK_MAX};
 use crate::state::rows::Rows;
-use crate::state::{Applied, ApplyError, OpenError, State};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, OpenError};
 use crate::store::{Direction, StoreSnapshot};
 
 /// Goals of nodes, and join tokens.
@@ -254,15 +255,15 @@ impl Cluster {
     }
 }
 
-impl State {
+impl Cluster {
     pub(in crate::state) fn change_members(
         &mut self,
+        writer: &mut Writer<'_>,
         change: &MemberChange,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        let now_us = self.rows.log_time_us();
+        let now_us = writer.rows.log_time_us();
         let expired: Vec<TokenHash> = self
-            .cluster
             .members
             .tokens
             .iter()
@@ -276,19 +277,15 @@ impl State {
                 voter,
                 replaces,
             } => {
-                expired
-                    .iter()
-                    .for_each(|hash| self.cluster.set_token(&mut self.rows, *hash, None));
-                if !self.cluster.members.tokens.contains_key(token)
-                    && self.cluster.members.tokens.len() < JOIN_TOKENS_MAX
-                {
+                expired.iter().for_each(|hash| self.set_token(writer.rows, *hash, None));
+                if !self.members.tokens.contains_key(token) && self.members.tokens.len() < JOIN_TOKENS_MAX {
                     let row = TokenRow {
                         voter: *voter,
                         expires_at_us: now_us.saturating_add(*lifetime_us),
                         replaces: *replaces,
                         used_by: None,
                     };
-                    self.cluster.set_token(&mut self.rows, *token, Some(row));
+                    self.set_token(writer.rows, *token, Some(row));
                 }
             }
             MemberChange::Enter {
@@ -297,38 +294,36 @@ impl State {
                 nonce,
                 address,
             } => {
-                if let Ok(Admission::Enters(row)) = self.cluster.members.admit(token, *node_id, *nonce, now_us) {
-                    self.cluster
-                        .enter(&mut self.rows, token, row, (*node_id, *nonce), address);
+                if let Ok(Admission::Enters(row)) = self.members.admit(token, *node_id, *nonce, now_us) {
+                    self.enter(writer.rows, token, row, (*node_id, *nonce), address);
                 }
             }
-            MemberChange::SetGoal { node_id, goal } => self.cluster.set_goal(&mut self.rows, *node_id, *goal),
+            MemberChange::SetGoal { node_id, goal } => self.set_goal(writer.rows, *node_id, *goal),
             MemberChange::Replace { old, new } => {
-                if !self.cluster.members.is_leaving(*old) && !self.cluster.members.is_leaving(*new) && old != new {
-                    self.cluster.set_goal(&mut self.rows, *new, MemberGoal::Voter);
-                    self.cluster.clear_replaces(&mut self.rows, *old);
-                    self.cluster
-                        .change_member(&mut self.rows, *new, |row| row.replaces = Some(*old));
+                if !self.members.is_leaving(*old) && !self.members.is_leaving(*new) && old != new {
+                    self.set_goal(writer.rows, *new, MemberGoal::Voter);
+                    self.clear_replaces(writer.rows, *old);
+                    self.change_member(writer.rows, *new, |row| row.replaces = Some(*old));
                 }
             }
-            MemberChange::Forget { node_id } => self.remove_node(*node_id, applied)?,
+            MemberChange::Forget { node_id } => self.remove_node(writer, *node_id, applied)?,
         }
         Ok(())
     }
 
     /// Deletes the state of a node that leaves: its connections, and after the last one its origin row. Later batches
     /// of the node are refused.
-    fn remove_node(&mut self, node_id: u64, applied: &mut Applied) -> Result<(), ApplyError> {
-        if self.cluster.members.goal(node_id) != Some(MemberGoal::Leaves) {
+    fn remove_node(&mut self, writer: &mut Writer<'_>, node_id: u64, applied: &mut Applied) -> Result<(), ApplyError> {
+        if self.members.goal(node_id) != Some(MemberGoal::Leaves) {
             return Ok(());
         }
-        self.lose_node(node_id, self.consumers.fence(), SESSION_CHUNK_MAX, applied)?;
-        if self.consumers.sessions().fences_of(node_id).next().is_some() {
+        writer.lose_node(node_id, writer.consumers.fence(), SESSION_CHUNK_MAX, applied)?;
+        if writer.consumers.sessions().fences_of(node_id).next().is_some() {
             return Ok(());
         }
-        self.cluster.remove_origin(&mut self.rows, node_id);
-        let now_us = self.rows.log_time_us();
-        self.cluster.change_member(&mut self.rows, node_id, |row| {
+        self.remove_origin(writer.rows, node_id);
+        let now_us = writer.rows.log_time_us();
+        self.change_member(writer.rows, node_id, |row| {
             row.goal = MemberGoal::Gone;
             row.since_us = now_us;
             row.address = Bytes::new();

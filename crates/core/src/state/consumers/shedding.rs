@@ -12,7 +12,8 @@ use crate::keyspace::message::message_key;
 use crate::position::MessagePosition;
 use crate::security::Credential;
 use crate::state::rows::{ROW_WORK, Rows};
-use crate::state::{Applied, ApplyError, CloseReason, Group, Outcome, Session, State, StateSnapshot};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, CloseReason, Group, Outcome, Session, StateSnapshot};
 use crate::store::{StoreError, StoreSnapshot};
 use crate::tally::{DropCause, Fate, Tally};
 
@@ -79,11 +80,11 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     pub(in crate::state) fn shed(&mut self, shed: &Shed, applied: &mut Applied) -> Result<Outcome, ApplyError> {
         match shed {
             Shed::Session(client_id) => self.shed_session(client_id, applied)?,
-            Shed::Group(filter) => self.consumers.shed_group(&mut self.rows, filter.as_bytes())?,
+            Shed::Group(filter) => self.consumers.shed_group(self.rows, filter.as_bytes())?,
         }
         Ok(Outcome::SessionChanged)
     }
@@ -106,10 +107,10 @@ impl State {
         }
         of_groups
             .iter()
-            .for_each(|(text, positions)| self.consumers.group_lost(&self.rows, text, positions));
+            .for_each(|(text, positions)| self.consumers.group_lost(self.rows, text, positions));
         self.consumers.report_for_session(client_id, &own);
         self.consumers
-            .change_session(&mut self.rows, client_id, Outcome::SessionChanged, |session| {
+            .change_session(self.rows, client_id, Outcome::SessionChanged, |session| {
                 session.gap = Some(gap.with(session.gap));
                 session.tally.add_all(&own);
                 Ok(())

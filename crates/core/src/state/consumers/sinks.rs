@@ -13,7 +13,8 @@ use crate::limits::{SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use crate::position::MessagePosition;
 use crate::state::jobs::{changed_job, restored};
 use crate::state::rows::{ROW_WORK, Rows};
-use crate::state::{Applied, ApplyError, Change, ChangeKind, Jobs, Outcome, State, StateSnapshot, SyncRefusal};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, Change, ChangeKind, Jobs, Outcome, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
 use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
 use crate::topic::{TopicFilter, TopicName};
@@ -98,7 +99,7 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     pub(in crate::state) fn change_sink(
         &mut self,
         change: ChangeSink,
@@ -141,7 +142,7 @@ impl State {
         }
         let has_room = self.consumers.sinks.len() < SINKS_MAX;
         match changed_job(
-            &mut self.rows,
+            self.rows,
             old,
             change.job,
             has_room,
@@ -149,11 +150,8 @@ impl State {
             SinkQueue::default(),
         ) {
             Ok(new) => {
-                self.consumers.store_sink(
-                    &mut self.rows,
-                    name.clone(),
-                    new.map(|new| Sink { input: queue, ..new }),
-                );
+                self.consumers
+                    .store_sink(self.rows, name.clone(), new.map(|new| Sink { input: queue, ..new }));
                 if let Some((give_up, cursor)) = change.give_up.zip(former_cursor) {
                     self.give_up_for_sink(&name, give_up, cursor, applied)?;
                 }

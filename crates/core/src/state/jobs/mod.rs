@@ -8,13 +8,38 @@ use imbl::OrdMap;
 pub use self::sources::Sources;
 use super::rows::Rows;
 use super::sync::SyncRefusal;
-use super::{OpenError, Outcome, State, StateSnapshot};
+use super::{OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeJob, JobChange};
 use crate::keyspace::job::{Job, secret_key};
 use crate::keyspace::sync::{Row, Table};
 use crate::limits::JOBS_MAX;
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
+
+/// The sync jobs and the sources. Sinks are [consumers](super::consumers).
+pub(super) struct JobState {
+    /// The jobs that replicate databases, with their nodes and progress.
+    sync_jobs: Jobs,
+    /// The sources, with their nodes and counts.
+    sources: Sources,
+}
+
+impl JobState {
+    pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        Ok(Self {
+            sync_jobs: read_jobs(store, Table::Job)?,
+            sources: read_jobs(store, Table::Source)?,
+        })
+    }
+
+    pub(super) const fn sync_jobs(&self) -> &Jobs {
+        &self.sync_jobs
+    }
+
+    pub(super) const fn sources(&self) -> &Sources {
+        &self.sources
+    }
+}
 
 /// All jobs of one kind, by name. Cheap to clone.
 pub type Jobs<S = TopicName> = OrdMap<String, Job<S>>;
@@ -36,39 +61,31 @@ pub(in crate::state) fn read_jobs<S: Row + Clone>(
     Ok(jobs)
 }
 
-impl State {
-    pub(super) fn change_job(&mut self, database: &TopicName, job: ChangeJob) -> Outcome {
-        let (name, has_room) = (job.name.clone(), self.jobs.len() < JOBS_MAX);
-        let old = self.jobs.get(&name).cloned();
-        match changed_job(
-            &mut self.rows,
-            old,
-            job,
-            has_room,
-            &secret_key(&name),
-            database.detach(),
-        ) {
-            Ok(new) => self.store_job(name, new),
+impl JobState {
+    pub(super) fn change_job(&mut self, rows: &mut Rows, database: &TopicName, job: ChangeJob) -> Outcome {
+        let (name, has_room) = (job.name.clone(), self.sync_jobs.len() < JOBS_MAX);
+        let old = self.sync_jobs.get(&name).cloned();
+        match changed_job(rows, old, job, has_room, &secret_key(&name), database.detach()) {
+            Ok(new) => self.store_job(rows, name, new),
             Err(refusal) => return refusal.into(),
         }
         Outcome::Synced
     }
 
     /// The copy of a cluster must not write to the partners of the original, or take the messages of its sources.
-    pub(in crate::state) fn pause_restored_jobs(&mut self) {
-        for (name, job) in self.jobs.clone() {
-            self.store_job(name, Some(restored(&self.rows, job)));
+    pub(in crate::state) fn pause_restored_jobs(&mut self, rows: &mut Rows) {
+        for (name, job) in self.sync_jobs.clone() {
+            self.store_job(rows, name, Some(restored(rows, job)));
         }
         for (name, source) in self.sources.clone() {
-            self.store_source(name, Some(restored(&self.rows, source)));
+            self.store_source(rows, name, Some(restored(rows, source)));
         }
     }
 
-    fn store_job(&mut self, name: String, new: Option<Job>) {
-        let old = self.jobs.remove(&name);
-        self.rows
-            .replace(Table::Job.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
-        self.jobs.extend(new.map(|job| (name, job)));
+    fn store_job(&mut self, rows: &mut Rows, name: String, new: Option<Job>) {
+        let old = self.sync_jobs.remove(&name);
+        rows.replace(Table::Job.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
+        self.sync_jobs.extend(new.map(|job| (name, job)));
     }
 }
 

@@ -2,33 +2,39 @@
 
 use bytes::Bytes;
 
-use super::{Jobs, changed_job};
+use super::{JobState, Jobs, changed_job};
 use crate::command::{ChangeSource, Delete, Import, Operation, Put};
 use crate::keyspace::job::{SourceJob, SourceOffset, source_secret_key};
 use crate::keyspace::sync::Table;
 use crate::limits::SOURCES_MAX;
-use crate::state::rows::TopicKey;
-use crate::state::write::Author;
-use crate::state::{Applied, ApplyError, Outcome, State, StateSnapshot, SyncRefusal};
+use crate::state::rows::{Rows, TopicKey};
+use crate::state::topics::Topics;
+use crate::state::write::{Author, Writer};
+use crate::state::{Applied, ApplyError, Outcome, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
 
 /// All sources, by name. Cheap to clone.
 pub type Sources = Jobs<SourceOffset>;
 
-impl State {
-    pub(in crate::state) fn change_source(&mut self, ChangeSource(job): ChangeSource) -> Outcome {
+impl JobState {
+    pub(in crate::state) fn change_source(&mut self, rows: &mut Rows, ChangeSource(job): ChangeSource) -> Outcome {
         let (name, has_room) = (job.name.clone(), self.sources.len() < SOURCES_MAX);
         let old = self.sources.get(&name).cloned();
         let offset = old.as_ref().map(|old| old.input).unwrap_or_default();
-        match changed_job(&mut self.rows, old, job, has_room, &source_secret_key(&name), offset) {
-            Ok(new) => self.store_source(name, new),
+        match changed_job(rows, old, job, has_room, &source_secret_key(&name), offset) {
+            Ok(new) => self.store_source(rows, name, new),
             Err(refusal) => return refusal.into(),
         }
         Outcome::Synced
     }
 
     /// Writes the first messages of `import`, as far as the entry has room. If the first is refused, that is the outcome.
-    pub(in crate::state) fn import(&mut self, import: Import, applied: &mut Applied) -> Result<Outcome, ApplyError> {
+    pub(in crate::state) fn import(
+        &mut self,
+        writer: &mut Writer<'_>,
+        import: Import,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
         let is_current = |source: &&SourceJob| (source.revision, source.node_id) == (import.revision, import.node_id);
         let Some(mut source) = self.sources.get(&import.name).filter(is_current).cloned() else {
             return Ok(SyncRefusal::Conflict.into());
@@ -47,8 +53,10 @@ impl State {
                 Operation::Event(_) => &mut offset.last_event,
                 _ => &mut offset.last_value,
             };
-            if !(position.is_some_and(|position| position <= *last) && self.is_known(&message)?) {
-                match self.by_author(Author::User(None), |state| state.publish_message(message, applied))? {
+            if !(position.is_some_and(|position| position <= *last)
+                && self.is_known(writer.rows, writer.topics, &message)?)
+            {
+                match writer.by_author(Author::User(None), |writer| writer.publish_message(message, applied))? {
                     refusal @ (Outcome::OverQuota(_) | Outcome::TimestampAhead { .. }) if count == 0 => {
                         return Ok(refusal);
                     }
@@ -58,16 +66,16 @@ impl State {
             }
             *last = position.map_or(*last, |position| position.max(*last));
             count += 1;
-            if self.rows.is_item_full() {
+            if writer.rows.is_item_full() {
                 break;
             }
         }
-        self.store_source(import.name, Some(source));
+        self.store_source(writer.rows, import.name, Some(source));
         Ok(Outcome::Imported { count })
     }
 
     /// Whether a message that is not later than the last one can be left out. A value would otherwise count as a late write.
-    fn is_known(&mut self, message: &Operation) -> Result<bool, ApplyError> {
+    fn is_known(&mut self, rows: &Rows, topics: &Topics, message: &Operation) -> Result<bool, ApplyError> {
         let (Operation::Put(Put {
             topic, timestamp_us, ..
         })
@@ -77,14 +85,13 @@ impl State {
         else {
             return Ok(true);
         };
-        let current = self.topics.current(&self.rows, &TopicKey::of(topic))?;
-        Ok(timestamp_us.is_some() && self.rows.plausible_timestamp_us(&current) >= *timestamp_us)
+        let current = topics.current(rows, &TopicKey::of(topic))?;
+        Ok(timestamp_us.is_some() && rows.plausible_timestamp_us(&current) >= *timestamp_us)
     }
 
-    pub(super) fn store_source(&mut self, name: String, new: Option<SourceJob>) {
+    pub(super) fn store_source(&mut self, rows: &mut Rows, name: String, new: Option<SourceJob>) {
         let old = self.sources.remove(&name);
-        self.rows
-            .replace(Table::Source.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
+        rows.replace(Table::Source.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
         self.sources.extend(new.map(|source| (name, source)));
     }
 }

@@ -17,7 +17,8 @@ use crate::limits::MERGED_BYTES_MAX;
 use crate::security::Subject;
 use crate::state::rows::{ROW_WORK, Rows, TopicKey};
 use crate::state::topics::{Current, Topics};
-use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome, State};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome};
 use crate::store::StoreSnapshot;
 use crate::topic::TopicName;
 
@@ -171,7 +172,7 @@ impl Subtrees {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Applies the write or event of a client, with the keep rules and within the quotas.
     pub(in crate::state) fn publish_message(
         &mut self,
@@ -202,9 +203,7 @@ impl State {
         let has_copies = matching.iter().any(|(_, rule)| rule.to.is_some());
         let original = has_copies.then(|| original_of(&operation)).flatten();
         let (operation, kept) = match (in_place, operation) {
-            (Some(rule), Operation::Event(event)) => {
-                self.subtrees.in_place(&mut self.rows, &self.topics, rule, event)?
-            }
+            (Some(rule), Operation::Event(event)) => self.subtrees.in_place(self.rows, self.topics, rule, event)?,
             (Some(rule), Operation::Put(put)) => (
                 Put {
                     qos: put.qos.max(1),
@@ -260,10 +259,7 @@ impl State {
             topic,
             ..message.clone()
         };
-        let payload = match self
-            .subtrees
-            .payload_to_keep(&mut self.rows, &self.topics, rule, &copy)?
-        {
+        let payload = match self.subtrees.payload_to_keep(self.rows, self.topics, rule, &copy)? {
             Ok(payload) => payload,
             Err(cause) => return Ok(Err(cause)),
         };

@@ -17,6 +17,7 @@ use crate::keyspace::{RecordHead, TopicRecord};
 use crate::metadata::Metadata;
 use crate::state::rows::{Rows, SMALL_WORK, TopicKey};
 use crate::state::topics::{Current, Topics};
+use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError, Outcome, OverQuota, State};
 use crate::store::{Direction, StoreSnapshot};
 use crate::topic::TopicName;
@@ -238,13 +239,7 @@ impl Subtrees {
     }
 }
 
-impl State {
-    /// Whether a [`CountQuotas`](crate::command::Item::CountQuotas) has work.
-    #[must_use]
-    pub fn quotas_due(&self) -> bool {
-        self.subtrees.uncounted_quotas().next().is_some()
-    }
-
+impl Writer<'_> {
     /// Applies the write of a client, unless it would exceed a quota.
     pub(super) fn write_within_quotas(
         &mut self,
@@ -253,10 +248,18 @@ impl State {
     ) -> Result<Outcome, ApplyError> {
         match self
             .subtrees
-            .quota_refusal(&self.rows, &self.topics, || Planned::of(&operation))?
+            .quota_refusal(self.rows, self.topics, || Planned::of(&operation))?
         {
             Some(refusal) => Ok(refusal),
             None => self.write(operation, applied),
         }
+    }
+}
+
+impl State {
+    /// Whether a [`CountQuotas`](crate::command::Item::CountQuotas) has work.
+    #[must_use]
+    pub fn quotas_due(&self) -> bool {
+        self.subtrees.uncounted_quotas().next().is_some()
     }
 }

@@ -8,7 +8,8 @@ use crate::keyspace::sync::{Database, Phase, Row, Table};
 use crate::limits::DATABASES_MAX;
 use crate::position::MessagePosition;
 use crate::state::rows::Rows;
-use crate::state::{Applied, ApplyError, OpenError, Outcome, State};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, OpenError, Outcome};
 use crate::store::{Direction, StoreSnapshot};
 use crate::sync::DatabaseSettings;
 use crate::topic::TopicName;
@@ -137,58 +138,60 @@ impl SyncState {
     }
 }
 
-impl State {
+impl SyncState {
     pub(super) fn put_database(
         &mut self,
+        writer: &mut Writer<'_>,
         name: &TopicName,
         condition: Condition,
         settings: DatabaseSettings,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        let current = self.sync.databases.get(name).map(|database| database.revision);
+        let current = self.databases.get(name).map(|database| database.revision);
         if !condition.is_met(current) {
             let current = current.unwrap_or(0);
             return Ok(Outcome::ConditionFailed { current });
         }
-        let database = match self.sync.databases.overlapping(name).cloned() {
+        let database = match self.databases.overlapping(name).cloned() {
             Some(dropped) if dropped.phase != Phase::Open => {
-                self.sweep(&dropped.name, applied)?;
+                self.sweep(writer, &dropped.name, applied)?;
                 return Ok(Outcome::Deferred);
             }
             Some(other) if other.name != *name => return Ok(SyncRefusal::Overlaps.into()),
             Some(old) if old.settings == settings => return Ok(Outcome::Unchanged { revision: old.revision }),
-            Some(old) => self.sync.set_database(&mut self.rows, old, settings),
-            None if self.sync.databases.0.len() >= DATABASES_MAX => {
+            Some(old) => self.set_database(writer.rows, old, settings),
+            None if self.databases.0.len() >= DATABASES_MAX => {
                 return Ok(SyncRefusal::TooManyDatabases.into());
             }
-            None => self.sync.new_database(&mut self.rows, name, settings),
+            None => self.new_database(writer.rows, name, settings),
         };
         let (revision, created) = (database.revision, current.is_none());
-        self.sync.store_database(&mut self.rows, database);
-        self.sweep(name, applied)?;
+        self.store_database(writer.rows, database);
+        self.sweep(writer, name, applied)?;
         Ok(Outcome::Applied { revision, created })
     }
 
     pub(super) fn drop_database(
         &mut self,
+        writer: &mut Writer<'_>,
         name: &TopicName,
         instance: u64,
         deletes_topics: bool,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let is_meant = |database: &&Database| database.instance == instance;
-        if let Some(mut database) = self.sync.databases.get(name).filter(is_meant).cloned() {
+        if let Some(mut database) = self.databases.get(name).filter(is_meant).cloned() {
             database.phase = if deletes_topics {
                 Phase::DeletingTopics
             } else {
                 Phase::Dropping
             };
-            database.revision = self.rows.next_revision();
+            database.revision = writer.rows.next_revision();
             database.sweep = Some(Table::Document.range_beneath(name).0);
-            self.sync.store_database(&mut self.rows, database);
+            self.store_database(writer.rows, database);
         }
-        self.sweep(name, applied)?;
-        let remains = self.sync.databases.0.get(name).filter(is_meant).is_some();
+        self.sweep(writer, name, applied)?;
+        let remains = self.databases.0.get(name).filter(is_meant).is_some();
         Ok(if remains { Outcome::Deferred } else { Outcome::Synced })
     }
 }

@@ -28,8 +28,10 @@ mod write;
 use bytes::Bytes;
 
 pub use self::databases::Databases;
+use super::jobs::JobState;
 use super::rows::Rows;
-use super::{Applied, ApplyError, OpenError, Outcome, State};
+use super::write::Writer;
+use super::{Applied, ApplyError, OpenError, Outcome};
 use crate::command::{ChangeSync, SyncChange};
 use crate::keyspace::sync::due_key;
 use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES, JOBS_MAX};
@@ -106,16 +108,22 @@ impl SyncState {
     }
 }
 
-impl State {
-    pub(super) fn change_sync(&mut self, sync: ChangeSync, applied: &mut Applied) -> Result<Outcome, ApplyError> {
+impl SyncState {
+    pub(super) fn change_sync(
+        &mut self,
+        jobs: &mut JobState,
+        writer: &mut Writer<'_>,
+        sync: ChangeSync,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
         // Pieces must stay in order, and their work is limited by their size.
-        if self.rows.is_exhausted() && !matches!(sync.change, SyncChange::PutPiece { .. }) {
+        if writer.rows.is_exhausted() && !matches!(sync.change, SyncChange::PutPiece { .. }) {
             return Ok(Outcome::Deferred);
         }
         let ChangeSync { topic, change } = sync;
-        match (change, self.sync.databases.enclosing(&topic).cloned()) {
+        match (change, self.databases.enclosing(&topic).cloned()) {
             (SyncChange::PutDatabase { condition, settings }, _) => {
-                self.put_database(&topic, condition, settings, applied)
+                self.put_database(writer, &topic, condition, settings, applied)
             }
             (
                 SyncChange::DropDatabase {
@@ -123,28 +131,20 @@ impl State {
                     deletes_topics,
                 },
                 _,
-            ) => self.drop_database(&topic, instance, deletes_topics, applied),
-            (SyncChange::Job(job), _) => Ok(self.change_job(&topic, job)),
+            ) => self.drop_database(writer, &topic, instance, deletes_topics, applied),
+            (SyncChange::Job(job), _) => Ok(jobs.change_job(writer.rows, &topic, job)),
             (_, None) => Ok(SyncRefusal::NoDatabase.into()),
             (SyncChange::Revise { topics, through }, _) => {
-                self.sync
-                    .revise_subtree(&mut self.rows, &self.topics, &topic, &topics, through)
+                self.revise_subtree(writer.rows, writer.topics, &topic, &topics, through)
             }
-            (SyncChange::PutLocal { name, version, members }, Some(database)) => self.sync.put_local(
-                &mut self.rows,
-                database,
-                name.kind,
-                name.key_in(&topic),
-                version,
-                members,
-            ),
+            (SyncChange::PutLocal { name, version, members }, Some(database)) => {
+                self.put_local(writer.rows, database, name.kind, name.key_in(&topic), version, members)
+            }
             (_, Some(database)) if !database.holds(&topic) => Ok(SyncRefusal::Skipped.into()),
-            (SyncChange::PutPiece { blob, index, bytes }, _) => {
-                self.sync.put_piece(&mut self.rows, &blob, index, &bytes)
-            }
+            (SyncChange::PutPiece { blob, index, bytes }, _) => self.put_piece(writer.rows, &blob, index, &bytes),
             (SyncChange::Write { publisher, write }, Some(database)) => {
-                let draft = self.sync.draft(&mut self.rows, database, topic)?;
-                self.write_document(draft, write, publisher, applied)
+                let draft = self.draft(writer.rows, database, topic)?;
+                self.write_document(writer, draft, write, publisher, applied)
             }
         }
     }

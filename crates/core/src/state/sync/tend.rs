@@ -14,6 +14,7 @@ use crate::limits::{DELETE_FILTER_TOPICS_MAX, LOST_EDIT_AGE_US};
 use crate::metadata::Metadata;
 use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::topics::{Search, Topics};
+use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError, Outcome, State};
 use crate::store::StoreError;
 use crate::topic::{TopicFilter, TopicName};
@@ -70,84 +71,84 @@ impl SyncState {
     }
 }
 
-impl State {
-    /// Whether [`crate::command::Item::TendDatabases`] has work at log time `now_us`.
-    ///
-    /// # Errors
-    /// The store could not be read.
-    pub fn tending_due(&mut self, now_us: u64) -> Result<bool, StoreError> {
-        Ok(self.sync.next_to_sweep().is_some() || self.sync.due_rows(&self.rows, now_us)?.is_some())
-    }
-
-    pub(in crate::state) fn tend_databases(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
-        if let Some(due) = self.sync.due_rows(&self.rows, self.rows.log_time_us())? {
-            visit_rows(&mut self.rows, due, |rows, key, _| {
+impl SyncState {
+    pub(in crate::state) fn tend_databases(
+        &mut self,
+        writer: &mut Writer<'_>,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        if let Some(due) = self.due_rows(writer.rows, writer.rows.log_time_us())? {
+            visit_rows(writer.rows, due, |rows, key, _| {
                 let key = key_of_due(&key)?;
                 match Table::Blob.rest(key).and_then(|id| id.try_into().ok()) {
-                    Some(blob) => self.sync.shrink_blob(rows, blob),
-                    None => self.sync.tend_document(rows, &self.topics, key),
+                    Some(blob) => self.shrink_blob(rows, blob),
+                    None => self.tend_document(rows, writer.topics, key),
                 }
             })?;
         }
-        match self.sync.next_to_sweep() {
-            Some(name) => self.sweep(&name, applied),
+        match self.next_to_sweep() {
+            Some(name) => self.sweep(writer, &name, applied),
             None => Ok(()),
         }
     }
 
     /// Continues the sweep of the database `name`, if it has one.
-    pub(super) fn sweep(&mut self, name: &TopicName, applied: &mut Applied) -> Result<(), ApplyError> {
-        if self.rows.level() >= BOUNDS_WORK && !self.sweep_topics(name, applied)? {
+    pub(super) fn sweep(
+        &mut self,
+        writer: &mut Writer<'_>,
+        name: &TopicName,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        if writer.rows.level() >= BOUNDS_WORK && !self.sweep_topics(writer, name, applied)? {
             return Ok(());
         }
-        let mut next = self
-            .sync
-            .databases
-            .0
-            .get(name)
-            .and_then(|database| database.sweep.clone());
+        let mut next = self.databases.0.get(name).and_then(|database| database.sweep.clone());
         if let Some(lower) = next {
             let (_, upper) = Table::Document.range_beneath(name);
-            next = visit_rows(&mut self.rows, (lower, upper), |rows, key, _| {
-                self.sync.tend_document(rows, &self.topics, &key)
+            next = visit_rows(writer.rows, (lower, upper), |rows, key, _| {
+                self.tend_document(rows, writer.topics, &key)
             })?;
         }
-        let Some(mut database) = self.sync.databases.0.get(name).cloned() else {
+        let Some(mut database) = self.databases.0.get(name).cloned() else {
             return Ok(());
         };
         database.sweep = next;
-        if database.phase == Phase::DeletingTopics && self.delete_topics(&database, applied)? {
+        if database.phase == Phase::DeletingTopics && self.delete_topics(writer, &database, applied)? {
             database.phase = Phase::Dropping;
         }
         if database.phase == Phase::Dropping {
-            self.sync.remove_locals(&mut self.rows, &mut database)?;
+            self.remove_locals(writer.rows, &mut database)?;
         }
         match (database.phase, &database.sweep, database.local_count) {
-            (Phase::Dropping, None, 0) => self.sync.remove_database(&mut self.rows, name),
-            _ => self.sync.store_database(&mut self.rows, database),
+            (Phase::Dropping, None, 0) => self.remove_database(writer.rows, name),
+            _ => self.store_database(writer.rows, database),
         }
         Ok(())
     }
 
     /// Deletes the next topics of a database that is dropped with them, except those written since. Returns whether none remain.
     /// Meanwhile its `sweep` is the key of the last topic that was examined.
-    fn sweep_topics(&mut self, name: &TopicName, applied: &mut Applied) -> Result<bool, ApplyError> {
+    fn sweep_topics(
+        &mut self,
+        writer: &mut Writer<'_>,
+        name: &TopicName,
+        applied: &mut Applied,
+    ) -> Result<bool, ApplyError> {
         let is_deleting = |database: &&Database| database.phase == Phase::DeletingTopics;
-        let (Some(mut database), Some(filter)) = (
-            self.sync.databases.0.get(name).filter(is_deleting).cloned(),
-            topics_of(name),
-        ) else {
+        let (Some(mut database), Some(filter)) =
+            (self.databases.0.get(name).filter(is_deleting).cloned(), topics_of(name))
+        else {
             return Ok(true);
         };
         let after = database.sweep.as_ref().and_then(topic_of_key);
-        let mut matches = self.rows.matches(Search::ascending(&filter, after), None)?;
-        let revision = self.rows.revision() + 1;
-        while !self.rows.is_item_full() {
-            let Some((topic, Some(record))) = self.topics.next_match(&mut self.rows, &mut matches, usize::MAX)? else {
+        let mut matches = writer.rows.matches(Search::ascending(&filter, after), None)?;
+        let revision = writer.rows.revision() + 1;
+        while !writer.rows.is_item_full() {
+            let Some((topic, Some(record))) = writer.topics.next_match(writer.rows, &mut matches, usize::MAX)? else {
                 (database.phase, database.sweep) = (Phase::Dropping, Some(Table::Document.range_beneath(name).0));
                 break;
             };
-            self.rows.add_work(ROW_WORK + record.as_bytes().len());
+            writer.rows.add_work(ROW_WORK + record.as_bytes().len());
             database.sweep = Some(topic_key(&topic));
             if record.revision() <= database.revision {
                 let delete = Delete {
@@ -159,16 +160,21 @@ impl State {
                     qos: 2,
                     is_publish: false,
                 };
-                self.write_at(revision, delete.into(), Sight::Full, applied)?;
+                writer.write_at(revision, delete.into(), Sight::Full, applied)?;
             }
         }
         let is_done = database.phase == Phase::Dropping;
-        self.sync.store_database(&mut self.rows, database);
+        self.store_database(writer.rows, database);
         Ok(is_done)
     }
 
     /// As [`sweep_topics`](Self::sweep_topics), below its feature level: each step searches from the first topic.
-    fn delete_topics(&mut self, database: &Database, applied: &mut Applied) -> Result<bool, ApplyError> {
+    fn delete_topics(
+        &mut self,
+        writer: &mut Writer<'_>,
+        database: &Database,
+        applied: &mut Applied,
+    ) -> Result<bool, ApplyError> {
         let Some(filter) = topics_of(&database.name) else {
             return Ok(true);
         };
@@ -179,8 +185,18 @@ impl State {
             unchanged_since: Some(database.revision),
             found: None,
         };
-        let outcome = self.write(delete.into(), applied)?;
+        let outcome = writer.write(delete.into(), applied)?;
         Ok(!matches!(outcome, Outcome::DeletedMany { more: true, .. }))
+    }
+}
+
+impl State {
+    /// Whether [`crate::command::Item::TendDatabases`] has work at log time `now_us`.
+    ///
+    /// # Errors
+    /// The store could not be read.
+    pub fn tending_due(&mut self, now_us: u64) -> Result<bool, StoreError> {
+        Ok(self.sync.next_to_sweep().is_some() || self.sync.due_rows(&self.rows, now_us)?.is_some())
     }
 }
 

@@ -14,7 +14,8 @@ use crate::position::MessagePosition;
 use crate::state::rows::{Rows, TopicKey};
 use crate::state::subtrees::Planned;
 use crate::state::topics::{Current, Topics};
-use crate::state::{Applied, ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome};
 use crate::sync::{Content, Rev, RevTree};
 
 /// QoS of the changes that arrive by sync.
@@ -72,66 +73,59 @@ impl SyncState {
     }
 }
 
-impl State {
+impl SyncState {
     pub(super) fn write_document(
         &mut self,
+        writer: &mut Writer<'_>,
         mut draft: Draft,
         write: DocumentWrite,
         publisher: Bytes,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        if let Some(outcome) = self
-            .sync
-            .outcome_without_effect(&mut self.rows, &draft.document.tree, &write)?
-        {
+        if let Some(outcome) = self.outcome_without_effect(writer.rows, &draft.document.tree, &write)? {
             return Ok(outcome);
         }
-        if self.sync.must_revise_before(&self.rows, &self.topics, &draft, &write)? {
-            self.sync
-                .revise(&mut self.rows, &self.topics, &mut draft, Urgency::Now)?;
+        if self.must_revise_before(writer.rows, writer.topics, &draft, &write)? {
+            self.revise(writer.rows, writer.topics, &mut draft, Urgency::Now)?;
             if !is_current(&draft.document.tree, &write) {
-                return self
-                    .sync
-                    .save(&mut self.rows, draft)
-                    .map(|()| SyncRefusal::Conflict.into());
+                return self.save(writer.rows, draft).map(|()| SyncRefusal::Conflict.into());
             }
         }
         if let DocumentWrite::Merge(merged) = &write {
-            self.sync.revise_repeated(&mut self.rows, &mut draft, merged)?;
+            self.revise_repeated(writer.rows, &mut draft, merged)?;
         }
         let former = draft.live_winner();
         let is_resolution = matches!(write, DocumentWrite::Resolve { .. });
         let last = write.revs().last().filter(|last| planted(Bug::P41) && last.is_live);
         let planted_winner = last.map(|last| last.rev.clone());
-        let unwritten = (!self.subtrees.quotas().is_empty()).then(|| draft.clone());
-        draft.add(write, self.rows.log_time_us());
+        let unwritten = (!writer.subtrees.quotas().is_empty()).then(|| draft.clone());
+        draft.add(write, writer.rows.log_time_us());
         let planted_winner = planted_winner.filter(|rev| draft.document.tree.leaf(rev).is_some());
         let winner = planted_winner.or_else(|| draft.live_winner());
         if winner != former {
             let has_arrived = !is_resolution && winner.as_ref().is_some_and(|rev| draft.contents.contains_key(rev));
-            let value = winner
-                .map(|rev| self.sync.value_of(&mut self.rows, &draft, &rev))
-                .transpose()?;
+            let value = winner.map(|rev| self.value_of(writer.rows, &draft, &rev)).transpose()?;
             // The winner may be a stored revision that had lost so far.
             let planned = value
                 .iter()
                 .map(|value| Planned::value(&draft.topic, &value.metadata, &value.payload));
-            if let Some((refusal, unwritten)) = self
+            if let Some((refusal, unwritten)) = writer
                 .subtrees
-                .quota_refusal(&self.rows, &self.topics, || planned.collect())?
+                .quota_refusal(writer.rows, writer.topics, || planned.collect())?
                 .zip(unwritten)
             {
-                return self.sync.save(&mut self.rows, unwritten).map(|()| refusal);
+                return self.save(writer.rows, unwritten).map(|()| refusal);
             }
-            self.publish(&draft, value, has_arrived, publisher, applied)?;
-            draft.stand_for(&self.topics.current(&self.rows, &TopicKey::of(&draft.topic))?);
+            self.publish(writer, &draft, value, has_arrived, publisher, applied)?;
+            draft.stand_for(&writer.topics.current(writer.rows, &TopicKey::of(&draft.topic))?);
         }
-        self.sync.save(&mut self.rows, draft).map(|()| Outcome::Synced)
+        self.save(writer.rows, draft).map(|()| Outcome::Synced)
     }
 
     /// Writes `value` to the topic, or deletes it. An equal value is written only if its revision `has_arrived`.
     fn publish(
         &mut self,
+        writer: &mut Writer<'_>,
         draft: &Draft,
         value: Option<Content>,
         has_arrived: bool,
@@ -139,24 +133,24 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let (topic, key) = (draft.topic.clone(), TopicKey::of(&draft.topic));
-        let current = self.topics.current(&self.rows, &key)?;
+        let current = writer.topics.current(writer.rows, &key)?;
         let old = current
             .value_revision()
-            .map(|_| self.topics.record(&mut self.rows, &key))
+            .map(|_| writer.topics.record(writer.rows, &key))
             .transpose()?;
         if !has_arrived && old.as_ref().map(Content::of_record) == value {
             return Ok(());
         }
         let timestamp_us = match draft.document.tree.winner().and_then(|leaf| leaf.rev.value_time_us()) {
-            Some(time_us) => self
+            Some(time_us) => writer
                 .rows
                 .plausible_timestamp_us(&current)
                 .map_or(time_us, |last_us| time_us.max(last_us + 1)),
-            None => self.rows.stamp(&current),
+            None => writer.rows.stamp(&current),
         };
-        let (revision, ordinal) = (self.rows.next_revision(), 0);
+        let (revision, ordinal) = (writer.rows.next_revision(), 0);
         let change = if let Some(value) = value {
-            let user = self.user_for(&topic, &publisher);
+            let user = writer.user_for(&topic, &publisher);
             let fields = RecordFields {
                 revision,
                 ordinal,
@@ -170,7 +164,7 @@ impl State {
                 payload: &value.payload,
             };
             let record = fields.encode();
-            self.store_record(&topic, key, &current, &record)?;
+            writer.store_record(&topic, key, &current, &record)?;
             Change {
                 revision,
                 ordinal,
@@ -185,10 +179,11 @@ impl State {
                 qos: QOS,
                 cause: DeleteCause::Client,
             };
-            self.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?
+            writer.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?
         };
-        self.consumers
-            .published(&mut self.rows, std::slice::from_ref(&change), &mut applied.assigned)?;
+        writer
+            .consumers
+            .published(writer.rows, std::slice::from_ref(&change), &mut applied.assigned)?;
         applied.changes.push(change);
         Ok(())
     }

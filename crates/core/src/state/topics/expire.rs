@@ -16,6 +16,7 @@ use crate::limits::{
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
 use crate::state::rows::{Rows, TopicKey};
+use crate::state::write::Writer;
 use crate::state::{ApplyError, Change, DeleteCause, Deletion, State};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 
@@ -71,7 +72,7 @@ impl Topics {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Deletes up to `limit` records whose expiry is at log time or before, earliest first, at one revision.
     ///
     /// The tombstone has the record's own timestamp: no client has written a later one, so a write newer than the
@@ -79,7 +80,7 @@ impl State {
     pub(in crate::state) fn expire(&mut self, limit: u32, changes: &mut Vec<Change>) -> Result<(), ApplyError> {
         let due = self
             .topics
-            .due_records(&self.rows, self.rows.log_time_us(), limit.min(EXPIRY_CHUNK_TOPICS_MAX))?;
+            .due_records(self.rows, self.rows.log_time_us(), limit.min(EXPIRY_CHUNK_TOPICS_MAX))?;
         if due.is_empty() {
             return Ok(());
         }
@@ -98,7 +99,7 @@ impl State {
             if self.rows.is_item_full() {
                 break;
             }
-            let current = self.topics.current(&self.rows, &key)?;
+            let current = self.topics.current(self.rows, &key)?;
             let Current::Record(record) = &current else {
                 return Err(FormatError::new("index by expiry", "contains a topic without a value").into());
             };
@@ -123,7 +124,9 @@ impl State {
         }
         Ok(())
     }
+}
 
+impl State {
     /// Time of the next expiry unless it is after `until_us`, microseconds since the Unix epoch; log time may already be later.
     ///
     /// # Errors

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::Writer;
 use crate::feature::STORES_USERS;
 use crate::keyspace::history::VersionContent;
 use crate::publisher::is_signed;
 use crate::security::ANONYMOUS;
-use crate::state::State;
 use crate::topic::TopicName;
 
 /// The source of the changes that are being applied.
@@ -23,7 +23,7 @@ pub(in crate::state) enum Author {
     User(Option<Arc<str>>),
 }
 
-impl State {
+impl Writer<'_> {
     /// Runs `write`, whose changes are those of `author`.
     pub(in crate::state) fn by_author<T>(&mut self, author: Author, write: impl FnOnce(&mut Self) -> T) -> T {
         let former = std::mem::replace(&mut self.author, author);

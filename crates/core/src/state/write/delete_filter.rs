@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::Writer;
 use crate::command::{DeleteFilter, Found};
 use crate::keyspace::TopicRecord;
 use crate::limits::{DELETE_FILTER_TOPICS_MAX, DELETE_WORK_MAX};
@@ -9,7 +10,7 @@ use crate::metadata::Metadata;
 use crate::position::MessagePosition;
 use crate::state::rows::{ROW_WORK, StoredRecord, TopicKey};
 use crate::state::topics::{Current, Matches, Search, name_work};
-use crate::state::{ApplyError, Change, DeleteCause, Deletion, Outcome, State, StateSnapshot};
+use crate::state::{ApplyError, Change, DeleteCause, Deletion, Outcome, StateSnapshot};
 use crate::store::StoreError;
 use crate::topic::TopicName;
 
@@ -34,7 +35,7 @@ impl DeleteFilter {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Adds the topics that `delete` would delete to `deleted`, which has those of earlier steps. Returns whether their names fit into
     /// `room`, which is work. Changes nothing.
     pub(super) fn weigh_delete(
@@ -48,11 +49,11 @@ impl State {
             .rows
             .matches(Search::ascending(&delete.filter, None), delete.found.as_deref())?;
         while left > 0
-            && let Some((topic, record)) = self.topics.next_match(&mut self.rows, &mut matches, left)?
+            && let Some((topic, record)) = self.topics.next_match(self.rows, &mut matches, left)?
         {
             let written = match record {
                 Some(record) => Some(record.revision()),
-                None => self.topics.current(&self.rows, &TopicKey::of(&topic))?.value_revision(),
+                None => self.topics.current(self.rows, &TopicKey::of(&topic))?.value_revision(),
             };
             if written.is_some_and(|written| !delete.keeps(written)) && deleted.insert(topic.clone()) {
                 let Some(rest) = room.checked_sub(DeleteFilter::work_of_name(&topic)) else {
@@ -79,12 +80,12 @@ impl State {
         while !more
             && let Some((topic, record)) =
                 self.topics
-                    .next_match(&mut self.rows, &mut matches, (limit - count) as usize + kept + 1)?
+                    .next_match(self.rows, &mut matches, (limit - count) as usize + kept + 1)?
         {
             let key = TopicKey::of(&topic);
             let current = match record {
                 Some(record) => Current::Record(StoredRecord::of(&key, &record)),
-                None => self.topics.current(&self.rows, &key)?,
+                None => self.topics.current(self.rows, &key)?,
             };
             match current.value_revision() {
                 None => {}

@@ -12,14 +12,101 @@ pub(super) use self::author::{Author, deleted_by};
 pub(super) use self::put::MissingExpiry;
 pub use self::revert::Reverted;
 pub use self::transaction::{PatchError, StepResult, Transacted};
-use super::rows::{StoredRecord, TopicKey};
-use super::topics::Current;
-use super::{ApplyError, State};
+use super::access::Access;
+use super::consumers::Consumers;
+use super::history::HistoryState;
+use super::rows::{Rows, StoredRecord, TopicKey};
+use super::subtrees::Subtrees;
+use super::topics::{Current, Topics};
+use super::{Applied, ApplyError, Outcome};
+use crate::authorize::Sight;
+use crate::command::Operation;
 use crate::keyspace::history::Version;
 use crate::keyspace::{Tombstone, TopicRecord};
 use crate::topic::TopicName;
 
-impl State {
+/// The parts of the state that the write of a topic changes, borrowed together.
+pub(super) struct Writer<'a> {
+    pub(super) rows: &'a mut Rows,
+    pub(super) topics: &'a mut Topics,
+    pub(super) subtrees: &'a mut Subtrees,
+    pub(super) histories: &'a mut HistoryState,
+    pub(super) consumers: &'a mut Consumers,
+    pub(super) access: &'a Access,
+    /// The source of the changes, for histories.
+    pub(super) author: Author,
+}
+
+/// The [`Writer`] of a state. A macro, because a function would borrow the other parts too.
+macro_rules! writer {
+    ($state:expr) => {
+        $crate::state::write::Writer {
+            rows: &mut $state.rows,
+            topics: &mut $state.topics,
+            subtrees: &mut $state.subtrees,
+            histories: &mut $state.histories,
+            consumers: &mut $state.consumers,
+            access: &$state.access,
+            author: Default::default(),
+        }
+    };
+}
+pub(super) use writer;
+
+impl Writer<'_> {
+    /// Applies a write or an event of a client or a will.
+    ///
+    /// # Panics
+    /// If the operation belongs to a session: decoding refuses such an operation without a sender.
+    pub(super) fn write(&mut self, operation: Operation, applied: &mut Applied) -> Result<Outcome, ApplyError> {
+        self.write_at(self.rows.revision() + 1, operation, Sight::Full, applied)
+    }
+
+    /// As [`write`](Self::write). Changes get `revision`: the next one, which earlier steps of a transaction may have taken.
+    pub(super) fn write_at(
+        &mut self,
+        revision: u64,
+        operation: Operation,
+        sight: Sight,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        let from = applied.changes.len();
+        let changes = &mut applied.changes;
+        let outcome = match operation {
+            Operation::Put(put) => self.put(put, MissingExpiry::Default, revision, changes)?,
+            Operation::Delete(delete) => self.delete(delete, revision, changes)?,
+            Operation::DeleteFilter(delete_filter) => self.delete_filter(&delete_filter, revision, changes)?,
+            Operation::Revert(revert) => self.revert(revert, revision, changes)?,
+            Operation::Event(event) => self.event(event, false, revision, changes),
+            Operation::Blind(operation) => return self.write_at(revision, *operation, Sight::Blind, applied),
+            Operation::Attributed(attributed) => return self.write_at(revision, attributed.message, sight, applied),
+            Operation::Transaction(transaction) => return self.transact(*transaction, sight, applied),
+            other => unreachable!("decoded with a sender that it does not allow: {other:?}"),
+        };
+        self.consumers
+            .published(self.rows, &applied.changes[from..], &mut applied.assigned)?;
+        Ok(match sight {
+            Sight::Full => outcome,
+            Sight::Blind => self.outcome_for_the_blind(outcome, revision),
+        })
+    }
+
+    /// The outcome for a client that may not read the topic: a revision, which is taken even if nothing has changed, since
+    /// a gap would tell that something has.
+    fn outcome_for_the_blind(&mut self, outcome: Outcome, revision: u64) -> Outcome {
+        match outcome {
+            Outcome::Applied { .. }
+            | Outcome::Deleted { .. }
+            | Outcome::Unchanged { .. }
+            | Outcome::Superseded { .. }
+            | Outcome::NotFound => {
+                self.rows.take_revision(revision);
+                Outcome::Published { revision }
+            }
+            outcome => outcome,
+        }
+    }
+
     /// Makes `record` the value of `topic`, whose state is `current`.
     pub(super) fn store_record(
         &mut self,
@@ -30,17 +117,17 @@ impl State {
     ) -> Result<(), ApplyError> {
         let has_history = self
             .histories
-            .record_change(&mut self.rows, &self.topics, topic, &key, current, || {
+            .record_change(self.rows, self.topics, topic, &key, current, || {
                 Version::current(record.clone())
             })?;
         let new = StoredRecord::of(&key, record);
         self.subtrees.use_quotas(topic, &key, current, Some(&new.head));
         if let Some(old) = current.record() {
             self.consumers
-                .keep_superseded(&mut self.rows, &self.topics, topic, &key, &old.head)?;
+                .keep_superseded(self.rows, self.topics, topic, &key, &old.head)?;
         }
         self.topics
-            .put_record(&mut self.rows, topic, key, current, (new, record), has_history);
+            .put_record(self.rows, topic, key, current, (new, record), has_history);
         Ok(())
     }
 
@@ -55,10 +142,9 @@ impl State {
         self.subtrees.use_quotas(topic, key, current, None);
         if let Some(old) = current.record() {
             self.consumers
-                .keep_superseded(&mut self.rows, &self.topics, topic, key, &old.head)?;
+                .keep_superseded(self.rows, self.topics, topic, key, &old.head)?;
         }
-        self.topics
-            .put_tombstone(&mut self.rows, topic, key, current, tombstone);
+        self.topics.put_tombstone(self.rows, topic, key, current, tombstone);
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use super::deleted_by;
+use super::{Writer, deleted_by};
 use crate::command::{Delete, Event, Put};
 use crate::feature::MARKS_EXPIRIES;
 use crate::keyspace::history::{Version, VersionContent};
@@ -13,7 +13,7 @@ use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::rows::{ROW_WORK, Rows, TopicKey};
 use crate::state::topics::{Current, condition_failed, not_newer};
-use crate::state::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome, State};
+use crate::state::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome};
 use crate::topic::TopicName;
 
 const MICROSECONDS_PER_SECOND: u64 = 1_000_000;
@@ -38,7 +38,7 @@ impl Rows {
     }
 }
 
-impl State {
+impl Writer<'_> {
     pub(in crate::state) fn put(
         &mut self,
         put: Put,
@@ -47,7 +47,7 @@ impl State {
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
         let key = TopicKey::of(&put.topic);
-        let current = self.topics.current(&self.rows, &key)?;
+        let current = self.topics.current(self.rows, &key)?;
         if !put.condition.is_met(current.value_revision()) {
             return Ok(condition_failed(&current));
         }
@@ -58,23 +58,20 @@ impl State {
                 if let Some(refusal) = self.rows.timestamp_ahead(timestamp_us) {
                     return Ok(refusal);
                 }
-                match self
-                    .topics
-                    .compare_put(&mut self.rows, &put, timestamp_us, &key, &current)?
-                {
+                match self.topics.compare_put(self.rows, &put, timestamp_us, &key, &current)? {
                     Ordering::Greater => timestamp_us,
                     order => {
                         let outcome = not_newer(order, put.condition, &current);
                         let record = |position| late_value(&put, user.as_deref(), timestamp_us, position);
                         if matches!(outcome, Outcome::Superseded { .. }) {
                             self.consumers
-                                .count_late(&mut self.rows, &put.topic, put.qos, revision, |position| {
+                                .count_late(self.rows, &put.topic, put.qos, revision, |position| {
                                     MessageContent::Put(record(position))
                                 });
                         }
                         return self
                             .histories
-                            .record_late(&mut self.rows, &put.topic, outcome, revision, |position| {
+                            .record_late(self.rows, &put.topic, outcome, revision, |position| {
                                 Version::current(record(position))
                             });
                     }
@@ -163,7 +160,7 @@ fn event_of(delete: Delete) -> Event {
     }
 }
 
-impl State {
+impl Writer<'_> {
     pub(in crate::state) fn delete(
         &mut self,
         delete: Delete,
@@ -171,7 +168,7 @@ impl State {
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
         let key = TopicKey::of(&delete.topic);
-        let current = self.topics.current(&self.rows, &key)?;
+        let current = self.topics.current(self.rows, &key)?;
         if !delete.condition.is_met(current.value_revision()) {
             return Ok(condition_failed(&current));
         }
@@ -191,7 +188,7 @@ impl State {
                         let outcome = not_newer(order, delete.condition, &current);
                         if matches!(outcome, Outcome::Superseded { .. }) {
                             self.consumers
-                                .count_late(&mut self.rows, &delete.topic, delete.qos, revision, |_| {
+                                .count_late(self.rows, &delete.topic, delete.qos, revision, |_| {
                                     MessageContent::Delete {
                                         timestamp_us,
                                         publisher: delete.publisher.clone(),
@@ -207,7 +204,7 @@ impl State {
                         };
                         return self
                             .histories
-                            .record_late(&mut self.rows, &delete.topic, outcome, revision, deletion);
+                            .record_late(self.rows, &delete.topic, outcome, revision, deletion);
                     }
                 }
             }
@@ -255,7 +252,7 @@ impl State {
         };
         if !(planted(Bug::Unrecorded) && position.ordinal > 0) {
             self.histories
-                .record_change(&mut self.rows, &self.topics, &topic, key, current, version)?;
+                .record_change(self.rows, self.topics, &topic, key, current, version)?;
         }
         let tombstone = Tombstone {
             revision: position.revision,
@@ -279,7 +276,7 @@ impl State {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// `retain` is that of the PUBLISH.
     pub(in crate::state) fn event(
         &mut self,

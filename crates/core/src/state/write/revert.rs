@@ -1,11 +1,12 @@
 //! Writes the earlier values that a node has read from a history. These are ordinary writes.
 
+use super::Writer;
 use super::put::MissingExpiry;
 use crate::command::{Condition, Delete, Put, Revert};
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::state::rows::TopicKey;
-use crate::state::{ApplyError, Change, Outcome, State};
+use crate::state::{ApplyError, Change, Outcome};
 
 /// The numbers of topics of a revert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -22,7 +23,7 @@ pub struct Reverted {
     pub expired: u32,
 }
 
-impl State {
+impl Writer<'_> {
     pub(in crate::state) fn revert(
         &mut self,
         revert: Revert,
@@ -32,7 +33,7 @@ impl State {
         let (mut counts, now_us) = (Reverted::default(), self.rows.log_time_us());
         for (topic, mut value) in revert.topics {
             let (publisher, timestamp_us, condition) = (revert.publisher.clone(), None, Condition::None);
-            if self.topics.current(&self.rows, &TopicKey::of(&topic))?.revision() > revert.unchanged_since
+            if self.topics.current(self.rows, &TopicKey::of(&topic))?.revision() > revert.unchanged_since
                 && !planted(Bug::Clobber)
             {
                 counts.kept += 1;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::Writer;
 use super::put::MissingExpiry;
 use crate::authorize::Sight;
 use crate::command::{Condition, Delete, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
@@ -16,7 +17,7 @@ use crate::metadata::Metadata;
 use crate::state::rows::{Rows, TopicKey};
 use crate::state::subtrees::Planned;
 use crate::state::topics::{Current, Search};
-use crate::state::{Applied, ApplyError, Outcome, State};
+use crate::state::{Applied, ApplyError, Outcome};
 use crate::topic::TopicName;
 
 /// The outcome of a transaction that has run one of its branches.
@@ -130,7 +131,7 @@ impl Rows {
     }
 }
 
-impl State {
+impl Writer<'_> {
     pub(in crate::state) fn transact(
         &mut self,
         transaction: Transaction,
@@ -183,7 +184,7 @@ impl State {
                 }
             });
         }
-        if let Some(refusal) = self.subtrees.quota_refusal(&self.rows, &self.topics, || {
+        if let Some(refusal) = self.subtrees.quota_refusal(self.rows, self.topics, || {
             steps.iter().flat_map(ReadyStep::planned).collect()
         })? {
             return Ok(refusal);
@@ -218,11 +219,11 @@ impl State {
         let mut bytes = 0;
         for topic in &topics {
             let key = TopicKey::of(topic);
-            if let Current::Record(stored) = self.topics.current(&self.rows, &key)?
+            if let Current::Record(stored) = self.topics.current(self.rows, &key)?
                 && (self.histories.current().covering(topic).is_some()
-                    || self.consumers.is_awaited(&self.rows, topic, &stored.head))
+                    || self.consumers.is_awaited(self.rows, topic, &stored.head))
             {
-                bytes += self.topics.record(&mut self.rows, &key)?.payload_bytes().len();
+                bytes += self.topics.record(self.rows, &key)?.payload_bytes().len();
                 if bytes > TRANSACTION_COPIED_BYTES_MAX {
                     return Ok(true);
                 }
@@ -254,7 +255,7 @@ impl State {
                     let from = applied.changes.len();
                     let outcome = self.put(put, MissingExpiry::Stays, revision, &mut applied.changes)?;
                     self.consumers
-                        .published(&mut self.rows, &applied.changes[from..], &mut applied.assigned)?;
+                        .published(self.rows, &applied.changes[from..], &mut applied.assigned)?;
                     StepResult::Written(outcome)
                 }
                 ReadyStep::Get(_) | ReadyStep::List(_) if budget.0 == 0 => StepResult::Read {
@@ -272,7 +273,7 @@ impl State {
     }
 
     fn holds(&mut self, Test { topic, expects }: &Test) -> Result<bool, ApplyError> {
-        let Current::Record(stored) = self.topics.current(&self.rows, &TopicKey::of(topic))? else {
+        let Current::Record(stored) = self.topics.current(self.rows, &TopicKey::of(topic))? else {
             return Ok(*expects == Expectation::Revision(0));
         };
         Ok(match expects {
@@ -296,9 +297,9 @@ impl State {
         let mut matches = self.rows.matches(Search::of_list(list), list.found.as_deref())?;
         let (mut found, mut bytes, mut is_full) = (Vec::new(), 0, false);
         while !is_full
-            && let Some((topic, record)) =
-                self.topics
-                    .next_match(&mut self.rows, &mut matches, limit + 1 - found.len())?
+            && let Some((topic, record)) = self
+                .topics
+                .next_match(self.rows, &mut matches, limit + 1 - found.len())?
         {
             let record = match record {
                 Some(record) => record,

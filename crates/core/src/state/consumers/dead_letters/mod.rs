@@ -17,8 +17,8 @@ use crate::metadata::Metadata;
 use crate::position::MessagePosition;
 use crate::state::rows::{ROW_WORK, Rows, TopicKey};
 use crate::state::topics::Topics;
-use crate::state::write::Author;
-use crate::state::{Applied, ApplyError, Change, CloseReason, Group, Outcome, State};
+use crate::state::write::{Author, Writer};
+use crate::state::{Applied, ApplyError, Change, CloseReason, Group, Outcome};
 use crate::tally::{DropCause, Fate};
 use crate::topic::TopicName;
 
@@ -60,7 +60,7 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Makes a dead letter of a message at an operator's request. The connection of a member that has the message ends: its client may
     /// still be working on it.
     pub(super) fn skip(
@@ -92,7 +92,7 @@ impl State {
             return Ok(Outcome::NotFound);
         };
         if is_held {
-            self.consumers.drop_held(&mut self.rows, text, position)?;
+            self.consumers.drop_held(self.rows, text, position)?;
         }
         if let Some(holder) = holder {
             let is_taken = |at, group: Option<&Bytes>| at == position && group == Some(text);
@@ -116,16 +116,14 @@ impl State {
         };
         let shared = group.filter.clone();
         let (name, filter) = (shared.group(), shared.filter().as_str());
-        let subtree = self
-            .consumers
-            .letter_subtree(&mut self.rows, &self.access, text, &change);
+        let subtree = self.consumers.letter_subtree(self.rows, self.access, text, &change);
         let has_details = self.rows.level() >= RETRIES_LETTERS;
         let mut topic = TopicName::parse(&format!("{subtree}/{position}")).ok();
         // Groups of one name may have overlapping filters, and each has a letter of its own.
         for number in (2..).take_while(|_| has_details) {
             let Some(taken) = topic
                 .as_ref()
-                .map(|topic| self.consumers.letter_at(&mut self.rows, &self.topics, topic))
+                .map(|topic| self.consumers.letter_at(self.rows, self.topics, topic))
                 .transpose()?
                 .flatten()
             else {
@@ -148,7 +146,7 @@ impl State {
         let Some(put) = topic.and_then(|topic| draft.put(topic)) else {
             return Ok(None);
         };
-        self.consumers.count_for_group(&self.rows, text, Fate::DeadLetter, 1);
+        self.consumers.count_for_group(self.rows, text, Fate::DeadLetter, 1);
         self.write_letter(put, applied).map(Some)
     }
 
@@ -177,7 +175,7 @@ impl State {
         let Some(change) = change else {
             // Retention has dropped it meanwhile, and the report has taken it out of that count.
             self.consumers.count_for_sink(
-                &mut self.rows,
+                self.rows,
                 name,
                 Fate::Dropped(DropCause::Refused),
                 (!keeps_latest).into(),
@@ -202,10 +200,10 @@ impl State {
         match draft.put(topic).filter(|_| !change.is_letter()) {
             None => self
                 .consumers
-                .count_for_sink(&mut self.rows, name, Fate::Dropped(DropCause::Refused), 1),
+                .count_for_sink(self.rows, name, Fate::Dropped(DropCause::Refused), 1),
             Some(put) => {
                 if let Outcome::Applied { created: true, .. } = self.write_letter(put, applied)? {
-                    self.consumers.count_for_sink(&mut self.rows, name, Fate::DeadLetter, 1);
+                    self.consumers.count_for_sink(self.rows, name, Fate::DeadLetter, 1);
                 }
             }
         }
@@ -215,7 +213,7 @@ impl State {
     fn write_letter(&mut self, put: Put, applied: &mut Applied) -> Result<Outcome, ApplyError> {
         self.rows.add_work(ROW_WORK + put.payload.len());
         applied.dead_letters.push(put.topic.clone());
-        self.by_author(Author::User(None), |state| state.write(put.into(), applied))
+        self.by_author(Author::User(None), |writer| writer.write(put.into(), applied))
     }
 
     /// Sends dead letters again, as far as the entry has room. A sink of the latest values begins a new pass instead.
@@ -241,7 +239,7 @@ impl State {
             let position = MessagePosition::first_of(self.rows.revision() + 1);
             let letter = self
                 .consumers
-                .letter_at(&mut self.rows, &self.topics, topic)?
+                .letter_at(self.rows, self.topics, topic)?
                 .filter(|letter| retry.owner.has_written(letter));
             let Some(opened) = letter.and_then(|letter| format::open(&letter, position)) else {
                 continue;
@@ -255,17 +253,17 @@ impl State {
                     };
                     self.rows.next_revision();
                     self.consumers
-                        .store_unannounced(&mut self.rows, position, opened.message, audience);
+                        .store_unannounced(self.rows, position, opened.message, audience);
                 }
                 None => {
-                    let Some(text) = self.consumers.group_for(&mut self.rows, &retry.owner, &opened) else {
+                    let Some(text) = self.consumers.group_for(self.rows, &retry.owner, &opened) else {
                         continue;
                     };
                     self.rows.next_revision();
                     self.consumers.hold(position);
                     self.consumers
-                        .store_unannounced(&mut self.rows, position, opened.message, Audience::default());
-                    self.consumers.put_returned(&mut self.rows, &text, position);
+                        .store_unannounced(self.rows, position, opened.message, Audience::default());
+                    self.consumers.put_returned(self.rows, &text, position);
                 }
             }
             sent_count += 1;
@@ -278,10 +276,10 @@ impl State {
                 qos: 1,
                 is_publish: false,
             };
-            self.by_author(Author::User(None), |state| state.write(delete.into(), applied))?;
+            self.by_author(Author::User(None), |writer| writer.write(delete.into(), applied))?;
         }
         if let (Some((name, true)), 1..) = (sink, sent_count) {
-            self.consumers.start_sink_over(&mut self.rows, name);
+            self.consumers.start_sink_over(self.rows, name);
         }
         Ok(Outcome::Retried { done_count, sent_count })
     }

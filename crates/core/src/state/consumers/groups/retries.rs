@@ -20,6 +20,7 @@ use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_SUSPECT_DELIVE
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
 use crate::state::rows::{ROW_WORK, Rows};
+use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError, Assignment, Group, Session, State, StateSnapshot};
 
 /// The evidence that a message has caused a failed delivery.
@@ -239,7 +240,7 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Handles the report of a member that the message at `position`, which it still holds, has failed with `error`.
     pub(in crate::state::consumers) fn fail_delivery(
         &mut self,
@@ -249,7 +250,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let Some(group) = self.consumers.groups.get(text).filter(|group| !group.holds(position)) else {
-            self.consumers.take_back(&mut self.rows, text, position);
+            self.consumers.take_back(self.rows, text, position);
             return Ok(());
         };
         let deliveries = group.retry_of(position).deliveries.saturating_add(1);
@@ -260,23 +261,10 @@ impl State {
         };
         if !(group.is_exhausted(deliveries) && self.give_up_for_group(text, position, &failure, applied)?.is_some()) {
             self.consumers.hold(position);
-            self.consumers
-                .count_failure(&mut self.rows, text, position, Blame::Certain);
+            self.consumers.count_failure(self.rows, text, position, Blame::Certain);
             self.consumers.touch_group(text);
         }
         Ok(())
-    }
-
-    /// Whether an `Assign` at `now_us` would end a pause.
-    #[must_use]
-    pub fn is_pause_ending(&self, now_us: u64) -> bool {
-        let mut groups = self
-            .consumers
-            .group_marks
-            .pausing
-            .iter()
-            .filter_map(|text| self.consumers.groups.get(text));
-        groups.any(|group| group.pause_ending(now_us).is_some())
     }
 
     /// Returns the messages whose pauses have ended to their groups, or makes dead letters of them.
@@ -289,7 +277,7 @@ impl State {
                 let deliveries = group.retry_of(position).deliveries;
                 let is_exhausted = group.is_exhausted(deliveries);
                 self.consumers.set_retry(
-                    &mut self.rows,
+                    self.rows,
                     &text,
                     position,
                     Some(Retry {
@@ -297,18 +285,32 @@ impl State {
                         due_us: None,
                     }),
                 );
-                self.consumers.put_returned(&mut self.rows, &text, position);
+                self.consumers.put_returned(self.rows, &text, position);
                 let failure = Failure {
                     cause: LetterCause::Unacknowledged,
                     error: String::new(),
                     deliveries,
                 };
                 if is_exhausted && self.give_up_for_group(&text, position, &failure, applied)?.is_some() {
-                    self.consumers.drop_held(&mut self.rows, &text, position)?;
+                    self.consumers.drop_held(self.rows, &text, position)?;
                 }
             }
         }
         Ok(())
+    }
+}
+
+impl State {
+    /// Whether an `Assign` at `now_us` would end a pause.
+    #[must_use]
+    pub fn is_pause_ending(&self, now_us: u64) -> bool {
+        let mut groups = self
+            .consumers
+            .group_marks
+            .pausing
+            .iter()
+            .filter_map(|text| self.consumers.groups.get(text));
+        groups.any(|group| group.pause_ending(now_us).is_some())
     }
 }
 

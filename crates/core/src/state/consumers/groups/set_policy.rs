@@ -5,7 +5,8 @@ use std::sync::Arc;
 use crate::command::{ChangeGroup, GroupPolicy, PolicyScope};
 use crate::state::consumers::Consumers;
 use crate::state::rows::{ROW_WORK, Rows};
-use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome, State, StateSnapshot};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome, StateSnapshot};
 use crate::store::StoreSnapshot;
 use crate::topic::SharedFilter;
 
@@ -52,14 +53,14 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     pub(in crate::state) fn change_group(
         &mut self,
         change: ChangeGroup,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         match change {
-            ChangeGroup::SetPolicy { scope, policy } => self.consumers.set_policy(&mut self.rows, &scope, policy),
+            ChangeGroup::SetPolicy { scope, policy } => self.consumers.set_policy(self.rows, &scope, policy),
             ChangeGroup::Skip { filter, position } => self.skip(filter.as_bytes(), position, applied),
         }
     }

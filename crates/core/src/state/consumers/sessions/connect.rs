@@ -16,7 +16,8 @@ use crate::security::{Credential, Mode};
 use crate::state::access::Access;
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
-use crate::state::{Applied, ApplyError, CloseReason, Closed, Outcome, State};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, CloseReason, Closed, Outcome};
 use crate::tenant::Qualified;
 use crate::topic::SubscriptionFilter;
 
@@ -83,7 +84,7 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Connects a client to the node that sends the batch. An older connection is closed at its node; its will is
     /// published unless the session continues and the will has a delay, or the client was redirected.
     pub(in crate::state) fn connect(
@@ -95,11 +96,11 @@ impl State {
         let former = self.consumers.sessions.get(&connect.client_id);
         if former
             .as_ref()
-            .is_some_and(|former| !self.consumers.may_take(&self.rows, &self.access, former, connect))
+            .is_some_and(|former| !self.consumers.may_take(self.rows, self.access, former, connect))
         {
             return Ok(Outcome::NotOwner);
         }
-        if let Some(limit) = self.consumers.reached_limit(&self.access, former.as_deref(), connect) {
+        if let Some(limit) = self.consumers.reached_limit(self.access, former.as_deref(), connect) {
             return Ok(Outcome::TooManySessions { limit });
         }
         self.consumers.fence += 1;
@@ -110,25 +111,25 @@ impl State {
         }
         let resumed = former.as_ref().filter(|former| {
             !connect.clean_start
-                && self.consumers.is_resumable(&self.rows, former)
-                && self.consumers.is_owned(&self.access, former, connect)
+                && self.consumers.is_resumable(self.rows, former)
+                && self.consumers.is_owned(self.access, former, connect)
         });
         let session_present = resumed.is_some();
         let mut due_will = None;
         let mut session = match (resumed, &former) {
             (Some(resumed), _) => {
-                due_will = self.consumers.settle_will(&mut self.rows, resumed)?;
+                due_will = self.consumers.settle_will(self.rows, resumed)?;
                 Session::clone(resumed)
             }
             (None, former) => {
                 if let Some(former) = former {
-                    let is_spared = self.consumers.is_back_in_time(&self.rows, former)
-                        && self.consumers.is_owned(&self.access, former, connect);
+                    let is_spared = self.consumers.is_back_in_time(self.rows, former)
+                        && self.consumers.is_owned(self.access, former, connect);
                     if is_spared {
-                        self.consumers.take_will(&mut self.rows, &former.client_id)?;
+                        self.consumers.take_will(self.rows, &former.client_id)?;
                     }
-                    let is_alive = former.connection.is_some() || self.consumers.is_resumable(&self.rows, former);
-                    if is_alive && !self.consumers.is_owned(&self.access, former, connect) {
+                    let is_alive = former.connection.is_some() || self.consumers.is_resumable(self.rows, former);
+                    if is_alive && !self.consumers.is_owned(self.access, former, connect) {
                         self.consumers.report_displaced(former, connect.credential.as_ref());
                         self.consumers.scratch.is_displacing = true;
                     }
@@ -164,13 +165,13 @@ impl State {
         session.will_grace_s = 0;
         session.has_will = connect.will.is_some();
         if let Some(will) = &connect.will {
-            self.consumers.put_will(&mut self.rows, &session.client_id, will);
+            self.consumers.put_will(self.rows, &session.client_id, will);
         }
         let credential = former.as_ref().and_then(|former| former.credential.clone());
         let former = former.filter(|_| session_present);
         let client_id = session.client_id.clone();
         self.consumers
-            .replace_session(&mut self.rows, former.as_deref(), Some(session))?;
+            .replace_session(self.rows, former.as_deref(), Some(session))?;
         // Last, because the session itself may receive the will.
         if let Some(will) = due_will {
             self.publish_will(client_id, credential.as_ref(), will, applied)?;

@@ -4,10 +4,21 @@ use std::sync::Arc;
 
 use crate::keyspace::Session;
 use crate::limits::SESSION_CHUNK_MAX;
+use crate::state::cluster::Cluster;
 use crate::state::consumers::Consumers;
+use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError, State};
 
 impl Consumers {
+    /// A session whose connection belongs to an earlier incarnation of the node. Fences grow with incarnations, so only
+    /// the oldest needs checking.
+    fn stale_session(&self, cluster: &Cluster, node_id: u64) -> Option<Arc<Session>> {
+        let (_, session) = self.oldest_connection(node_id)?;
+        let incarnation = cluster.origins().get(&node_id)?.incarnation;
+        let connection = session.connection?;
+        (connection.incarnation != incarnation).then_some(session)
+    }
+
     fn oldest_connection(&self, node_id: u64) -> Option<(u64, Arc<Session>)> {
         let fence = self.sessions.fences_of(node_id).next()?;
         let session = self.sessions.get(self.sessions.client_of(fence)?)?;
@@ -15,30 +26,19 @@ impl Consumers {
     }
 }
 
-impl State {
-    /// Time of the next work for an [`EndDue`](crate::command::Item::EndDue), microseconds of log time; it may already
-    /// have passed.
-    #[must_use]
-    pub fn next_due_us(&self) -> Option<u64> {
-        let due_us = self.consumers.sessions.first_due().map(|(due_us, _)| due_us);
-        match self
-            .cluster
-            .origins()
-            .keys()
-            .any(|node_id| self.stale_session(*node_id).is_some())
-        {
-            true => Some(0),
-            false => due_us,
-        }
-    }
-
+impl Writer<'_> {
     /// Publishes due wills and ends expired sessions, up to `limit`, earliest first. First ends remaining connections
     /// of nodes' earlier incarnations. A session with many subscriptions counts for more.
-    pub(in crate::state) fn end_due(&mut self, limit: u32, applied: &mut Applied) -> Result<(), ApplyError> {
+    pub(in crate::state) fn end_due(
+        &mut self,
+        cluster: &Cluster,
+        limit: u32,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
         let mut left = limit.min(SESSION_CHUNK_MAX);
-        let nodes: Vec<u64> = self.cluster.origins().keys().copied().collect();
+        let nodes: Vec<u64> = cluster.origins().keys().copied().collect();
         for node_id in nodes {
-            left = self.end_former_life(node_id, left, applied)?;
+            left = self.end_former_life(cluster, node_id, left, applied)?;
         }
         let now_us = self.rows.log_time_us();
         while left > 0 && !self.rows.is_item_full() {
@@ -57,14 +57,14 @@ impl State {
             {
                 self.end_session(&session, applied)?;
             } else {
-                let will = self.consumers.take_will(&mut self.rows, &session.client_id)?;
+                let will = self.consumers.take_will(self.rows, &session.client_id)?;
                 let without_will = Session {
                     has_will: false,
                     will_due_us: None,
                     ..Session::clone(&session)
                 };
                 self.consumers
-                    .replace_session(&mut self.rows, Some(&session), Some(without_will))?;
+                    .replace_session(self.rows, Some(&session), Some(without_will))?;
                 self.publish_will(session.client_id.clone(), session.credential.as_ref(), will, applied)?;
             }
         }
@@ -98,13 +98,14 @@ impl State {
     /// send nothing any more, because batches of that incarnation are refused.
     pub(in crate::state) fn end_former_life(
         &mut self,
+        cluster: &Cluster,
         node_id: u64,
         limit: u32,
         applied: &mut Applied,
     ) -> Result<u32, ApplyError> {
         let mut left = limit;
         while left > 0 && !self.rows.is_item_full() {
-            let Some(session) = self.stale_session(node_id) else {
+            let Some(session) = self.consumers.stale_session(cluster, node_id) else {
                 break;
             };
             left = left.saturating_sub(cost(&session));
@@ -112,14 +113,23 @@ impl State {
         }
         Ok(left)
     }
+}
 
-    /// A session whose connection belongs to an earlier incarnation of the node. Fences grow with incarnations, so only
-    /// the oldest needs checking.
-    fn stale_session(&self, node_id: u64) -> Option<Arc<Session>> {
-        let (_, session) = self.consumers.oldest_connection(node_id)?;
-        let incarnation = self.cluster.origins().get(&node_id)?.incarnation;
-        let connection = session.connection?;
-        (connection.incarnation != incarnation).then_some(session)
+impl State {
+    /// Time of the next work for an [`EndDue`](crate::command::Item::EndDue), microseconds of log time; it may already
+    /// have passed.
+    #[must_use]
+    pub fn next_due_us(&self) -> Option<u64> {
+        let due_us = self.consumers.sessions.first_due().map(|(due_us, _)| due_us);
+        match self
+            .cluster
+            .origins()
+            .keys()
+            .any(|node_id| self.consumers.stale_session(&self.cluster, *node_id).is_some())
+        {
+            true => Some(0),
+            false => due_us,
+        }
     }
 
     /// Nodes with connections, and the greatest fence of each: the maximum that a

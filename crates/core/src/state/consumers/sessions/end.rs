@@ -15,7 +15,8 @@ use crate::keyspace::session::seconds_after;
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
-use crate::state::{Applied, ApplyError, CloseReason, Outcome, State};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, CloseReason, Outcome};
 
 /// Whether a connection has ended in order, or by a decision of the cluster, so that no message of a group can have been the cause.
 const fn is_blameless(disconnect: Disconnect) -> bool {
@@ -67,7 +68,7 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Ends a client's connection, as reported by its node.
     pub(in crate::state) fn disconnect(
         &mut self,
@@ -76,7 +77,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         if is_blameless(disconnect) {
-            self.consumers.return_without_blame(&mut self.rows, client_id)?;
+            self.consumers.return_without_blame(self.rows, client_id)?;
         }
         let Some(old) = self.consumers.sessions.get(client_id) else {
             return Ok(Outcome::Fenced);
@@ -89,7 +90,7 @@ impl State {
             session.expiry_s = expiry_s;
         }
         if session.has_will && !disconnect.publishes_will {
-            self.consumers.take_will(&mut self.rows, client_id)?;
+            self.consumers.take_will(self.rows, client_id)?;
             session.has_will = false;
         }
         self.end_connection(&old, session, applied)?;
@@ -116,7 +117,7 @@ impl State {
         };
         let session = self
             .consumers
-            .return_without_blame(&mut self.rows, &kick.client_id)?
+            .return_without_blame(self.rows, &kick.client_id)?
             .unwrap_or(session);
         applied.closed.extend(closed(&session, CloseReason::Kicked));
         self.end_session(&session, applied)?;
@@ -136,7 +137,7 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         self.consumers
-            .change_session(&mut self.rows, client_id, Outcome::SessionChanged, |session| {
+            .change_session(self.rows, client_id, Outcome::SessionChanged, |session| {
                 session
                     .assigned
                     .retain(|(position, text), _| !is_taken(*position, Some(text)));
@@ -150,7 +151,7 @@ impl State {
                 });
                 Ok(())
             })?;
-        self.consumers.return_without_blame(&mut self.rows, client_id)?;
+        self.consumers.return_without_blame(self.rows, client_id)?;
         if let Some(session) = self
             .consumers
             .sessions
@@ -171,9 +172,7 @@ impl State {
 
     /// Ends a connection whose node is lost.
     pub(super) fn lose_connection(&mut self, session: &Session, applied: &mut Applied) -> Result<(), ApplyError> {
-        let relieved = self
-            .consumers
-            .return_without_blame(&mut self.rows, &session.client_id)?;
+        let relieved = self.consumers.return_without_blame(self.rows, &session.client_id)?;
         let session = relieved.as_deref().unwrap_or(session);
         applied.closed.extend(closed(session, CloseReason::NodeLost));
         self.end_connection(session, session.clone(), applied)?;
@@ -195,8 +194,8 @@ impl State {
                 will_grace_s: session.will_grace_s,
                 ..Session::new(session.client_id, session.cursor)
             };
-            self.consumers.replace_session(&mut self.rows, Some(old), None)?;
-            return self.consumers.replace_session(&mut self.rows, None, Some(keeper));
+            self.consumers.replace_session(self.rows, Some(old), None)?;
+            return self.consumers.replace_session(self.rows, None, Some(keeper));
         }
         if session.expiry_s == 0 {
             // With or without its will, according to the current state.
@@ -212,20 +211,19 @@ impl State {
         if session.has_will {
             let delay_s = self
                 .consumers
-                .will(&self.rows, &session.client_id)?
+                .will(self.rows, &session.client_id)?
                 .delay_s
                 .min(session.expiry_s)
                 .max(grace_s);
             if delay_s == 0 {
-                published = Some(self.consumers.take_will(&mut self.rows, &session.client_id)?);
+                published = Some(self.consumers.take_will(self.rows, &session.client_id)?);
                 session.has_will = false;
             } else {
                 session.will_due_us = Some(seconds_after(now_us, delay_s));
             }
         }
         let client_id = session.client_id.clone();
-        self.consumers
-            .replace_session(&mut self.rows, Some(old), Some(session))?;
+        self.consumers.replace_session(self.rows, Some(old), Some(session))?;
         match published {
             Some(will) => self.publish_will(client_id, old.credential.as_ref(), will, applied),
             None => Ok(()),
@@ -244,11 +242,11 @@ impl State {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let will = if has_will {
-            Some(self.consumers.take_will(&mut self.rows, &session.client_id)?)
+            Some(self.consumers.take_will(self.rows, &session.client_id)?)
         } else {
             None
         };
-        self.consumers.replace_session(&mut self.rows, Some(session), None)?;
+        self.consumers.replace_session(self.rows, Some(session), None)?;
         match will {
             Some(will) => self.publish_will(session.client_id.clone(), session.credential.as_ref(), will, applied),
             None => Ok(()),

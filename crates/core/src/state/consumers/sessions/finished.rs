@@ -7,7 +7,8 @@ use bytes::Bytes;
 use crate::command::{Progress, Undelivered, Verdict};
 use crate::keyspace::Session;
 use crate::position::MessagePosition;
-use crate::state::{Applied, ApplyError, State};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError};
 use crate::tally::{DropCause, Fate, Tally};
 
 /// The messages that one `Progress` takes from a session.
@@ -71,20 +72,19 @@ impl Finished {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Counts the messages of groups in `finished`, or returns them. The session must still hold them.
     pub(super) fn finish_shared(&mut self, finished: Finished, applied: &mut Applied) -> Result<(), ApplyError> {
         for (text, count) in finished.delivered {
-            self.consumers
-                .count_for_group(&self.rows, &text, Fate::Delivered, count);
+            self.consumers.count_for_group(self.rows, &text, Fate::Delivered, count);
         }
         for (text, position, verdict) in finished.undelivered {
             match verdict {
                 Verdict::Dropped(cause) => self
                     .consumers
-                    .count_for_group(&self.rows, &text, Fate::Dropped(cause), 1),
+                    .count_for_group(self.rows, &text, Fate::Dropped(cause), 1),
                 Verdict::Failed(error) => self.fail_delivery(&text, position, &error, applied)?,
-                Verdict::Unsent => self.consumers.take_back(&mut self.rows, &text, position),
+                Verdict::Unsent => self.consumers.take_back(self.rows, &text, position),
             }
         }
         Ok(())

@@ -6,7 +6,8 @@ use crate::command::{Operation, Release};
 use crate::keyspace::Session;
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
-use crate::state::{Applied, ApplyError, Outcome, State};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, Outcome};
 
 impl Consumers {
     /// Frees an identifier.
@@ -28,7 +29,7 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Publishes a message with a packet identifier once: until the identifier is released, a repetition is the same
     /// message. A refused message leaves the identifier free, because the client receives an error and stops there
     /// [MQTT-4.3.3-9].
@@ -49,12 +50,10 @@ impl State {
             | Outcome::TimestampAhead { .. }
             | Outcome::OverQuota(_)
             | Outcome::Deferred => Ok(outcome),
-            _ => self
-                .consumers
-                .change_session(&mut self.rows, client_id, outcome, |session| {
-                    session.inbound.insert(packet_id);
-                    Ok(())
-                }),
+            _ => self.consumers.change_session(self.rows, client_id, outcome, |session| {
+                session.inbound.insert(packet_id);
+                Ok(())
+            }),
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::security::{Credential, Subject};
 use crate::state::access::Access;
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
-use crate::state::write::Author;
+use crate::state::write::{Author, Writer};
 use crate::state::{Applied, ApplyError, HistoryRefusal, OpenError, Outcome, State};
 use crate::store::{SearchKey, StoreSnapshot};
 use crate::tenant::Qualified;
@@ -138,7 +138,7 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     pub(in crate::state) fn set_presence(
         &mut self,
         SetPresence(setting): SetPresence,
@@ -148,21 +148,15 @@ impl State {
         let former = std::mem::replace(&mut row.setting, setting);
         let created = former.is_none();
         if former.as_ref().map(|former| &former.topic) != row.setting.as_ref().map(|setting| &setting.topic) {
-            if self.is_presence_changing() {
+            if row.swept_through.is_some() {
                 return Ok(Outcome::HistoryRefused(HistoryRefusal::PresenceChanging));
             }
             (row.former, row.swept_through) = (former, Some(String::new()));
         }
-        self.consumers.store_presence(&mut self.rows, row);
+        self.consumers.store_presence(self.rows, row);
         let revision = self.rows.next_revision();
         self.sweep_presence(applied)?;
         Ok(Outcome::Applied { revision, created })
-    }
-
-    /// Whether a [`SweepPresence`](crate::command::Item::SweepPresence) has work.
-    #[must_use]
-    pub fn is_presence_changing(&self) -> bool {
-        self.consumers.presence.swept_through.is_some()
     }
 
     pub(in crate::state) fn sweep_presence(&mut self, applied: &mut Applied) -> Result<(), ApplyError> {
@@ -179,7 +173,7 @@ impl State {
             if session.connection.is_some()
                 && !self
                     .consumers
-                    .place_of(&self.rows, client_id)?
+                    .place_of(self.rows, client_id)?
                     .is_some_and(|place| self.consumers.is_current(&place))
             {
                 let (credential, took_over) = (session.credential.as_ref(), false);
@@ -191,7 +185,7 @@ impl State {
             }
         }
         row.former.take_if(|_| row.swept_through.is_none());
-        self.consumers.store_presence(&mut self.rows, row);
+        self.consumers.store_presence(self.rows, row);
         Ok(())
     }
 
@@ -210,7 +204,7 @@ impl State {
         let is_left_out = self.rows.level() >= PLACES_PRESENCE && is_of_library(client_id);
         // A library's connection can have a value from before the upgrade, which must end with it.
         let has_value =
-            |state: &mut Self, topic: &TopicName| Ok::<_, ApplyError>(state.rows.read_value(topic)?.is_some());
+            |writer: &mut Self, topic: &TopicName| Ok::<_, ApplyError>(writer.rows.read_value(topic)?.is_some());
         if let Some(topic) = by_client(&row.former)
             && (!is_left_out || has_value(self, &topic)?)
         {
@@ -223,7 +217,7 @@ impl State {
         {
             let place = match (attendance, &row.setting) {
                 (Attendance::Online { credential, .. }, Some(setting)) if setting.is_by_user() && !is_left_out => {
-                    self.consumers.new_place(&self.access, setting, client_id, credential)
+                    self.consumers.new_place(self.access, setting, client_id, credential)
                 }
                 _ => None,
             };
@@ -245,15 +239,15 @@ impl State {
         attendance: Attendance<'_>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        let former = self.consumers.place_of(&self.rows, client_id)?;
+        let former = self.consumers.place_of(self.rows, client_id)?;
         if former != place {
             let [old, new] = [&former, &place].map(|place| place.as_ref().map(Place::encode));
             self.rows.replace_row(Place::key(client_id), old, new);
             if let Some(place) = &place {
-                self.consumers.count_at(&mut self.rows, place, 1)?;
+                self.consumers.count_at(self.rows, place, 1)?;
             }
             if let Some(former) = former
-                && self.consumers.count_at(&mut self.rows, &former, -1)? == 0
+                && self.consumers.count_at(self.rows, &former, -1)? == 0
             {
                 let ended = match attendance {
                     // A connection with another place has taken over the client identifier.
@@ -289,12 +283,12 @@ impl State {
             condition: Condition::None,
             qos: 1,
         };
-        self.by_author(Author::User(None), |state| state.write(put.into(), applied))
+        self.by_author(Author::User(None), |writer| writer.write(put.into(), applied))
             .map(drop)
     }
 
     fn withdraw(&mut self, topic: TopicName, client_id: &Bytes, applied: &mut Applied) -> Result<(), ApplyError> {
-        if self.consumers.is_taken(&mut self.rows, &topic, client_id)? {
+        if self.consumers.is_taken(self.rows, &topic, client_id)? {
             return Ok(());
         }
         let delete = Delete {
@@ -306,7 +300,15 @@ impl State {
             qos: 1,
             is_publish: false,
         };
-        self.by_author(Author::User(None), |state| state.write(delete.into(), applied))
+        self.by_author(Author::User(None), |writer| writer.write(delete.into(), applied))
             .map(drop)
+    }
+}
+
+impl State {
+    /// Whether a [`SweepPresence`](crate::command::Item::SweepPresence) has work.
+    #[must_use]
+    pub fn is_presence_changing(&self) -> bool {
+        self.consumers.presence.swept_through.is_some()
     }
 }

@@ -14,7 +14,8 @@ use crate::limits::{EXACT_CURSOR_SUBSCRIPTIONS_MAX, GROUP_WINDOW_MAX, GROUP_WIND
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
-use crate::state::{Applied, ApplyError, Outcome, State};
+use crate::state::write::Writer;
+use crate::state::{Applied, ApplyError, Outcome};
 use crate::tally::{Fate, Tally};
 
 impl Consumers {
@@ -43,7 +44,7 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Records messages that a connection has finished, and those it is about to send.
     ///
     /// A shared message that is not assigned to the session is not put in flight. Only the session's own commands, and
@@ -56,7 +57,7 @@ impl State {
     ) -> Result<Outcome, ApplyError> {
         let end = MessagePosition::end_of(self.rows.revision());
         let mark = (!progress.sent.is_empty())
-            .then(|| self.consumers.mark_of(&mut self.rows, client_id))
+            .then(|| self.consumers.mark_of(self.rows, client_id))
             .flatten();
         let done: BTreeSet<u16> = progress.done.iter().copied().collect();
         let received: BTreeSet<u16> = progress.received.iter().copied().collect();
@@ -80,7 +81,7 @@ impl State {
         if !(progress.sent.is_empty() && progress.undelivered.is_empty()) {
             own.add(
                 Fate::Rescued,
-                self.consumers.count_rescued(&mut self.rows, client_id, progress)?,
+                self.consumers.count_rescued(self.rows, client_id, progress)?,
             );
         }
         let window_min = if self.rows.level() >= HAS_VERDICTS {
@@ -89,7 +90,7 @@ impl State {
             GROUP_WINDOW_MIN
         };
         self.consumers
-            .change_session(&mut self.rows, client_id, Outcome::SessionChanged, |session| {
+            .change_session(self.rows, client_id, Outcome::SessionChanged, |session| {
                 session.tally.add_all(&own);
                 session.in_flight.retain(|message| !done.contains(&message.packet_id));
                 for message in &mut session.in_flight {

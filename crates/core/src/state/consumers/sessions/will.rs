@@ -12,8 +12,8 @@ use crate::publisher;
 use crate::security::{Action, Credential, Mode};
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
-use crate::state::write::Author;
-use crate::state::{Applied, ApplyError, Outcome, State};
+use crate::state::write::{Author, Writer};
+use crate::state::{Applied, ApplyError, Outcome};
 use crate::tenant::Qualified;
 
 impl Consumers {
@@ -57,7 +57,7 @@ impl Consumers {
     }
 }
 
-impl State {
+impl Writer<'_> {
     /// Publishes a will that was removed from its session, with the client as the publisher. With retain it is a write,
     /// or a delete if its payload is empty. Drops it if the client has lost the right to publish it.
     pub(super) fn publish_will(
@@ -130,7 +130,7 @@ impl State {
             (None, message) => message,
         };
         let author = Author::User(credential.map(|credential| credential.user.clone()));
-        self.by_author(author, |state| state.publish_message(operation, applied))
+        self.by_author(author, |writer| writer.publish_message(operation, applied))
             .map(drop)
     }
 }
