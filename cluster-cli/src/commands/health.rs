@@ -41,6 +41,9 @@ struct Health<'a> {
     cause: Option<&'a Cause>,
     /// The current alarms.
     alarms: &'a [Alarm],
+    /// The current notices, which do not affect the status.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    notices: &'a [Alarm],
     /// Time of the last backup, microseconds since the Unix epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_backup_at: Option<u64>,
@@ -116,6 +119,7 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
             leader: status.leader,
             cause: cause.as_ref(),
             alarms: &status.alarms,
+            notices: &status.notices,
             last_backup_at: status.last_backup_at,
         })?;
     } else {
@@ -137,8 +141,10 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
                 format_rough((now.as_micros() as u64).saturating_sub(at))
             ))?;
         }
-        for alarms in status.alarms.chunk_by(|one, next| one.kind == next.kind) {
-            print_kind(alarms, now, output)?;
+        for (all, suffix) in [(&status.alarms, ""), (&status.notices, " (notice)")] {
+            for alarms in all.chunk_by(|one, next| one.kind == next.kind) {
+                print_kind(alarms, suffix, now, output)?;
+            }
         }
     }
     match name {
@@ -148,13 +154,13 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
     }
 }
 
-/// Prints the alarms of one kind: the detail of each, then the common meaning and remedy.
-fn print_kind(alarms: &[Alarm], now: Duration, output: &mut Output<'_>) -> Result<(), CliError> {
+/// Prints the alarms of one kind: the detail of each, then the common meaning and remedy. `suffix` follows the name of the kind.
+fn print_kind(alarms: &[Alarm], suffix: &str, now: Duration, output: &mut Output<'_>) -> Result<(), CliError> {
     let Some(first) = alarms.first() else {
         return Ok(());
     };
     output.line("")?;
-    output.line(&first.kind)?;
+    output.line(&format!("{}{suffix}", first.kind))?;
     let mut by_detail: Vec<(&str, Vec<&Alarm>)> = Vec::new();
     for alarm in alarms {
         match by_detail.iter_mut().find(|(detail, _)| *detail == alarm.detail) {

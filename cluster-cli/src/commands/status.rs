@@ -223,6 +223,7 @@ mod tests {
             leader: Some(1),
             quorum: 2,
             alarms: Vec::new(),
+            notices: Vec::new(),
             members: vec![member(1, 9, "00112233445566"), member(2, 9, "00112233445566"), down],
         };
         let text = printed(Format::Table, |output| print(&status, output));

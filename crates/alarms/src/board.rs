@@ -10,7 +10,7 @@ use crate::AlarmKind;
 /// A raised alarm.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alarm {
-    /// Its kind.
+    /// The kind of the alarm.
     pub kind: AlarmKind,
     /// The affected node.
     pub node_id: u64,
@@ -34,20 +34,21 @@ impl Board {
             let Some((_, since)) = self.raised.remove(&(kind, node_id)) else {
                 return false;
             };
-            let lasted = since.elapsed();
-            tracing::info!(
-                alarm = kind.name(),
-                about = node_id,
-                "alarm cleared after {}",
-                seconds(lasted)
-            );
+            let lasted = seconds(since.elapsed());
+            match kind.is_notice() {
+                true => tracing::info!(notice = kind.name(), about = node_id, "notice cleared after {lasted}"),
+                false => tracing::info!(alarm = kind.name(), about = node_id, "alarm cleared after {lasted}"),
+            }
             return true;
         };
         if let Some((raised, _)) = self.raised.get_mut(&(kind, node_id)) {
             raised.detail = detail;
             return false;
         }
-        tracing::warn!(alarm = kind.name(), about = node_id, "alarm: {detail}");
+        match kind.is_notice() {
+            true => tracing::info!(notice = kind.name(), about = node_id, "notice: {detail}"),
+            false => tracing::warn!(alarm = kind.name(), about = node_id, "alarm: {detail}"),
+        }
         let alarm = Alarm {
             kind,
             node_id,

@@ -3,7 +3,8 @@
 use self::AlarmKind::{
     ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
     LoginService, MessagesDropped, NetworkSlow, NoQuorum, NotKept, OtherCluster, RunningOut, SettingsDiffer,
-    SinkBehind, SinkGap, SourceFailing, SourceGap, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    SinkBehind, SinkGap, SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable, ViewBehind,
+    WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -63,11 +64,13 @@ pub enum AlarmKind {
     GroupStuck,
     /// Clients with the same identifier keep displacing each other.
     Takeovers,
+    /// A sync job waits after an error.
+    SyncFailing,
 }
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -95,9 +98,17 @@ impl AlarmKind {
         ViewBehind,
         GroupStuck,
         Takeovers,
+        SyncFailing,
     ];
 
-    /// Its stable name.
+    /// Whether the kind is a notice, the lowest severity. A cluster with notices is healthy, so they are listed apart from the alarms, and
+    /// are in neither the metric nor the topics of alarms.
+    #[must_use]
+    pub const fn is_notice(self) -> bool {
+        matches!(self, SyncFailing)
+    }
+
+    /// The stable name of the kind.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -128,6 +139,7 @@ impl AlarmKind {
             ViewBehind => "view-behind",
             GroupStuck => "group-stuck",
             Takeovers => "takeovers",
+            SyncFailing => "sync-failing",
         }
     }
 
@@ -137,7 +149,7 @@ impl AlarmKind {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// What it means, in one sentence.
+    /// The meaning of the kind, for operators.
     #[must_use]
     pub const fn meaning(self) -> &'static str {
         match self {
@@ -245,6 +257,10 @@ impl AlarmKind {
             Takeovers => {
                 "Several MQTT clients use the same client identifier. Each connection ends the one before it, so these \
                  clients keep reconnecting, and miss messages. Other clients are not affected."
+            }
+            SyncFailing => {
+                "The last attempt of a sync job has failed, and the job waits for its next one. Both sides keep working, and converge \
+                 when the job works again."
             }
         }
     }
@@ -357,6 +373,10 @@ impl AlarmKind {
             Takeovers => {
                 "Find their addresses with banyanctl session ends --cause taken-over, and give each its own identifier. The \
                  alarm clears by itself a minute after the last takeover."
+            }
+            SyncFailing => {
+                "banyanctl sync job show NAME has the error. Repair the connection, the login or the other side, or pause the job. \
+                 The notice then clears by itself."
             }
         }
     }

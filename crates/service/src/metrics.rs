@@ -85,7 +85,7 @@ impl Service {
             gauge("banyan_backup_timestamp", backup_s, "Unix time at which this node last sent a complete backup; 0 if it never has.").seconds(),
         ]);
         let raised = self.alarms().own();
-        families.add(AlarmKind::ALL.map(|kind| {
+        families.add(AlarmKind::ALL.into_iter().filter(|kind| !kind.is_notice()).map(|kind| {
             let is_raised = raised.iter().any(|alarm| alarm.kind == kind);
             gauge("banyan_alarm", is_raised, "1 while this node has raised an alarm of this kind, about itself or another member.").label("alarm", kind.name())
         }));

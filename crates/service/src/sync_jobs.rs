@@ -48,7 +48,7 @@ impl JobKind for SyncKind {
     type Report = SyncReport;
     type Command = ChangeSync;
 
-    const ALARMS: &[AlarmKind] = &[];
+    const ALARMS: &[AlarmKind] = &[AlarmKind::SyncFailing];
     const UNREADABLE_REMEDY: &str = "upgrade all nodes, or set the job again";
 
     fn all(definitions: &Definitions) -> &Jobs {
@@ -77,8 +77,14 @@ impl JobKind for SyncKind {
         }
     }
 
-    fn alarms(_: &StateSnapshot, _: &str, _: &Job, _: u64) -> Vec<(AlarmKind, String)> {
-        Vec::new()
+    fn alarms(_: &StateSnapshot, name: &str, job: &Job, _: u64) -> Vec<(AlarmKind, String)> {
+        let is_waiting = describe(name, job).progress.state == JobState::Waiting;
+        Vec::from_iter(is_waiting.then(|| {
+            (
+                AlarmKind::SyncFailing,
+                format!("the sync job {name} waits after an error"),
+            )
+        }))
     }
 
     #[rustfmt::skip] // one line a row

@@ -224,6 +224,7 @@ mod tests {
             quorum: 2,
             members: (1..=3).map(member).collect(),
             alarms: Vec::new(),
+            notices: Vec::new(),
         }
     }
 

@@ -35,8 +35,10 @@ pub(super) async fn run(service: &Service) {
 }
 
 fn values(service: &Service) -> BTreeMap<&'static str, String> {
-    let alarms = service.alarms().all();
-    let mut values: BTreeMap<_, _> = AlarmKind::ALL.iter().map(|kind| (kind.name(), String::new())).collect();
+    let mut alarms = service.alarms().all();
+    alarms.retain(|raised| !raised.alarm.kind.is_notice());
+    let kinds = AlarmKind::ALL.iter().filter(|kind| !kind.is_notice());
+    let mut values: BTreeMap<_, _> = kinds.map(|kind| (kind.name(), String::new())).collect();
     for raised in &alarms {
         let nodes = values.entry(raised.alarm.kind.name()).or_default();
         if !nodes.is_empty() {

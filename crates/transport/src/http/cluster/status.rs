@@ -46,6 +46,10 @@ pub(crate) async fn get_history(http: Caller, headers: HeaderMap) -> Answer {
 
 fn render(status: banyan_service::ClusterStatus) -> ClusterStatus {
     let voters = status.members.iter().filter(|member| member.role.is_voter()).count();
+    let (notices, alarms): (Vec<_>, _) = status
+        .alarms
+        .into_iter()
+        .partition(|raised| raised.alarm.kind.is_notice());
     ClusterStatus {
         cluster_id: format!("{:016x}", status.cluster_id),
         node_id: status.node_id,
@@ -58,7 +62,8 @@ fn render(status: banyan_service::ClusterStatus) -> ClusterStatus {
             .filter_map(|member| member.node.as_ref()?.last_backup_us)
             .max(),
         members: status.members.into_iter().map(member).collect(),
-        alarms: status.alarms.into_iter().map(alarm).collect(),
+        alarms: alarms.into_iter().map(alarm).collect(),
+        notices: notices.into_iter().map(alarm).collect(),
     }
 }
 

@@ -208,6 +208,41 @@ fn another_node_takes_over() {
 }
 
 #[test]
+fn failing_job_gets_a_notice_at_every_node_and_the_cluster_stays_healthy() {
+    let (cluster, b) = (Cluster::start(3, &[]), home());
+    let nodes = Vec::from_iter(cluster.indexes().map(|index| Endpoint::at(cluster.http(index))));
+    nodes[0].create("home", &json!({}));
+    let settings = json!({"remote": format!("{}/couch/other", b.url), "user": "ann", "password": "hush-hush"});
+    nodes[0].link(&b, settings).ok();
+    let await_notices = |node: &Endpoint, count| {
+        wait::until("the notices as awaited, and no alarm", PATIENCE, || {
+            let status = node.get("/v1/cluster").json();
+            let notices = status["notices"].as_array().cloned().unwrap_or_default();
+            (notices.len() == count && status["alarms"] == json!([])).then_some(notices)
+        })
+    };
+    for node in &nodes {
+        let notice = &await_notices(node, 1)[0];
+        assert_eq!(notice["kind"], "sync-failing");
+        assert_eq!(notice["detail"], "the sync job link waits after an error");
+        assert_eq!(node.get("/health/ready").status, 200);
+        assert!(!node.get("/metrics").text().contains("sync-failing"));
+        assert_eq!(node.payload("$SYS/broker/alarms/sync-failing"), None);
+        let health = banyanctl::run_at(&node.url, "health");
+        assert_eq!(health.code, 0, "{}", health.stdout);
+        assert!(health.stdout.contains("sync-failing (notice)"), "{}", health.stdout);
+        for hidden in ["hush-hush", b.url.trim_start_matches("http://")] {
+            assert!(!health.stdout.contains(hidden), "{}", health.stdout);
+        }
+    }
+    nodes[0].link(&b, json!({})).ok();
+    nodes[0].job_with("/in_sync", true);
+    for node in &nodes {
+        await_notices(node, 0);
+    }
+}
+
+#[test]
 fn single_run_waits_for_paced_values() {
     let (a, b) = (home(), home());
     a.create("home", &json!({"pace": 3}));
