@@ -45,6 +45,16 @@ pub struct Ages {
 }
 
 impl Ages {
+    /// The ages at the log time `now_us`, for a node that has noted no revision.
+    #[must_use]
+    pub fn without_samples(now_us: u64) -> Self {
+        Self {
+            samples: Samples::default(),
+            now: Instant::now(),
+            now_us,
+        }
+    }
+
     /// Microseconds since the commit of `change`. If this node has started later, the timestamp of a value stands for its commit.
     #[must_use]
     pub fn of(&self, change: &Change) -> u64 {
