@@ -1,7 +1,6 @@
-//! Sinks and sources whose other side is a broker. That is a second Banyan here, which with 3.1.1 is a broker like any other, or a
-//! scripted one. `interop/links/mosquitto.mjs` has a real Mosquitto.
+//! Sinks and sources whose other side is a broker. That is a second Banyan here, which with 3.1.1 is a broker like any other.
+//! `crates/outbound/tests` has a scripted broker, and `interop/links/mosquitto.mjs` a real Mosquitto.
 
-mod scripted;
 mod sites;
 
 use std::time::Duration;
@@ -124,7 +123,7 @@ fn keep_rules_apply_to_a_source_that_clears_retain() {
     ok(&here, "keep set kept v3/+/up --to devices/%2");
     ok(
         &here,
-        &format!("source add ttn v3/# --clear-retain --from {}", url(&there)),
+        &format!("source add ttn v3/# --clear-retain --no-try --from {}", url(&there)),
     );
     there.client("server").write("v3/1/up", "21");
     assert_eq!(record(&here, "devices/1")["payload"], "21");

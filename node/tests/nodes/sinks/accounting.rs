@@ -1,6 +1,5 @@
 //! Each message of a sink is delivered, waits, is a dead letter, or is counted as dropped.
 
-use axum::http::StatusCode;
 use banyan_api::job::JobState;
 use banyan_mqtt::packet::QoS;
 use banyan_testing::client::message;
@@ -131,24 +130,4 @@ fn messages_of_former_filters_are_sent_first() {
         .chain(["event b/end".to_owned()]);
     assert_eq!(lines(&hook.take_through("topic", "b/end")), Vec::from_iter(expected));
     await_counts(&node, 101, 0, &[]);
-}
-
-#[test]
-fn one_receiver_tells_two_sinks_apart() {
-    let (node, hook) = (Node::start(), Hook::start());
-    hook.answer(|headers, items| {
-        assert!(
-            items
-                .iter()
-                .all(|item| item["sink"] == headers["banyan-sink"].to_str().unwrap())
-        );
-        StatusCode::OK
-    });
-    add(&node, &hook, "");
-    pause(&node);
-    assert_eq!(ctl(&node, &format!("sink add t b/# --to {}", hook.url)).code, 0);
-    publish(&node, [event("a/1", "earlier"), event("b/1", "later")]);
-    assert_eq!(hook.take_through("payload", "later")[0]["sink"], "t");
-    ctl(&node, "sink run s");
-    assert_eq!(hook.take_through("payload", "earlier")[0]["sink"], "s");
 }

@@ -1,14 +1,10 @@
 //! No message stops a sink for good.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use axum::http::StatusCode;
-use banyan_testing::wait::until;
 use serde_json::Value;
 
 use super::hook::Hook;
-use super::{PATIENCE, add, await_alarm, await_counts, ctl, event, lines, publish, sink_once};
+use super::{add, await_alarm, await_counts, ctl, event, lines, publish, sink_once};
 use crate::in_process::Node;
 
 #[test]
@@ -63,43 +59,4 @@ fn an_item_that_fails_in_any_way_is_named_skipped_and_sent_again() {
     await_alarm(&node, "has dead letters", false);
     publish(&node, [event("a/end", "")]);
     assert_eq!(other.take_through("topic", "a/end").len(), 4, "each message once");
-}
-
-#[test]
-fn batches_shrink_until_they_pass_a_gateway_and_stay_small() {
-    let (node, hook, timeouts) = (Node::start(), Hook::start(), Arc::new(AtomicUsize::new(0)));
-    add(&node, &hook, "");
-    ctl(&node, "sink pause s");
-    publish(&node, (0..3_000).map(|number| event("a/1", number.to_string())));
-    let counted = Arc::clone(&timeouts);
-    hook.answer(move |_, items| match items.len() > 300 {
-        true => {
-            counted.fetch_add(1, Ordering::Relaxed);
-            StatusCode::GATEWAY_TIMEOUT
-        }
-        false => StatusCode::OK,
-    });
-    ctl(&node, "sink run s");
-    assert_eq!(hook.take_through("payload", "2999").len(), 3_000);
-    assert!((1..=3).contains(&timeouts.load(Ordering::Relaxed)), "{timeouts:?}");
-    await_counts(&node, 3_000, 0, &[]);
-}
-
-#[test]
-fn an_outage_skips_nothing_but_an_operator_can() {
-    let (node, hook) = (Node::start(), Hook::start());
-    add(&node, &hook, "--skip-refused");
-    hook.answer_always(StatusCode::SERVICE_UNAVAILABLE);
-    publish(&node, [event("a/1", "1"), event("a/2", "2")]);
-    let sink = sink_once(&node, |sink| sink.progress.failing.is_some());
-    assert_eq!((sink.waiting, sink.counts.dead_letters), (2, 0));
-    assert_eq!(ctl(&node, "sink skip s --yes").code, 0);
-    sink_once(&node, |sink| (sink.waiting, sink.counts.dead_letters) == (1, 1));
-    let requests = hook.request_count();
-    until("a further attempt", PATIENCE, || {
-        (hook.request_count() > requests).then_some(())
-    });
-    hook.answer_always(StatusCode::OK);
-    assert_eq!(lines(&hook.take_through("payload", "2")).last().unwrap(), "event a/2 2");
-    await_counts(&node, 1, 1, &[]);
 }

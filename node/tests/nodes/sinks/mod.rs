@@ -1,4 +1,5 @@
-//! Sinks with a webhook. `interop/sinks` has those with PostgreSQL, and checks the signature.
+//! Sinks with a webhook. `interop/sinks` has those with PostgreSQL, and checks the signature. `crates/outbound/tests` has
+//! the rules of batches, retries and refusals.
 
 mod accounting;
 mod failures;
@@ -131,31 +132,6 @@ fn a_webhook_gets_each_message_after_the_sink_was_added_in_order() {
     });
 }
 
-#[test]
-fn another_node_continues_with_the_messages_that_have_waited() {
-    let (mut nodes, hook) = (Node::three(), Hook::start());
-    add(&nodes[0], &hook, "");
-    publish(&nodes[0], (0..700).map(|number| value("a/1", number.to_string())));
-    let mut items = hook.take_through("payload", "699");
-    hook.answer_always(StatusCode::SERVICE_UNAVAILABLE);
-    publish(&nodes[0], (700..2_000).map(|number| value("a/1", number.to_string())));
-    let sink = sink_once(&nodes[1], |sink| {
-        sink.progress.state == JobState::Waiting && sink.waiting == 1_300
-    });
-    assert!(sink.progress.error.unwrap().contains("answers 503"));
-    let runner = nodes
-        .iter()
-        .position(|node| Some(node.service().node_id()) == sink.node)
-        .unwrap();
-    nodes[runner].stop();
-    hook.answer_always(StatusCode::OK);
-    items.extend(hook.take_through("payload", "1999"));
-    assert_eq!(
-        lines(&items),
-        Vec::from_iter((0..2_000).map(|number| format!("value a/1 {number}")))
-    );
-}
-
 /// Publishes 40 events, of which the webhook refuses the one after 20.
 fn publish_with_a_bad_one(node: &Node, hook: &Hook) {
     hook.answer(|_, items| match items.iter().any(|item| item["topic"] == "a/bad") {
@@ -202,27 +178,6 @@ fn a_refused_item_stops_the_sink_until_it_is_skipped() {
     sink_once(&node, |sink| {
         sink.progress.skipped == 1 && sink.progress.error.is_none()
     });
-}
-
-#[test]
-fn skip_refused_skips_only_what_the_target_objects_to() {
-    let (node, hook) = (Node::start(), Hook::start());
-    add(&node, &hook, "--skip-refused");
-    publish_with_a_bad_one(&node, &hook);
-    assert_eq!(lines(&hook.take_through("payload", "39")), around_a_gap());
-    // A target that refuses everything refuses the gap too.
-    for status in [StatusCode::UNAUTHORIZED, StatusCode::BAD_REQUEST] {
-        hook.answer_always(status);
-        publish(&node, [event("a/2", status.as_str())]);
-        sink_once(&node, |sink| {
-            sink.progress
-                .error
-                .as_ref()
-                .is_some_and(|error| error.contains(status.as_str()))
-        });
-        hook.answer_always(StatusCode::OK);
-        assert_eq!(hook.take_through("payload", status.as_str()).len(), 1);
-    }
 }
 
 #[test]

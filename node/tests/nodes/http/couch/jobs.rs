@@ -1,4 +1,4 @@
-//! Jobs between clusters.
+//! Jobs between clusters. `crates/outbound/tests` has the rules of attempts and checkpoints.
 
 use std::sync::Arc;
 
@@ -118,18 +118,6 @@ fn refused_document_is_listed_until_it_is_copied() {
     );
     a.put("home/large", "x");
     assert_eq!(a.job_with("/in_sync", true)["push"]["refused"], json!([]));
-}
-
-#[test]
-fn target_that_has_lost_its_documents_gets_all_again() {
-    let (a, b) = (home(), home());
-    a.put("home/old", "1");
-    a.link(&b, json!({"direction": "push"})).ok();
-    a.job_with("/in_sync", true);
-    b.couch_call("DELETE", "home", &json!({})).ok();
-    b.create("home", &json!({}));
-    a.put("home/new", "1");
-    b.wait_for("home/old", Some("1"));
 }
 
 #[test]
