@@ -66,7 +66,7 @@ pub fn find(
             for (topic, record) in rows {
                 match owner.has_written(&record) {
                     true if record.revision() <= through => {
-                        drop(dead_letters.insert(record.position(), topic.detach()))
+                        dead_letters.insert(record.position(), topic.detach());
                     }
                     true => {}
                     false => other_count += 1,
