@@ -25,6 +25,7 @@ struct Simulation {
     blocking_max: Duration,
     enabled: Option<EnabledFaultPoints>,
     hung_node: Option<u64>,
+    sheds_early: bool,
 }
 
 /// The rare behaviour that is enabled.
@@ -95,6 +96,7 @@ pub fn begin(seed: u64, blocking_max: Duration) {
         blocking_max,
         enabled: None,
         hung_node: None,
+        sheds_early: false,
     }));
 }
 
@@ -180,6 +182,21 @@ pub fn has_hung_state(node_id: u64) -> bool {
             .as_ref()
             .is_some_and(|simulation| simulation.hung_node == Some(node_id))
     })
+}
+
+/// Removes the lowest bound on unacknowledged messages for the rest of this thread's simulation, so that a few of them are shed.
+pub fn shed_early() {
+    SIMULATION.with_borrow_mut(|simulation| {
+        if let Some(simulation) = simulation {
+            simulation.sheds_early = true;
+        }
+    });
+}
+
+/// Whether [`shed_early`] was called. Always false outside a simulation.
+#[must_use]
+pub fn sheds_early() -> bool {
+    SIMULATION.with_borrow(|simulation| simulation.as_ref().is_some_and(|simulation| simulation.sheds_early))
 }
 
 /// Random bits: from the simulation on its thread, otherwise from the operating system.

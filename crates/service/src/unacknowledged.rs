@@ -14,7 +14,7 @@ use banyan_core::position::MessagePosition;
 use banyan_core::share::Usage;
 use banyan_core::state::{Holding, StateSnapshot};
 use banyan_core::store::StoreError;
-use banyan_runtime::blocking;
+use banyan_runtime::{blocking, simulation};
 use banyan_security::Access;
 use futures_util::future::join_all;
 
@@ -44,7 +44,8 @@ pub(crate) async fn keep_bounding(layers: Layers) {
         let Some(limits) = replica.discard_limits().filter(|_| is_active) else {
             continue;
         };
-        let (snapshot, bytes_max) = (replica.snapshot(), limits.retention.keep_bytes.max(BYTES_MIN));
+        let bytes_min = if simulation::sheds_early() { 0 } else { BYTES_MIN };
+        let (snapshot, bytes_max) = (replica.snapshot(), limits.retention.keep_bytes.max(bytes_min));
         if snapshot.held_bytes <= bytes_max {
             continue;
         }
