@@ -4,6 +4,7 @@ use crate::command::{
     ChangeGroup, ChangeSync, Condition, DocumentWrite, Operation, Step, SyncChange, Transaction, Will,
 };
 use crate::dead_letter::LetterOwner;
+use crate::planted::{Bug, planted};
 use crate::security::{Action, Actions, ClusterRight, Rights};
 use crate::topic::{SubscriptionFilter, TopicFilter, TopicName, ViewFilter, is_query};
 
@@ -97,6 +98,7 @@ impl Rights {
                 false => self.require(ClusterRight::Admin),
             },
             Operation::Blind(operation) => self.authorize(operation, user),
+            Operation::Attributed(_) if planted(Bug::UnauthorizedCopy) => Ok(Sight::Full),
             Operation::Attributed(attributed) => self.authorize(&attributed.message, user),
             Operation::Disconnect(_)
             | Operation::Unsubscribe(_)

@@ -102,6 +102,16 @@ pub enum Bug {
     Unconfirmed,
     /// Messages of QoS 0 are not stored for sinks.
     Unstored,
+    /// A keep rule stores a value although a quota is full.
+    KeepOverQuota,
+    /// A full quota refuses a dead letter, whose message is lost.
+    LetterOverQuota,
+    /// Keep rules do not apply to the messages of a source.
+    UnkeptImport,
+    /// A dead letter is sent again to the group of that name in another tenant.
+    RetryAcrossTenants,
+    /// A message is not authorized if a keep rule needs the placeholders of its client.
+    UnauthorizedCopy,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -7,6 +7,7 @@ use crate::command::{ChangeSource, Delete, Import, Operation, Put};
 use crate::keyspace::job::{SourceJob, SourceOffset, source_secret_key};
 use crate::keyspace::sync::Table;
 use crate::limits::SOURCES_MAX;
+use crate::planted::{Bug, planted};
 use crate::state::rows::{Rows, TopicKey};
 use crate::state::topics::Topics;
 use crate::state::write::{Author, Writer};
@@ -47,6 +48,7 @@ impl JobState {
                 ..SourceOffset::default()
             };
         }
+        let publish = [Writer::publish_message, Writer::write_within_quotas][usize::from(planted(Bug::UnkeptImport))];
         let mut count = 0;
         for (message, position) in import.messages {
             let last = match message {
@@ -56,7 +58,7 @@ impl JobState {
             if !(position.is_some_and(|position| position <= *last)
                 && self.is_known(writer.rows, writer.topics, &message)?)
             {
-                match writer.by_author(Author::User(None), |writer| writer.publish_message(message, applied))? {
+                match writer.by_author(Author::User(None), |writer| publish(writer, message, applied))? {
                     refusal @ (Outcome::OverQuota(_) | Outcome::TimestampAhead { .. }) if count == 0 => {
                         return Ok(refusal);
                     }

@@ -14,6 +14,7 @@ use crate::json::Json;
 use crate::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept};
 use crate::keyspace::keep::KeepRow;
 use crate::limits::MERGED_BYTES_MAX;
+use crate::planted::{Bug, planted};
 use crate::security::Subject;
 use crate::state::rows::{ROW_WORK, Rows, TopicKey};
 use crate::state::topics::{Current, Topics};
@@ -126,6 +127,7 @@ impl Subtrees {
             KeptAs::Merged => self.merged(rows, topics, message)?,
         };
         if let Ok(payload) = &payload
+            && !planted(Bug::KeepOverQuota)
             && self
                 .quota_refusal(rows, topics, || {
                     vec![Planned::value(&message.topic, &message.metadata, payload)]

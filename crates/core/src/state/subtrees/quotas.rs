@@ -241,7 +241,7 @@ impl Subtrees {
 
 impl Writer<'_> {
     /// Applies the write of a client, unless it would exceed a quota.
-    pub(super) fn write_within_quotas(
+    pub(in crate::state) fn write_within_quotas(
         &mut self,
         operation: Operation,
         applied: &mut Applied,

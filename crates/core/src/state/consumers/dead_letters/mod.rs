@@ -14,12 +14,14 @@ use crate::feature::{HAS_GROUP_POLICIES, RETRIES_LETTERS};
 use crate::keyspace::message::message_key;
 use crate::keyspace::{Audience, Message, TopicRecord};
 use crate::metadata::Metadata;
+use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::rows::{ROW_WORK, Rows, TopicKey};
 use crate::state::topics::Topics;
 use crate::state::write::{Author, Writer};
 use crate::state::{Applied, ApplyError, Change, CloseReason, Group, Outcome};
 use crate::tally::{DropCause, Fate};
+use crate::tenant::Qualified;
 use crate::topic::TopicName;
 
 impl Group {
@@ -54,7 +56,9 @@ impl Consumers {
         let texts = self.groups.matching(&opened.message.topic);
         rows.add_work(texts.len() * ROW_WORK);
         let groups = texts.iter().filter_map(|text| self.groups.get(text));
-        let named = groups.filter(|group| group.filter.group() == name && group.is_patient());
+        let is_namesake = |own: &str| planted(Bug::RetryAcrossTenants) && own.ends_with(Qualified::of(name).name);
+        let is_named = |own: &str| own == name || is_namesake(own);
+        let named = groups.filter(|group| is_named(group.filter.group()) && group.is_patient());
         let best = named.min_by_key(|group| Some(group.filter.filter().as_str()) != opened.filter.as_deref());
         best.map(|group| group.filter.as_bytes().clone())
     }
@@ -213,7 +217,8 @@ impl Writer<'_> {
     fn write_letter(&mut self, put: Put, applied: &mut Applied) -> Result<Outcome, ApplyError> {
         self.rows.add_work(ROW_WORK + put.payload.len());
         applied.dead_letters.push(put.topic.clone());
-        self.by_author(Author::User(None), |writer| writer.write(put.into(), applied))
+        let write = [Self::write, Self::write_within_quotas][usize::from(planted(Bug::LetterOverQuota))];
+        self.by_author(Author::User(None), |writer| write(writer, put.into(), applied))
     }
 
     /// Sends dead letters again, as far as the entry has room. A sink of the latest values begins a new pass instead.
