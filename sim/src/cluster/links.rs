@@ -75,7 +75,7 @@ impl Links {
     /// Removes one [`cut`](Self::cut).
     pub fn mend(&mut self, from: &str, to: &str) {
         let (link, direction) = self.link(from, to);
-        link.cuts[direction] = link.cuts[direction].saturating_sub(1);
+        link.cuts[direction] = link.cuts[direction].checked_sub(1).expect("each cut is mended once");
     }
 
     /// Delays everything that `a` and `b` send to each other, until [`release`](Self::release).
@@ -86,7 +86,7 @@ impl Links {
     /// Removes one [`hold`](Self::hold).
     pub fn release(&mut self, a: &str, b: &str) {
         let (link, _) = self.link(a, b);
-        link.holds = link.holds.saturating_sub(1);
+        link.holds = link.holds.checked_sub(1).expect("each hold is released once");
     }
 
     /// Restores all links.

@@ -13,8 +13,6 @@ use crate::history::{CommittedEntry, CommittedLog, LogIdSeen};
 #[derive(Debug, Default)]
 pub struct LogCollector {
     committed: CommittedLog,
-    /// Number of entries that no node had any more when they were read.
-    missed: u64,
 }
 
 /// A log id as the checks use it.
@@ -37,19 +35,11 @@ impl LogCollector {
         &self.committed
     }
 
-    /// Number of entries that could not be read from any node.
-    #[must_use]
-    pub fn missed(&self) -> u64 {
-        self.missed
-    }
-
     /// Reads the entries applied since the last call. Call it after every step, because nodes purge their logs.
     pub fn collect(&mut self, cluster: &Cluster) {
-        let mut applied_max = 0;
         for node in cluster.up().iter().map(|id| &cluster.nodes()[id]) {
             let Some(server) = node.server() else { continue };
             let applied = server.replica().applied().index;
-            applied_max = applied_max.max(applied);
             let next = self.next();
             if applied < next {
                 continue;
@@ -64,8 +54,6 @@ impl LogCollector {
                 }
             }
         }
-        // Every node with this entry has purged it: a snapshot was installed and its source is gone.
-        self.missed += (applied_max + 1).saturating_sub(self.next().max(1));
     }
 
     fn next(&self) -> u64 {
