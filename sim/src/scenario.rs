@@ -308,8 +308,6 @@ pub(crate) fn mesh(plan: &mut Plan) {
 
 fn links(plan: &mut Plan) {
     mesh(plan);
-    // With full disks, a message of QoS 0 reaches a connected source, and no absent session.
-    plan.classes.retain(|class| *class != Class::WriteError);
     plan.clients = ClientSet::Mesh(MeshPlan {
         topology: Topology::Links,
         restored: None,

@@ -108,6 +108,12 @@ impl SimDisk {
         self.state.lock().is_low = is_low;
     }
 
+    /// Whether the disk reports almost no free space.
+    #[must_use]
+    pub fn is_low(&self) -> bool {
+        self.state.lock().is_low
+    }
+
     /// The errors so far.
     #[must_use]
     pub fn counters(&self) -> DiskCounters {

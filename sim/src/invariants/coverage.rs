@@ -244,6 +244,8 @@ pub const MESH_RESTORES: &str = "mesh restores";
 pub const LINKS_KEPT: &str = "kept messages";
 /// Messages that sources have written.
 pub const LINKS_CARRIED: &str = "source messages";
+/// Messages of QoS 0 that only one of two linked clusters has, after full disks.
+pub const LINKS_LOST: &str = "QoS 0 lost to full disks";
 /// Messages that sources have recognized as those of their own cluster.
 pub const LINKS_ECHOES: &str = "source echoes";
 

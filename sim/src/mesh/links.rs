@@ -4,7 +4,7 @@
 //! absent session collects all messages, and is read after the healing.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::client::mqtt::{Incoming, MqttClient, MqttError, SessionOptions, Subsc
 use crate::cluster::node::mqtt_address;
 use crate::components::net::SimNet;
 use crate::history::Violation;
-use crate::invariants::coverage::{LINKS_CARRIED, LINKS_ECHOES, LINKS_KEPT};
+use crate::invariants::coverage::{LINKS_CARRIED, LINKS_ECHOES, LINKS_KEPT, LINKS_LOST};
 
 const CENTRE: usize = 0;
 const FILTER: &str = "tele/#";
@@ -35,6 +35,14 @@ const SILENCE: Duration = Duration::from_secs(3);
 /// The payloads of each topic, in their order.
 type Messages = BTreeMap<String, Vec<String>>;
 
+/// The messages that devices have published.
+#[derive(Default)]
+struct Sent {
+    acknowledged: Messages,
+    /// The payloads of those with QoS 0.
+    of_qos_0: BTreeSet<String>,
+}
+
 pub(super) async fn run(mesh: &Mesh) -> Result<(), Violation> {
     join_all(mesh.clients("operator").map(set_up)).await;
     join_all(
@@ -45,26 +53,32 @@ pub(super) async fn run(mesh: &Mesh) -> Result<(), Violation> {
     .await;
     mesh.is_set_up.set(true);
 
-    let acknowledged = RefCell::default();
-    let devices = join_all(mesh.clients("device").map(|client| report(client, &acknowledged)));
+    let sent = RefCell::default();
+    let devices = join_all(mesh.clients("device").map(|client| report(client, &sent)));
     mesh.stop.run_until_cancelled(devices).await;
+    let Sent {
+        acknowledged,
+        mut of_qos_0,
+    } = sent.into_inner();
+    // With full disks, a message of QoS 0 bypasses the log: it reaches a connected link, and no absent session.
+    of_qos_0.retain(|_| mesh.had_full_disk.get());
 
     let mut auditors = join_all(mesh.clients("auditor").map(Auditor::new)).await;
     let until = Instant::now() + CATCH_UP;
     loop {
         let counts = join_all(auditors.iter_mut().map(Auditor::read)).await;
         let is_silent = counts.iter().all(|count| *count == 0);
-        if Instant::now() >= until || (is_silent && auditors.iter().all(|each| each.got == auditors[CENTRE].got)) {
+        let is_equal = |site: &Auditor<'_>| difference(&site.got, &auditors[CENTRE].got, &of_qos_0).is_none();
+        if Instant::now() >= until || (is_silent && auditors.iter().all(is_equal)) {
             break;
         }
     }
-    let acknowledged = acknowledged.into_inner();
     for auditor in &mut auditors {
         auditor.check_rules(&acknowledged).await?;
     }
     let (centre, sites) = auditors.split_first_mut().expect("there are clusters");
     for site in sites {
-        site.check_link(&centre.got).await?;
+        site.check_link(&centre.got, &of_qos_0).await?;
     }
     Ok(())
 }
@@ -122,18 +136,19 @@ async fn connect(client: &mut Client<'_>, id: &str, expiry_s: u32) -> MqttClient
 }
 
 /// Publishes bursts of QoS 0 that end with a message of QoS 1.
-async fn report(mut client: Client<'_>, acknowledged: &RefCell<Messages>) {
+async fn report(mut client: Client<'_>, sent: &RefCell<Sent>) {
     let name = client.name.clone();
     loop {
         let mut connection = connect(&mut client, &name, 0).await;
         loop {
             for _ in 0..client.rng.random_range(0..4) {
-                publish(&mut client, &mut connection, QoS::AtMostOnce);
+                let (_, payload) = publish(&mut client, &mut connection, QoS::AtMostOnce);
+                sent.borrow_mut().of_qos_0.insert(payload);
             }
             let (topic, payload) = publish(&mut client, &mut connection, QoS::AtLeastOnce);
             match connection.next(Instant::now() + TIMEOUT).await {
                 Ok(Incoming::PubAck(ack)) if !ack.reason.is_failure() => {
-                    acknowledged.borrow_mut().entry(topic).or_default().push(payload);
+                    sent.borrow_mut().acknowledged.entry(topic).or_default().push(payload);
                 }
                 _ => break,
             }
@@ -240,18 +255,12 @@ impl<'a> Auditor<'a> {
     }
 
     /// I-91: the site has the messages of the centre, each once and in their order.
-    async fn check_link(&mut self, centre: &Messages) -> Result<(), Violation> {
+    async fn check_link(&mut self, centre: &Messages, may_be_lost: &BTreeSet<String>) -> Result<(), Violation> {
         let source = self.client.retry("GET", "/v1/sources/in", &Value::Null).await;
         let sink = self.client.retry("GET", "/v1/sinks/out", &Value::Null).await;
-        for topic in centre.keys().chain(self.got.keys()) {
-            let [here, there] = [&self.got, centre].map(|got| got.get(topic).map_or(&[][..], Vec::as_slice));
-            if let Some(at) = (0..here.len().max(there.len())).find(|at| here.get(*at) != there.get(*at)) {
-                let (cluster, here, there) = (self.client.cluster, here.get(at), there.get(at));
-                let message = format!(
-                    "message {at} of {topic} is {here:?} in cluster {cluster} and {there:?} in the centre; {source} {sink}"
-                );
-                return Err(violation("I-91", message));
-            }
+        if let Some(difference) = difference(&self.got, centre, may_be_lost) {
+            let message = format!("cluster {}: {difference}; {source} {sink}", self.client.cluster);
+            return Err(violation("I-91", message));
         }
         if !source["gap"].is_null() {
             return Err(violation(
@@ -260,8 +269,30 @@ impl<'a> Auditor<'a> {
             ));
         }
         let count = |value: &Value| value.as_u64().unwrap_or_default() as usize;
+        let [here, there] = [&self.got, centre].map(|got| BTreeSet::from_iter(got.values().flatten()));
+        self.client
+            .mesh
+            .count(LINKS_LOST, here.symmetric_difference(&there).count());
         self.client.mesh.count(LINKS_CARRIED, count(&source["received"]));
         self.client.mesh.count(LINKS_ECHOES, count(&source["echoes"]));
         Ok(())
     }
+}
+
+/// Describes the first difference between the messages of a site and of the centre. Either may lack those in `may_be_lost`.
+fn difference(site: &Messages, centre: &Messages, may_be_lost: &BTreeSet<String>) -> Option<String> {
+    centre.keys().chain(site.keys()).find_map(|topic| {
+        let [here, there] = [site, centre].map(|got| got.get(topic).map_or(&[][..], Vec::as_slice));
+        let [here, there] = [(here, there), (there, here)].map(|(own, other)| {
+            Vec::from_iter(
+                own.iter()
+                    .filter(|payload| !may_be_lost.contains(*payload) || other.contains(payload)),
+            )
+        });
+        let at = (0..here.len().max(there.len())).find(|at| here.get(*at) != there.get(*at))?;
+        let (here, there) = (here.get(at), there.get(at));
+        Some(format!(
+            "message {at} of {topic} is {here:?} here and {there:?} in the centre"
+        ))
+    })
 }

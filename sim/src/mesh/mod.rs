@@ -111,6 +111,8 @@ pub(crate) struct Mesh {
     restored: CancellationToken,
     /// Set once users, databases and jobs exist.
     pub(crate) is_set_up: Cell<bool>,
+    /// Set once a disk has been full.
+    pub(crate) had_full_disk: Cell<bool>,
     /// Ends the writes, and begins the final checks.
     pub(crate) stop: CancellationToken,
     /// The first violation, or success after the final checks.
@@ -130,6 +132,7 @@ impl Mesh {
             ledger: RefCell::default(),
             restored: CancellationToken::new(),
             is_set_up: Cell::new(false),
+            had_full_disk: Cell::new(false),
             stop: CancellationToken::new(),
             result: OnceCell::new(),
             coverage: RefCell::default(),

@@ -81,6 +81,8 @@ impl MeshRun<'_, '_> {
             self.step()?;
             if self.run.cluster.now().is_multiple_of(FAULTS_US) {
                 self.run.faults.tick(&mut self.run.cluster);
+                let is_full = self.run.cluster.nodes().values().any(|node| node.disk().is_low());
+                self.mesh.had_full_disk.update(|had| had || is_full);
             }
         }
         Ok(())
