@@ -8,6 +8,7 @@
 //! | [`client`], [`workload`] | clients and their operations |
 //! | [`history`] | operations and observations of clients and nodes |
 //! | [`invariants`], [`linearizability`], [`model`] | checks of the history |
+//! | [`reference`](mod@reference) | the decisions of apply, from a replica that never restarts |
 //! | [`mesh`] | clients and checks of several clusters that sync |
 //! | [`founding`] | clients and checks of a cluster whose disks are emptied |
 //! | [`fleet`] | clients and checks of sleeping devices and workers |
@@ -45,6 +46,7 @@ pub mod mesh;
 pub mod model;
 pub mod queries;
 pub mod real;
+pub mod reference;
 pub mod report;
 pub mod run;
 pub mod scenario;

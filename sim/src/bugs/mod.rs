@@ -268,10 +268,7 @@ pub const BUGS: &[PlantedBug] = &[
         id: "P13",
         planted_in: &[PlantedIn::Entries(entries::replaced_connections_continue)],
         what: "a connection continues after another one has taken its session over",
-        // A restarted node does not know the replaced connection: what that connection still sends changes the state
-        // there only. Its end may also end its successor, whose will is then published. As with P-gap, its changes may be
-        // blamed on older rules.
-        invariants: &["I-25", "I-21", "I-7", "I-18", "I-26", "I-52"],
+        invariants: &["I-36"],
         budget: 200,
         needs: &[],
     },
@@ -668,9 +665,8 @@ pub const BUGS: &[PlantedBug] = &[
             PlantedIn::Entries(entries::batches_applied_after_gap),
         ],
         what: "a batch is applied although one before it is missing",
-        // If the batch changes no topic, only the position of its origin differs from the log's. Its changes are blamed on
-        // older rules if a batch near it was returned for that reason.
-        invariants: &["I-14", "I-7", "I-52"],
+        // If the batch changes no topic, only the position of its origin differs from the log's.
+        invariants: &["I-14", "I-7"],
         budget: 200,
         needs: &[Class::Partition],
     },

@@ -2,6 +2,7 @@
 
 use super::{CommittedLog, FinalState, History, Observation, RunSettings, Time};
 use crate::model::Replay;
+use crate::reference::Effects;
 
 /// A promise was broken.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,6 +53,8 @@ pub struct Finished<'a> {
     pub settings: &'a RunSettings,
     /// The committed log, replayed through the model; `None` if the log is not available, as with real processes.
     pub replay: Option<&'a Replay>,
+    /// The effects of each entry on the reference replica, by log index; empty with real processes.
+    pub effects: &'a [Effects],
 }
 
 impl<'a> Finished<'a> {
@@ -71,6 +74,7 @@ impl<'a> Finished<'a> {
             nodes,
             settings,
             replay: None,
+            effects: &[],
         }
     }
 }

@@ -1,14 +1,17 @@
 //! I-52: every write in the log was permitted at its index, wills included.
 //!
 //! The model decides by the rules in force at that place of the log. A batch that was judged by older rules must have no
-//! effect, and neither must a will whose client has lost the right.
+//! effect, and neither must a will whose client has lost the right. The reference replica shows whether they had one, so the extra
+//! changes of another fault are not blamed on them.
 
 use std::collections::BTreeSet;
+
+use banyan_core::state;
 
 use super::divergence::{Agreement, Revisions};
 use super::sessions::name;
 use crate::history::{Finished, History, Invariant, Observation, Serial, Violation};
-use crate::model::{Outcome, Replay};
+use crate::model::{Outcome, RefusedWill, Replay};
 
 const ID: &str = "I-52";
 
@@ -52,17 +55,25 @@ impl Invariant for WritesPermitted {
                 ));
             }
         }
-        // Where nodes have made more changes than the model, something had an effect that must have none.
-        let excess = self.revisions.first_excess(finished);
-        let has_excess = |index: &u64| excess.as_ref().is_some_and(|indexes| indexes.contains(index));
-        let seen = seen(finished.history);
-        let is_seen = |serial: &Option<Serial>| serial.is_some_and(|serial| seen.contains(&serial));
-        if let Some(will) = replay
-            .refused_wills()
+        // The first entry at which apply and the model part. Later differences may only follow from it.
+        let parting = finished
+            .effects
             .iter()
-            .take_while(|will| will.index <= through)
-            .find(|will| is_seen(&will.serial) || has_excess(&will.index))
-        {
+            .find(|effects| replay.revision_at_index(effects.index) != Some(*effects.revisions.end()));
+        let through = parting.map_or(through, |effects| effects.index.min(through));
+        let seen = seen(finished.history);
+        let is_published = |will: &&RefusedWill| {
+            let changes = parting
+                .filter(|effects| effects.index == will.index)
+                .map(|effects| &effects.applied.changes);
+            will.serial.is_some_and(|serial| seen.contains(&serial))
+                || changes
+                    .into_iter()
+                    .flatten()
+                    .any(|change| change.topic.as_str() == will.forbidden.topic)
+        };
+        let mut wills = replay.refused_wills().iter().take_while(|will| will.index <= through);
+        if let Some(will) = wills.find(is_published) {
             return violation(format!(
                 "will {} was published to {} at log index {}, although its client might not do that any more",
                 name(will.serial),
@@ -70,15 +81,23 @@ impl Invariant for WritesPermitted {
                 will.index
             ));
         }
-        let mut returned = returned(replay, before).take_while(|(index, _)| *index <= through);
-        if let Some((index, serial)) = returned.find(|(_, serial)| seen.contains(serial)) {
+        // Whether apply has sent a batch of that entry back; `None` without the reference replica.
+        let has_returned = |index: u64| {
+            let mut commands = finished.effects.get(index as usize)?.commands.iter();
+            Some(commands.any(|(_, outcome)| *outcome == state::Outcome::Reauthorize))
+        };
+        let mut indexes = replay.returned_at().iter().take_while(|index| **index <= through);
+        if let Some(index) = indexes.find(|index| has_returned(**index) == Some(false)) {
             return violation(format!(
-                "{serial} had an effect, although its batch at log index {index} was judged by older rules"
+                "the batch at log index {index} was applied, although it was judged by older rules"
             ));
         }
-        if let Some(index) = replay.returned_at().iter().find(|index| has_excess(index)) {
+        let mut returned = returned(replay, before).take_while(|(index, _)| *index <= through);
+        if let Some((index, serial)) =
+            returned.find(|(index, serial)| seen.contains(serial) && has_returned(*index).is_none())
+        {
             return violation(format!(
-                "the batch at log index {index} had an effect, although it was judged by older rules"
+                "{serial} had an effect, although its batch at log index {index} was judged by older rules"
             ));
         }
         Ok(())
@@ -176,6 +195,19 @@ mod tests {
         run.log.judged_by(5, &[role(&["allow put a"])]);
         run.log.judged_by(6, &[by_ann("a", 1)]);
         assert!(accepts(&run));
+    }
+
+    #[test]
+    fn a_returned_batch_is_not_blamed_for_the_changes_of_another() {
+        let mut run = secured(&["allow put a"]);
+        run.log.judged_by(ENFORCED, &[role(&["allow put b"])]);
+        run.log.judged_by(ENFORCED, &[by_ann("a", 1)]);
+        run.converge();
+        run.nodes[0].revision += 1;
+        let mut effects = run.effects();
+        assert!(run.finish_with(&effects, &mut WritesPermitted::default()).is_ok());
+        effects.last_mut().unwrap().commands[0].1 = state::Outcome::Published { revision: 6 };
+        assert!(run.finish_with(&effects, &mut WritesPermitted::default()).is_err());
     }
 
     #[test]

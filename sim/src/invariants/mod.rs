@@ -40,6 +40,7 @@
 //! | I-33 | in an ordered group, no message is done before an earlier one of its key | the scenario `workers` |
 //! | I-34 | the target of a sink in the mode `state` ends with every acknowledged value | the scenario `sinks` |
 //! | I-35 | each message of a sink, a group or a persistent session is counted once: as delivered, as a dead letter, or as dropped with its cause | the log; the scenarios `fleet`, `workers` and `sinks` |
+//! | I-36 | a command of a replaced connection has no effect | the [reference replica](mod@crate::reference) |
 //! | I-42 | the vote is on disk before entries of its term | every moment |
 //! | I-45 | a damaged log is refused, never treated as a shorter one | every moment, disks |
 //! | I-46 | a failed sync ends the process | every moment |
@@ -117,6 +118,7 @@ mod i26_wills;
 mod i27_shared;
 mod i28_subscriptions;
 mod i29_causes;
+mod i36_replaced_connections;
 mod i42_vote_before_entries;
 mod i45_nothing_shorter;
 mod i46_errors_end;
@@ -179,6 +181,7 @@ impl Checker {
             Box::<i46_errors_end::ErrorsEnd>::default(),
             Box::<i05_durable_on_quorum::DurableOnQuorum>::default(),
             Box::new(protocol::Protocol),
+            Box::new(i36_replaced_connections::ReplacedConnections),
             Box::new(bank::Bank),
             Box::new(history::ExactPast),
             Box::<refused::Refused>::default(),

@@ -12,6 +12,7 @@ use crate::history::{
 };
 use crate::model::Replay;
 use crate::model::testing::{LogBuilder, serial};
+use crate::reference::{Effects, Reference};
 
 /// A log id of leader 1.
 pub(super) fn id(term: u64, index: u64) -> LogIdSeen {
@@ -188,10 +189,21 @@ impl Run {
 
     /// Whether `invariant` accepts the run.
     pub(super) fn finish(&self, invariant: &mut dyn Invariant) -> Result<(), Violation> {
+        self.finish_with(&[], invariant)
+    }
+
+    /// The effects of the log on a correct replica.
+    pub(super) fn effects(&self) -> Vec<Effects> {
+        Reference::effects_of(&self.log.log, &self.settings)
+    }
+
+    /// As [`finish`](Self::finish), for nodes on which the log has had `effects`.
+    pub(super) fn finish_with(&self, effects: &[Effects], invariant: &mut dyn Invariant) -> Result<(), Violation> {
         let replay = Replay::under(&self.log.log, &self.settings).unwrap();
         let finished = Finished::new(self.at, &self.history, &self.log.log, &self.nodes, &self.settings);
         invariant.finish(&Finished {
             replay: Some(&replay),
+            effects,
             ..finished
         })
     }

@@ -32,6 +32,7 @@ use crate::history::{
 use crate::invariants::coverage::{self as seen, Coverage as Seen};
 use crate::invariants::{Checker, SETTLED_US};
 use crate::model::Replay;
+use crate::reference::Reference;
 use crate::trace::event::{Event, Timed};
 use crate::trace::{self, Line, Trace};
 
@@ -535,13 +536,11 @@ impl<'a> Run<'a> {
                 .note(format!("n{} ends at {applied}, digest {:032x}", node.node, node.digest));
         }
         let history = self.clients.recorder().history();
-        let finished = Finished::new(
-            self.cluster.now(),
-            &history,
-            self.log.committed(),
-            &nodes,
-            &self.settings,
-        );
+        let committed = self.log.committed();
+        let finished = Finished {
+            effects: &Reference::effects_of(committed, &self.settings),
+            ..Finished::new(self.cluster.now(), &history, committed, &nodes, &self.settings)
+        };
         let replay = Replay::under(self.log.committed(), &self.settings).ok();
         self.seen = Seen::of(&Finished {
             replay: replay.as_ref(),
