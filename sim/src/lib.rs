@@ -9,6 +9,7 @@
 //! | [`history`] | operations and observations of clients and nodes |
 //! | [`invariants`], [`linearizability`], [`model`] | checks of the history |
 //! | [`reference`](mod@reference) | the decisions of apply, from a replica that never restarts |
+//! | [`combined`] | clients and checks of all features together |
 //! | [`mesh`] | clients and checks of several clusters that sync |
 //! | [`founding`] | clients and checks of a cluster whose disks are emptied |
 //! | [`fleet`] | clients and checks of sleeping devices and workers |
@@ -35,6 +36,7 @@ pub mod bugs;
 pub mod cli;
 pub mod client;
 pub mod cluster;
+pub mod combined;
 pub mod components;
 pub mod faults;
 pub mod fleet;

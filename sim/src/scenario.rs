@@ -176,6 +176,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: sinks,
     },
     Scenario {
+        name: "combined",
+        about: "the seed chooses among all features, which work on the same topics and users, with the faults of a fleet",
+        turn: combined,
+    },
+    Scenario {
         name: "copies",
         about: "nodes return with earlier copies of their disks, and clones start beside them, with crashes and partitions",
         turn: |plan| plan.classes = [Class::Rollback, Class::Clone, Class::Crash, Class::Partition].into(),
@@ -281,23 +286,28 @@ fn queries(plan: &mut Plan) {
     plan.minutes = 0.3;
 }
 
+/// The faults are those of [`fleet`]. The features of the seed adapt the rest.
+pub(crate) fn combined(plan: &mut Plan) {
+    let keep_bytes = plan.knobs.message_keep_bytes;
+    fleet(plan);
+    plan.clients = ClientSet::Combined;
+    (plan.knobs.message_keep_bytes, plan.knobs.drain_will_delay_s) = (keep_bytes, 1);
+    // All checks need the whole log, so no node may purge an entry in the step in which it applies that entry.
+    plan.knobs.log_keep_bytes = plan.knobs.log_keep_bytes.max(32 * 1024);
+    plan.tick = Duration::from_millis(10);
+    plan.minutes = 0.3;
+    plan.after_healing_us = 2_000_000;
+    crate::combined::adapt(plan);
+}
+
 /// Three clusters of three nodes.
 pub(crate) fn mesh(plan: &mut Plan) {
     plan.clients = ClientSet::Mesh(MeshPlan::draw(plan.seed));
     plan.node_count = 3 * CLUSTERS as u64;
     plan.healing = Healing::AllNodes;
     // The damage budget covers one cluster, and clocks that jump or stop would be too far apart.
-    let permanent = [
-        Class::Damage,
-        Class::Cut,
-        Class::Misdirected,
-        Class::Lost,
-        Class::Rollback,
-        Class::Clone,
-        Class::Churn,
-    ];
     plan.classes
-        .retain(|class| !permanent.contains(class) && !matches!(class, Class::ClockJump | Class::Pause));
+        .retain(|class| !class.is_permanent() && !matches!(class, Class::ClockJump | Class::Pause));
     plan.classes
         .extend([Class::Crash, Class::Partition, Class::ClockOffset]);
     // Idle steps and heartbeats would take most of the processor time.

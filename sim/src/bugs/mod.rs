@@ -82,6 +82,7 @@ impl PlantedBug {
     pub fn turn(&self, plan: &mut Plan) {
         plan.classes.extend(self.needs);
         match self.invariants {
+            _ if self.is_of_two_features() => scenario::combined(plan),
             [bank::ID] => plan.clients = ClientSet::Bank,
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
             [history::ID, ..] => scenario::history(plan),
@@ -115,6 +116,12 @@ impl PlantedBug {
     #[must_use]
     pub fn is_of_sync(&self) -> bool {
         ("P41"..="P49").contains(&self.id)
+    }
+
+    /// Whether it needs two features at once, and thus the scenario `combined`. The id of such a bug names both.
+    #[must_use]
+    pub fn is_of_two_features(&self) -> bool {
+        self.id.contains('+')
     }
 
     /// Its part in the disks of the nodes.
@@ -753,6 +760,46 @@ pub const BUGS: &[PlantedBug] = &[
         invariants: &["I-66"],
         budget: 50,
         needs: &[Class::ClockJump, Class::Pause],
+    },
+    PlantedBug {
+        id: "keep+quota",
+        planted_in: &[PlantedIn::Code(Bug::KeepOverQuota)],
+        what: "a keep rule stores a value although a quota is full",
+        invariants: &["I-92"],
+        budget: 30,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "letter+quota",
+        planted_in: &[PlantedIn::Code(Bug::LetterOverQuota)],
+        what: "a full quota refuses a dead letter, whose message is lost",
+        invariants: &["I-35"],
+        budget: 30,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "source+keep",
+        planted_in: &[PlantedIn::Code(Bug::UnkeptImport)],
+        what: "keep rules do not apply to the messages of a source",
+        invariants: &["I-90"],
+        budget: 30,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "retry+tenant",
+        planted_in: &[PlantedIn::Code(Bug::RetryAcrossTenants)],
+        what: "a dead letter is sent again to the group of that name in another tenant",
+        invariants: &["I-93"],
+        budget: 30,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "keep+rights",
+        planted_in: &[PlantedIn::Code(Bug::UnauthorizedCopy)],
+        what: "a message is not authorized if a keep rule needs the placeholders of its client",
+        invariants: &["I-52"],
+        budget: 30,
+        needs: &[],
     },
 ];
 

@@ -312,6 +312,18 @@ impl MqttClient {
         }
     }
 
+    /// As [`next`](Self::next). After a silence of `patience` it sends a PINGREQ, and waits as long again.
+    ///
+    /// # Errors
+    /// The connection has ended, or the node does not answer.
+    pub async fn next_or_ping(&mut self, patience: Duration) -> Result<Incoming, MqttError> {
+        match self.next(Instant::now() + patience).await {
+            Err(MqttError::Timeout) => self.ping(),
+            other => return other,
+        }
+        self.next(Instant::now() + patience).await
+    }
+
     /// Sends DISCONNECT, as far as the stream accepts it within a second.
     pub async fn disconnect(self) {
         self.leave(ReasonCode::Success).await;

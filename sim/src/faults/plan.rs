@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use banyan_consensus::timing::timings::Timings;
+use banyan_core::feature::FeatureLevel;
 use banyan_core::state::TombstoneBounds;
 use rand::Rng;
 
 use crate::cluster::node::Knobs;
+use crate::combined;
 use crate::components::random::stream;
 use crate::mesh::{CLUSTERS, MeshPlan};
 
@@ -106,6 +108,15 @@ impl Class {
         (Self::Clone, 0.3),
     ];
 
+    /// Whether it may keep a node down for good.
+    #[must_use]
+    pub const fn is_permanent(self) -> bool {
+        matches!(
+            self,
+            Self::Damage | Self::Cut | Self::Misdirected | Self::Lost | Self::Rollback | Self::Clone | Self::Churn
+        )
+    }
+
     /// Its name in the table of faults.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -198,6 +209,8 @@ pub enum ClientSet {
     Lasting,
     /// Readers of live queries, and writers of their objects and rights.
     Queries,
+    /// The clients of the features that the seed chooses.
+    Combined,
 }
 
 /// The network after the faults have ended.
@@ -263,6 +276,8 @@ impl Plan {
             message_keep_bytes: KIB * KIB * KIB,
             begins_restored: false,
             interrupts_batches: false,
+            first_level_max: FeatureLevel::KNOWN,
+            drain_will_delay_s: 0,
         };
         if classes.contains(&Class::Knobs) {
             let mut pick = |choices: &[u64]| choices[random.random_range(0..choices.len())];
@@ -338,12 +353,13 @@ impl Plan {
     #[must_use]
     pub fn describe(&self) -> String {
         let classes: Vec<_> = self.classes.iter().map(|class| class.name()).collect();
-        let mesh = match self.clients {
+        let variant = match self.clients {
+            ClientSet::Combined => format!(" with {}", combined::feature_names(self.seed).join(", ")),
             ClientSet::Mesh(mesh) => format!(" in {CLUSTERS} clusters ({:?})", mesh.topology),
             _ => String::new(),
         };
         format!(
-            "{} nodes{mesh}, {} to {} ms apart; {}",
+            "{} nodes{variant}, {} to {} ms apart; {}",
             self.node_count,
             self.latency.0.as_millis(),
             self.latency.1.as_millis(),

@@ -40,6 +40,8 @@ use self::copy::StateCopy;
 pub(crate) use self::ledger::Ledger;
 use self::ledger::{Reader, Side};
 use self::receiver::Receiver;
+pub(crate) use self::receiver::{gap_of, subscribe};
+pub(crate) use self::webhook::read_request;
 use crate::client::Login;
 use crate::client::http::HttpClient;
 use crate::cluster::links::host;

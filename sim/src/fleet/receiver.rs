@@ -116,7 +116,7 @@ impl Receiver {
 }
 
 /// The revisions of a gap, if `publish` is the notice of one.
-pub(super) fn gap_of(publish: &Publish) -> Option<RangeInclusive<u64>> {
+pub(crate) fn gap_of(publish: &Publish) -> Option<RangeInclusive<u64>> {
     publish.topic.starts_with(b"$SYS/gap/").then(|| {
         let gap: Value = serde_json::from_slice(&publish.payload).expect("JSON");
         let revision = |name: &str| gap[name].as_u64().expect("a revision");
@@ -124,7 +124,7 @@ pub(super) fn gap_of(publish: &Publish) -> Option<RangeInclusive<u64>> {
     })
 }
 
-pub(super) fn subscribe(filters: &[String], qos: QoS) -> Packet {
+pub(crate) fn subscribe(filters: &[String], qos: QoS) -> Packet {
     let filters = filters.iter().map(|filter| SubscribeFilter {
         filter: filter.clone().into(),
         qos,

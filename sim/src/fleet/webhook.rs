@@ -160,7 +160,8 @@ impl Webhook<'_> {
     }
 }
 
-async fn read_request(stream: &mut BufReader<BoxStream>) -> io::Result<Vec<Value>> {
+/// Reads one request of a sink, and returns its items.
+pub(crate) async fn read_request(stream: &mut BufReader<BoxStream>) -> io::Result<Vec<Value>> {
     let (mut line, mut length) = (String::new(), 0);
     while line != "\r\n" {
         line.clear();

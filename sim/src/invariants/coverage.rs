@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::i71_equal_rows::pairs;
+use crate::combined;
 use crate::history::{Answer, Finished, Operation, PastContent};
 use crate::model::{Outcome, Replay, SessionWhat, What};
 
@@ -154,6 +155,9 @@ pub const REQUIRED_OF_SINKS: &[&str] = &[FLEET_RECEIPTS, FLEET_SESSION_GAPS, SIN
 
 /// The same for the scenario `queries`.
 pub const REQUIRED_OF_QUERIES: &[&str] = &[QUERY_STATES, QUERY_RIGHTS_CHANGES];
+
+/// Runs of the scenario `combined`, whose features name their own [events](combined::required_events).
+pub const COMBINED_RUNS: &str = "combined runs";
 
 /// States of live results that were checked.
 pub const QUERY_STATES: &str = "states of live results";
@@ -538,6 +542,11 @@ impl Coverage {
         *self.0.entry(Cow::Borrowed(name)).or_default() += count;
     }
 
+    /// As [`add`](Self::add), for an event whose name is computed.
+    pub fn add_named(&mut self, name: String, count: u64) {
+        *self.0.entry(Cow::Owned(name)).or_default() += count;
+    }
+
     /// Adds the counters of another run.
     pub fn merge(&mut self, other: &Self) {
         for (name, count) in &other.0 {
@@ -558,8 +567,18 @@ impl Coverage {
 
     /// The required events that never occurred. If empty, the set of seeds counts.
     #[must_use]
-    pub fn missing(&self) -> Vec<&'static str> {
-        let required = if self.get(VIEW_QUERIES) > 0 {
+    pub fn missing(&self) -> Vec<String> {
+        let mut required = match self.get(COMBINED_RUNS) {
+            0 => self.required().iter().map(ToString::to_string).collect(),
+            _ => combined::required_events(),
+        };
+        required.retain(|name| self.get(name) == 0);
+        required
+    }
+
+    /// The required events of the scenario that these counters come from.
+    fn required(&self) -> &'static [&'static str] {
+        if self.get(VIEW_QUERIES) > 0 {
             REQUIRED_OF_VIEWS
         } else if self.get(HISTORY_CHANGES) > 0 {
             REQUIRED_OF_HISTORY
@@ -581,8 +600,7 @@ impl Coverage {
             REQUIRED_OF_FLEET
         } else {
             REQUIRED
-        };
-        required.iter().copied().filter(|name| self.get(name) == 0).collect()
+        }
     }
 }
 

@@ -35,6 +35,7 @@ pub struct Rules {
 #[derive(Debug, Clone, Default)]
 struct User {
     roles: BTreeSet<String>,
+    tenant: Option<String>,
     attributes: BTreeMap<String, String>,
     bounds: Bounds,
     /// The series of its password.
@@ -105,6 +106,7 @@ impl Rules {
         let value = |name: &str| match name {
             "u" => Some(who.user.as_str()),
             "c" => self.prescribes(who, client_id).then_some(client_id),
+            "tenant" if user.tenant.is_some() => user.tenant.as_deref(),
             name => user.attributes.get(name).map(String::as_str),
         };
         let of_user = self.rules_of(everyone.iter().chain(&user.roles));
@@ -170,7 +172,7 @@ impl Rules {
     }
 
     /// Applies a change that would take `revision`. Returns `None` if it is refused, because then it takes none.
-    pub(super) fn changed(&self, request: &ChangeSecurity, revision: u64, level: FeatureLevel) -> Option<Self> {
+    pub(crate) fn changed(&self, request: &ChangeSecurity, revision: u64, level: FeatureLevel) -> Option<Self> {
         let (mut next, change) = (self.clone(), &request.change);
         if self.revision == 0 {
             next.roles.entry("everyone".to_owned()).or_default();
@@ -253,6 +255,7 @@ impl Rules {
                     .and_then(|former| former.password.clone());
                 let user = User {
                     roles,
+                    tenant: user.tenant.as_deref().map(str::to_owned),
                     attributes: user.attributes.clone(),
                     bounds: user.bounds.clone(),
                     password: kept.or(user.password_series().map(str::to_owned)),

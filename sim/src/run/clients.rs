@@ -46,7 +46,7 @@ struct Shared {
 }
 
 impl Clients {
-    /// Starts the clients of `plan`. The scenarios `mesh`, `founding`, `listed`, `fleet`, `tenants`, `workers`, `sinks` and `queries` start their own.
+    /// Starts the clients of `plan`. A scenario with its own phases starts its own clients.
     pub fn start(cluster: &mut Cluster, plan: &Plan) -> Self {
         let nodes: Vec<_> = cluster.nodes().keys().map(|id| addresses(*id)).collect();
         let recorder = match cluster.bug().is_some_and(|bug| bug.is_in(Part::Answers)) {
@@ -80,6 +80,7 @@ impl Clients {
             ClientSet::Bank => Some(workload::WorkloadPlan::bank(TELLER_PAUSE, &mut rng)),
             ClientSet::Views | ClientSet::History => None,
             ClientSet::Mesh(_)
+            | ClientSet::Combined
             | ClientSet::Founding
             | ClientSet::Listed
             | ClientSet::Lasting

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 
 use banyan_consensus::replica::ReplicaOpenError;
+use banyan_core::feature::FeatureLevel;
 use banyan_core::state::TombstoneBounds;
 use banyan_node::server::{Ending, RunError, Server, repair};
 use banyan_service::components::Components;
@@ -61,6 +62,10 @@ pub struct Knobs {
     pub begins_restored: bool,
     /// Whether entries often leave the rest of a batch to a later one.
     pub interrupts_batches: bool,
+    /// The highest feature level of a node until it is [upgraded](SimNode::install_latest).
+    pub first_level_max: FeatureLevel,
+    /// Time by which a node that stops in order delays the wills of its clients, seconds.
+    pub drain_will_delay_s: u16,
 }
 
 /// Reason why a process ended by itself.
@@ -92,6 +97,8 @@ pub struct SimNode {
     settings: Settings,
     /// How it joins the cluster, if it is not an initial member.
     entry: Mutex<Entry>,
+    /// The highest feature level of its next start.
+    level_max: Mutex<FeatureLevel>,
     tombstone_bounds: TombstoneBounds,
     seed: u64,
     disk: SimDisk,
@@ -126,6 +133,7 @@ impl SimNode {
         Self {
             id,
             entry: Mutex::new(own.entry.clone()),
+            level_max: Mutex::new(settings.knobs.first_level_max),
             settings: own,
             tombstone_bounds: match bug.is_some_and(|bug| bug.is_in(Part::Retention)) {
                 true => TombstoneBounds {
@@ -231,6 +239,11 @@ impl SimNode {
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> Option<AbortHandle> {
         let runtime = self.runtime.lock();
         runtime.as_ref().map(|runtime| runtime.spawn(task).abort_handle())
+    }
+
+    /// Lets it support the latest feature level from its next start on.
+    pub fn install_latest(&self) {
+        *self.level_max.lock() = FeatureLevel::KNOWN;
     }
 
     /// Requests an orderly stop, if it is running.
@@ -347,6 +360,7 @@ impl SimNode {
         };
         let mut settings = Settings {
             entry: self.entry.lock().clone(),
+            feature_level_max: *self.level_max.lock(),
             ..self.settings.clone()
         };
         self.prepare_listed_start(&mut settings);
@@ -484,6 +498,7 @@ fn node_settings(id: u64, ids: &[u64], knobs: &Knobs) -> Settings {
         outbound_bytes_max: knobs.outbound_bytes_max,
         receive_maximum: knobs.receive_maximum,
         message_keep_bytes: knobs.message_keep_bytes,
+        drain_will_delay_s: knobs.drain_will_delay_s,
         // Few enough that clients have to wait.
         connects_pending_max: 4,
         // The file is in memory here.
