@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use banyan_sim::apart;
+use banyan_sim::faults::plan::Class;
 use banyan_sim::invariants::coverage::{
     BANK_TRANSFERS, Coverage, LEADER_CHANGES, LISTED_GROWTHS, LISTED_RECOVERIES, LISTED_REPLACEMENTS, LISTED_SHRINKS,
     MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS, ORIGIN_RESENDS, REFUSED_CLONES,
@@ -14,6 +14,7 @@ use banyan_sim::invariants::coverage::{
     REQUIRED_OF_HISTORY, REQUIRED_OF_LINKS, REQUIRED_OF_QUERIES, SNAPSHOT_INSTALLS, SPLIT_BATCHES, VIEW_CHANGE_OVERS,
     VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
 };
+use banyan_sim::{apart, combined};
 
 /// Together these contain every event in [`MUST_SEE`]. Rarer events are required of a set of a hundred seeds
 /// ([`banyan_sim::invariants::coverage::REQUIRED`]).
@@ -178,6 +179,33 @@ fn a_mesh_converges_and_repeats_itself() {
 #[ignore = "slow"]
 fn links_carry_each_kept_message_once() {
     cover_scenario("links", 0..1, REQUIRED_OF_LINKS);
+}
+
+#[test]
+#[ignore = "slow"]
+fn combined_features_keep_their_promises() {
+    let events = combined::required_events();
+    cover_scenario("combined", 0..2, &Vec::from_iter(events.iter().map(String::as_str)));
+    simulate(&["meta", "--scenario", "combined", "--minutes", "0.1", "--seeds", "0..1"]);
+}
+
+/// The kinds come from the product's tables, and the counts from the log of a run. So a new kind fails here until a feature of the
+/// scenario `combined` uses it. One short seed with all features and no faults is usually enough.
+#[test]
+fn each_kind_of_operation_and_definition_is_applied() {
+    let program = Path::new(env!("CARGO_BIN_EXE_banyan-sim"));
+    let mut arguments = vec!["--scenario", "combined", "--minutes", "0.15"];
+    arguments.extend(Class::ALL.iter().flat_map(|(class, _)| ["--without", class.name()]));
+    let mut missing = combined::kind_events();
+    for seed in (0..3).map(|number| number * combined::ALL_EVERY) {
+        let ran = apart::run(program, seed, &arguments).expect("the simulator runs");
+        assert_eq!(ran.violation.map(|violation| violation.text), None, "seed {seed}");
+        missing.retain(|event| ran.coverage.get(event) == 0);
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("no run has applied {missing:?}: use them in a file of sim/src/combined/features");
 }
 
 /// `.ci/nightly planted-bugs` searches for all of them.
