@@ -32,7 +32,7 @@
     reason = "nodes are separate processes and run in real time"
 )]
 
-#[path = "../nodes/certificates.rs"]
+#[path = "../nodes/listeners/certificates.rs"]
 #[allow(dead_code, reason = "only one certificate is needed here")]
 mod certificates;
 

@@ -10,8 +10,8 @@ use banyan_testing::packets::state;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
+use super::certificates::{Authority, CLIENT};
 use super::tls::Secure;
-use crate::certificates::{Authority, CLIENT};
 
 const PASSWORD: &str = "correct horse";
 

@@ -10,6 +10,7 @@
 //! | [`certificates`] | a certificate authority for one test |
 //! | [`tunnel`] | local ports that forward through TLS or a WebSocket, for clients that support neither |
 
+pub(crate) mod certificates;
 mod fleet_ca;
 mod peers;
 mod proxy;

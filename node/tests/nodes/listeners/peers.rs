@@ -17,8 +17,8 @@ use rustls::version::{TLS12, TLS13};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
+use super::certificates::{Authority, CLIENT, Identity, SERVER};
 use super::tunnel;
-use crate::certificates::{Authority, CLIENT, Identity, SERVER};
 
 /// The start of a peer handshake: an incomplete frame is enough to see that the node does not read it.
 const HELLO: &[u8] = b"\0\0\0\x40BNYN\0\x01";

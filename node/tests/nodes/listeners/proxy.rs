@@ -6,8 +6,8 @@ use banyan_settings::ClientListener;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use super::certificates::{Authority, SERVER};
 use super::{exercise, tls, tunnel};
-use crate::certificates::{Authority, SERVER};
 use crate::in_process::Node;
 
 /// From 192.0.2.7:40000 to 198.51.100.1:1883.

@@ -21,8 +21,8 @@ use rustls::version::{TLS12, TLS13};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::certificates::{Authority, CLIENT, Identity, SERVER};
 use super::{exercise, tunnel};
-use crate::certificates::{Authority, CLIENT, Identity, SERVER};
 use crate::in_process::{Node, components};
 
 /// MQTT 5.0 CONNECT of client `c`.

@@ -10,8 +10,8 @@ use banyan_testing::packets::VERSIONS;
 use banyan_testing::wait;
 use rustls::version::TLS13;
 
+use super::certificates::{Authority, SERVER};
 use super::{tls, tunnel, websocket};
-use crate::certificates::{Authority, SERVER};
 use crate::in_process::Node;
 
 /// Connects clients of both versions to each of the addresses at once.

@@ -3,7 +3,7 @@
 use banyan_testing::banyanctl;
 
 use super::*;
-use crate::certificates::{Authority, CLIENT, SERVER};
+use crate::listeners::certificates::{Authority, CLIENT, SERVER};
 
 /// The state that it has meanwhile lacks the access rules too.
 #[test]

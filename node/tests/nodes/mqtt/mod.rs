@@ -5,6 +5,7 @@
 //! | [`publish`] | from any node to any node, at every QoS and version |
 //! | [`order`] | packets of one connection that take different ways |
 //! | [`retained`] | retained messages: written, read, deleted |
+//! | [`keeps`] | keep rules: messages without retain become values |
 //! | [`roots`] | topics of clients that begin with `$` |
 //! | [`subscriptions`] | options, identifiers, overlaps, the end of a subscription |
 //! | [`promise`] | the state at one revision R, then every change: under load, with overlaps, with slow readers |
@@ -26,6 +27,7 @@ mod conditions;
 mod control;
 mod expiry;
 mod independent;
+mod keeps;
 mod lifecycle;
 mod memory;
 mod order;

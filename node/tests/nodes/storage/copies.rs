@@ -8,7 +8,7 @@ use banyan_consensus::data_loss::witness;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::{banyanctl, wait};
 
-use crate::data_gone::refused;
+use super::data_gone::refused;
 use crate::membership::listed::wait_for_voters;
 
 const ROLLED_BACK: &str = "is an earlier copy";

@@ -3,7 +3,7 @@
 //! The long form:
 //!
 //! ```text
-//! BANYAN_ROUNDS=20 cargo test --release -p banyan-node --test nodes failover:: -- --include-ignored --nocapture
+//! BANYAN_ROUNDS=20 cargo test --release -p banyan-node --test nodes availability::failover -- --include-ignored --nocapture
 //! ```
 //!
 //! | variable | meaning | short form |

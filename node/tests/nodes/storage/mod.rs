@@ -1,0 +1,21 @@
+//! The data directory of a node: how it is written, and how a node starts on one that is old, damaged or missing.
+//!
+//! | module | about |
+//! |---|---|
+//! | [`copies`] | directories that were rolled back or cloned |
+//! | [`damage`] | flipped bits in the files of running nodes |
+//! | [`data_gone`] | nodes that restart with their old id and no data |
+//! | [`large_checkpoint`] | checkpoints that are written as tables |
+//! | [`log_files`] | the files of the log under steady load |
+//! | [`snapshot_catch_up`] | nodes that need entries which the others have purged |
+//! | [`start`] | interrupted first starts, and unusable directories |
+//! | [`topic_cache`] | the topic cache after a restart |
+
+mod copies;
+mod damage;
+mod data_gone;
+mod large_checkpoint;
+mod log_files;
+mod snapshot_catch_up;
+mod start;
+mod topic_cache;
