@@ -17,6 +17,7 @@ mod listeners;
 mod membership;
 mod mqtt;
 mod program;
+mod queries;
 mod security;
 mod sessions;
 mod sinks;

@@ -55,12 +55,10 @@ mod guest;
 mod history;
 mod lagging;
 mod limits;
-mod live_queries;
 mod login_service;
 mod matrix;
 mod mistakes;
 mod neighbours;
-mod objects;
 mod passwords;
 mod presence;
 mod program;
@@ -99,31 +97,31 @@ const PASSWORD: &str = "correct horse";
 
 /// Who sends a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum By<'a> {
+pub(crate) enum By<'a> {
     Nobody,
     /// A user, with [`PASSWORD`].
     User(&'a str),
     Token(&'a str),
 }
 
-const ADMIN: By<'static> = By::User("admin");
+pub(crate) const ADMIN: By<'static> = By::User("admin");
 
 #[derive(Debug)]
-struct Answer {
-    status: u16,
+pub(crate) struct Answer {
+    pub(crate) status: u16,
     headers: HeaderMap,
-    text: String,
+    pub(crate) text: String,
 }
 
 impl Answer {
     #[track_caller]
-    fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
     /// The name of the problem with `status`, and its detail.
     #[track_caller]
-    fn problem(&self, status: u16) -> (String, String) {
+    pub(crate) fn problem(&self, status: u16) -> (String, String) {
         assert_eq!(self.status, status, "{self:?}");
         let json = self.json();
         let text = |name: &str| json[name].as_str().expect("a text").to_owned();
@@ -132,14 +130,14 @@ impl Answer {
 
     /// The answer to a request that succeeded.
     #[track_caller]
-    fn ok(self) -> Self {
+    pub(crate) fn ok(self) -> Self {
         assert!((200..300).contains(&self.status), "{self:?}");
         self
     }
 }
 
 /// Sends a request to `node`; a `null` body is none.
-fn ask(node: &Node, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
+pub(crate) fn ask(node: &Node, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
     ask_at(node.server().http_addresses()[0], by, method, path, headers, body)
 }
 
@@ -174,20 +172,20 @@ fn basic(user: &str, password: &str) -> String {
     format!("Basic {}", base64::prelude::BASE64_STANDARD.encode(text))
 }
 
-fn get(node: &Node, by: By<'_>, path: &str) -> Answer {
+pub(crate) fn get(node: &Node, by: By<'_>, path: &str) -> Answer {
     ask(node, by, "GET", path, &[], &Value::Null)
 }
 
-fn put(node: &Node, by: By<'_>, path: &str, body: &Value) -> Answer {
+pub(crate) fn put(node: &Node, by: By<'_>, path: &str, body: &Value) -> Answer {
     ask(node, by, "PUT", path, &[], body)
 }
 
-fn delete(node: &Node, by: By<'_>, path: &str) -> Answer {
+pub(crate) fn delete(node: &Node, by: By<'_>, path: &str) -> Answer {
     ask(node, by, "DELETE", path, &[], &Value::Null)
 }
 
 #[track_caller]
-fn set_role(node: &Node, name: &str, rules: &[&str]) {
+pub(crate) fn set_role(node: &Node, name: &str, rules: &[&str]) {
     put(
         node,
         ADMIN,
@@ -199,7 +197,7 @@ fn set_role(node: &Node, name: &str, rules: &[&str]) {
 
 /// Creates a user with one role, named like it, that has `rules`.
 #[track_caller]
-fn add_user(node: &Node, name: &str, rules: &[&str]) {
+pub(crate) fn add_user(node: &Node, name: &str, rules: &[&str]) {
     set_role(node, name, rules);
     let user = json!({ "roles": [name], "password": PASSWORD });
     put(node, ADMIN, &format!("/v1/security/users/{name}"), &user).ok();
@@ -207,7 +205,7 @@ fn add_user(node: &Node, name: &str, rules: &[&str]) {
 
 /// A token of `user`: its identifier and itself.
 #[track_caller]
-fn add_token(node: &Node, user: &str, settings: Value) -> (String, String) {
+pub(crate) fn add_token(node: &Node, user: &str, settings: Value) -> (String, String) {
     let mut settings = settings;
     settings["user"] = user.into();
     let token = ask(node, ADMIN, "POST", "/v1/security/tokens", &[], &settings)
@@ -226,7 +224,7 @@ fn enforce(node: &Node) {
 }
 
 /// One node on which the rules apply.
-fn secured() -> Node {
+pub(crate) fn secured() -> Node {
     let node = Node::start();
     enforce(&node);
     node
@@ -254,7 +252,7 @@ fn secured_cluster(size: usize, settings: &[(&str, &str)]) -> Cluster {
 }
 
 /// CONNECT of `by`.
-fn login(client_id: &str, by: By<'_>) -> ConnectOptions {
+pub(crate) fn login(client_id: &str, by: By<'_>) -> ConnectOptions {
     with_login(ConnectOptions::v5(client_id), by)
 }
 

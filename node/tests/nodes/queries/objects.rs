@@ -10,7 +10,8 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
-use super::{ADMIN, Answer, By, Node, add_token, add_user, ask, get, put, secured};
+use crate::in_process::Node;
+use crate::security::{ADMIN, Answer, By, add_token, add_user, ask, get, put, secured};
 
 /// A node with a fleet, and the token of a user who may read that of Berlin, except its secrets.
 pub(super) fn fleet() -> (Node, String) {

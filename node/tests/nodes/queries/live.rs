@@ -13,7 +13,8 @@ use banyan_testing::wait::until;
 use serde_json::{Value, json};
 
 use super::objects::{fleet, publish, roots};
-use super::{ADMIN, By, Node, ask, delete, get, login, set_role};
+use crate::in_process::Node;
+use crate::security::{ADMIN, By, ask, delete, get, login, set_role};
 
 const LOW: &str = "filter=fleet/+/+&where=$.state.battery%3C20&order_by=$.state.battery&select=$.state.battery";
 
@@ -115,7 +116,7 @@ fn a_result_ends_with_its_user() {
 #[test]
 fn the_longest_and_the_empty_root_are_followed() {
     let (node, _) = fleet();
-    let token = super::add_token(&node, "admin", json!({ "rules": ["allow read #"] })).1;
+    let token = crate::security::add_token(&node, "admin", json!({ "rules": ["allow read #"] })).1;
     for (filter, root) in [("t/+", format!("t/{}", "x".repeat(1_021))), ("+", String::new())] {
         let mut found = follow(
             &node,
