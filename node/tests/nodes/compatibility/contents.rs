@@ -34,7 +34,7 @@ const LATER: &str = "1550000000";
 const LATEST: &str = "1600000000";
 
 /// A session that never expires.
-fn session(client_id: &str) -> ConnectOptions {
+pub(super) fn session(client_id: &str) -> ConnectOptions {
     let mut options = ConnectOptions::v5(client_id);
     options.connect.clean_start = false;
     options.connect.session_expiry_s = Some(u32::MAX);
@@ -59,7 +59,7 @@ fn will(topic: &str, delay_s: u32) -> Option<Will> {
     })
 }
 
-fn subscribe(filter: &str, qos: QoS) -> SubscribeOptions {
+pub(super) fn subscribe(filter: &str, qos: QoS) -> SubscribeOptions {
     SubscribeOptions::new(filter).each_filter(|filter| filter.qos = qos)
 }
 
@@ -189,7 +189,7 @@ fn await_ack(client: &mut Client, is_it: impl Fn(&Packet) -> bool) {
 }
 
 /// The next PUBLISH, not acknowledged.
-fn published(client: &mut Client) -> Publish {
+pub(super) fn published(client: &mut Client) -> Publish {
     client
         .await_packet(|packet| match packet {
             Packet::Publish(publish) => Some((**publish).clone()),

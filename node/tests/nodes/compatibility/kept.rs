@@ -1,43 +1,76 @@
 //! Stored data directories of earlier versions are opened by the current program.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
+use banyan_backup::offline::recover::Recovery;
+use banyan_consensus::apply::checkpoint_mark;
 use banyan_testing::cluster::Cluster;
 
-use super::{SETTINGS, archive, contents, level_3, level_4, level_5};
+use super::{KEPT_FOLDER, SETTINGS, archive, contents, level_3, level_4, level_5, level_6};
 
-/// For each level, the data directory of a node that was stopped, and of one that was killed.
-const KEPT: &[&str] = &[
-    "level-1-stopped",
-    "level-1-killed",
-    "level-2-stopped",
-    "level-2-killed",
-    "level-3-stopped",
-    "level-3-killed",
-    "level-4-stopped",
-    "level-4-killed",
-    "level-5-stopped",
-    "level-5-killed",
+/// For each level, the data directory of a node that was stopped, and of one that was killed. Each has the digest of its state after
+/// a replay of its log, as `banyanctl recover` of version 0.5 prints it.
+const KEPT: &[(&str, &str)] = &[
+    ("level-1-stopped", "633736593b0bbe59de487553a5f74484"),
+    ("level-1-killed", "e2f888035befd4239c7a9612f782675c"),
+    ("level-2-stopped", "627e47e8d78f5edfaaf1c8da51b6bc68"),
+    ("level-2-killed", "bfeb12041506d4e7825dc51ba49c1bc0"),
+    ("level-3-stopped", "b522f052257a49639670146e61e354f6"),
+    ("level-3-killed", "6fd958ce793e9d6a4d8e030af4158285"),
+    ("level-4-stopped", "34cdf594e4d6a6f05410dd160f453f88"),
+    ("level-4-killed", "4f097c43e0d3c6c8617ced04d7ab4b53"),
+    ("level-5-stopped", "68cdf9e84c41fc52f41e38056374a4c5"),
+    ("level-5-killed", "27cb8a7c0b24490753d84be4998b5427"),
+    ("level-6-stopped", "1b15f3efb178ae947a1e72ef5de06d86"),
+    ("level-6-killed", "98c85f38d23dfb1c7102ba1daedc9061"),
 ];
+
+fn unpack(archive: &Path, data_dir: &Path) {
+    fs::create_dir_all(data_dir).expect("a directory");
+    let unpacked = Command::new("tar")
+        .arg("-xzf")
+        .arg(archive)
+        .arg("-C")
+        .arg(data_dir)
+        .status();
+    assert!(unpacked.expect("tar runs").success(), "{archive:?}");
+}
+
+/// Members of different versions apply one log, so apply must store the same bytes as the version that wrote it.
+#[test]
+fn logs_of_earlier_versions_replay_to_the_same_digest() {
+    for (name, digest) in KEPT {
+        let folder = tempfile::tempdir().expect("a directory");
+        let data_dir = folder.path().join("data");
+        // Archives that were made anew have other digests.
+        unpack(&Path::new(KEPT_FOLDER).join(format!("{name}.tar.gz")), &data_dir);
+        if name.ends_with("killed") {
+            // No entry of its log is purged, so the replay can begin with the first one.
+            fs::remove_dir_all(data_dir.join("state")).expect("a store");
+            let _may_be_missing = fs::remove_file(data_dir.join(checkpoint_mark::FILE));
+        }
+        let recovery = Recovery::open(&data_dir).expect("a readable directory");
+        let peer_address = recovery.peer_address(None).expect("a member");
+        let recovered = recovery.run(&peer_address, 0, &mut |_, _| {}).expect("a valid state");
+        assert_eq!(recovered.digest.to_string(), *digest, "{name}");
+    }
+}
 
 #[test]
 fn data_of_earlier_versions_is_readable() {
-    for name in KEPT {
+    for (name, _) in KEPT {
         let cluster = Cluster::new(1, SETTINGS);
-        fs::create_dir_all(cluster.data_dir(0)).expect("a directory");
-        let unpacked = Command::new("tar")
-            .arg("-xzf")
-            .arg(archive(name))
-            .arg("-C")
-            .arg(cluster.data_dir(0))
-            .status();
-        assert!(unpacked.expect("tar runs").success(), "{name}");
+        unpack(&archive(name), &cluster.data_dir(0));
         cluster.start_all();
         contents::check(&cluster);
         // The current program can also reopen the data after it has written to it.
         cluster.restart(0);
         cluster.wait_until_equal();
+        if *name >= "level-6" {
+            level_6::check(&cluster);
+        }
         if *name >= "level-5" {
             level_5::check(&cluster);
         }

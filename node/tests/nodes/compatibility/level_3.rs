@@ -9,14 +9,20 @@ use serde_json::{Value, json};
 /// User name and password.
 type Login = (&'static str, &'static str);
 
-const ADMIN: Login = ("admin", "the administrator's password");
+pub(super) const ADMIN: Login = ("admin", "the administrator's password");
 const ANA: Login = ("ana", "the password of Ana");
 /// Where the directory keeps the secret of its token, which is random.
 const TOKEN_TOPIC: &str = "/v1/topics/kept/token";
 const TRANSFER: &str = r#"{"then":[{"put":{"topic":"kept/balance","json":7}}]}"#;
 
 /// Sends a request with JSON, and returns the status and the JSON of the answer.
-fn call(cluster: &Cluster, headers: &[(&str, String)], method: &str, path: &str, body: &str) -> (u16, Value) {
+pub(super) fn call(
+    cluster: &Cluster,
+    headers: &[(&str, String)],
+    method: &str,
+    path: &str,
+    body: &str,
+) -> (u16, Value) {
     let agent = banyan_testing::http_client(None);
     let mut request = ureq::http::Request::builder()
         .method(method)
@@ -33,13 +39,13 @@ fn call(cluster: &Cluster, headers: &[(&str, String)], method: &str, path: &str,
     )
 }
 
-fn basic((user, password): Login) -> (&'static str, String) {
+pub(super) fn basic((user, password): Login) -> (&'static str, String) {
     let credentials = BASE64_STANDARD.encode(format!("{user}:{password}"));
     ("authorization", format!("Basic {credentials}"))
 }
 
 #[track_caller]
-fn administer(cluster: &Cluster, method: &str, path: &str, body: &Value) -> Value {
+pub(super) fn administer(cluster: &Cluster, method: &str, path: &str, body: &Value) -> Value {
     let body = if body.is_null() {
         String::new()
     } else {

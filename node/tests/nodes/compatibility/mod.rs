@@ -6,6 +6,7 @@
 //! | [`level_3`] | their users, views and sync |
 //! | [`level_4`] | their history and presence |
 //! | [`level_5`] | their sinks, policies and limits |
+//! | [`level_6`] | their tenants, quotas, keep rules and links, and consumers that have lost messages |
 //! | [`inputs`] | inputs for clusters of every feature level |
 //! | [`kept`] | opens the stored directories and verifies them |
 //! | [`levels`] | operations that need a higher level than the cluster has; the level of a new cluster |
@@ -19,6 +20,7 @@ mod kept;
 mod level_3;
 pub(crate) mod level_4;
 mod level_5;
+mod level_6;
 mod levels;
 mod make;
 mod mixed;
@@ -35,8 +37,10 @@ const SETTINGS: &[(&str, &str)] = &[
     ("message_keep_s", "315360000"),
 ];
 
+/// The folder of the kept archives.
+const KEPT_FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data");
+
 /// The archive named `name`, among the kept ones or in the folder `BANYAN_ARCHIVES`.
 fn archive(name: &str) -> PathBuf {
-    let kept = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data");
-    PathBuf::from(std::env::var_os("BANYAN_ARCHIVES").unwrap_or(kept.into())).join(format!("{name}.tar.gz"))
+    PathBuf::from(std::env::var_os("BANYAN_ARCHIVES").unwrap_or(KEPT_FOLDER.into())).join(format!("{name}.tar.gz"))
 }

@@ -55,7 +55,7 @@ mod guest;
 mod history;
 mod lagging;
 mod limits;
-mod login_service;
+pub(crate) mod login_service;
 mod matrix;
 mod mistakes;
 mod neighbours;
@@ -93,7 +93,7 @@ use ureq::http::{HeaderMap, Request};
 use crate::in_process::Node;
 
 /// The password of every user in these tests.
-const PASSWORD: &str = "correct horse";
+pub(crate) const PASSWORD: &str = "correct horse";
 
 /// Who sends a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Passwords that the team's own service checks.
 
-mod service;
+pub(crate) mod service;
 
 use std::net::SocketAddr;
 use std::thread;

@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::security::PASSWORD;
 
-pub(super) const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+pub(crate) const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 
 #[derive(Default)]
 struct State {
@@ -25,8 +25,8 @@ struct State {
 }
 
 /// Unless it is told otherwise, it accepts every user with [`PASSWORD`]. It stops when it is dropped.
-pub(super) struct Service {
-    pub(super) url: String,
+pub(crate) struct Service {
+    pub(crate) url: String,
     state: Arc<Mutex<State>>,
     _runtime: Runtime,
 }
@@ -57,7 +57,7 @@ impl State {
 }
 
 impl Service {
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()

@@ -1,0 +1,192 @@
+//! What data directories hold from feature level 6 on.
+//!
+//! | module | about |
+//! |---|---|
+//! | [`customers`] | tenants, quotas, limits, issuers, presence by user, keep rules, patches and large histories |
+//! | [`consumers`] | sessions and groups that have delivered, lost and set aside messages |
+//! | [`sinks`] | sinks that have done so, and links to another broker |
+//!
+//! Some counts depend on timing. So the directory also holds the [answers](ANSWERS) of the program that wrote it.
+
+mod consumers;
+mod customers;
+mod sinks;
+
+use banyan_mqtt::packet::Publish;
+use banyan_testing::banyanctl::run_with_input;
+use banyan_testing::client::{Client, ConnectOptions};
+use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
+use banyan_testing::packets::{event, state};
+use banyan_testing::wait;
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use super::level_3::{ADMIN, administer, read};
+use crate::security::PASSWORD;
+
+/// Settings of the node that writes. It takes few checkpoints and purges no log, so that every entry can be replayed.
+pub(super) const SETTINGS: &[(&str, &str)] = &[
+    ("checkpoint_bytes", "1 GiB"),
+    ("log_keep_bytes", "1 GiB"),
+    ("message_keep_bytes", "1 MiB"),
+    ("ordinary_roots", "$aws"),
+];
+
+/// The topic that holds the answers.
+const ANSWERS_TOPIC: &str = "/v1/topics/kept/answers";
+
+/// Paths below `/v1`, each with the members of its answer that must not change.
+const ANSWERS: &[(&str, &[&str])] = &[
+    ("security/users/north", &["/tenant"]),
+    ("security/roles/customer", &["/rules", "/limits"]),
+    ("security/issuers/fleet", &["/login_url", "/tenant"]),
+    ("security/issuers/provider", &["/split_roles"]),
+    (
+        "quotas/depot/north/shelf",
+        &["/quota", "/used_bytes", "/used_topics", "/refused"],
+    ),
+    ("keeps/readings", &["/kept", "/not_kept"]),
+    ("keeps/twins", &["/to", "/kept", "/not_kept"]),
+    ("topics/depot/north/shelf/1?view=record", &["/user", "/publisher"]),
+    ("topics/depot/twins/north", &[""]),
+    ("topics/depot/lamp", &[""]),
+    ("topics/depot/present/north", &["/online"]),
+    (
+        "changes?filter=depot/brief&since=0.0",
+        &["/items/0/expired", "/items/0/expired_at"],
+    ),
+    ("views/shadows", &["/definition"]),
+    ("histories/gauges", &["/changes", "/horizon"]),
+    ("history?filter=depot/gauges/%23", &["/items"]),
+    ("sessions/device?tenant=north", &["/user", "/counts", "/lag_messages"]),
+    ("sessions/device?tenant=south", &["/user", "/counts", "/lag_messages"]),
+    ("sessions/sleeper", &["/user", "/counts", "/lag_messages"]),
+    ("sessions/demoted", &["/counts"]),
+    ("sessions/hoarder?tenant=south", &["/counts", "/lag_messages"]),
+    (
+        "groups/packers?tenant=north",
+        &[
+            "/scoped_policies",
+            "/stored_letters",
+            "/items/0/counts",
+            "/items/0/waiting_messages",
+        ],
+    ),
+    (
+        "groups/idlers",
+        &["/policy", "/items/0/counts", "/items/0/waiting_messages"],
+    ),
+    (
+        "groups/hoarders?tenant=south",
+        &["/items/0/counts", "/items/0/waiting_messages"],
+    ),
+    ("sinks/audit", &["/filters", "/counts", "/waiting", "/stored_letters"]),
+    ("sinks/slow", &["/counts", "/waiting", "/gap"]),
+    ("sinks/out", &["/mqtt", "/counts", "/waiting"]),
+    ("sources/in", &["/mqtt", "/received", "/client_id"]),
+    ("topics/depot/remote/1?view=record", &["/publisher"]),
+];
+
+/// Writes all of it to a node with the users of level 3.
+pub(super) fn write(cluster: &Cluster) {
+    administer(cluster, "PUT", "/v1/security", &json!({"mode": "enforce"}));
+    customers::write(cluster);
+    consumers::write(cluster);
+    sinks::write(cluster);
+    put(cluster, "security", &json!({"mode": "observe"}));
+    administer(cluster, "PUT", ANSWERS_TOPIC, &answers(cluster));
+}
+
+/// Verifies all of it. Consumes the waiting messages.
+pub(super) fn check(cluster: &Cluster) {
+    let expected = read(cluster, ANSWERS_TOPIC);
+    for (name, answer) in answers(cluster).as_object().expect("an object") {
+        assert_eq!(answer, &expected[name], "{name}");
+    }
+    customers::check(cluster);
+    consumers::check(cluster);
+    sinks::check(cluster);
+}
+
+fn answers(cluster: &Cluster) -> Value {
+    let mut answers = json!({});
+    for (path, members) in ANSWERS {
+        let answer = read(cluster, &format!("/v1/{path}"));
+        for member in *members {
+            let value = answer.pointer(member).filter(|value| !value.is_null());
+            let value = value.unwrap_or_else(|| panic!("{path} has no {member}: {answer}"));
+            answers[format!("{path} {member}")] = value.clone();
+        }
+    }
+    answers
+}
+
+#[track_caller]
+fn put(cluster: &Cluster, path: &str, body: &Value) -> Value {
+    administer(cluster, "PUT", &format!("/v1/{path}"), body)
+}
+
+/// Runs `banyanctl` as the administrator.
+#[track_caller]
+fn command(cluster: &Cluster, line: &str) {
+    let words = ["--login", ADMIN.0].into_iter().chain(line.split(' '));
+    let ran = run_with_input(&cluster.url(0, ""), words, &format!("{}\n", ADMIN.1));
+    assert_eq!(ran.code, 0, "{line}: {ran:?}");
+}
+
+/// Waits until the `member` of the answer at `path` is accepted by `is_awaited`.
+#[track_caller]
+fn await_member(cluster: &Cluster, path: &str, member: &str, is_awaited: impl Fn(&Value) -> bool) {
+    let mut last = Value::Null;
+    wait::until(&format!("{member} of {path} as awaited"), READY_TIMEOUT, || {
+        let answer = read(cluster, &format!("/v1/{path}"));
+        let found = answer.pointer(member).cloned().unwrap_or_default();
+        if found != last {
+            println!("{member} of {path}: {found}");
+        }
+        last = found;
+        is_awaited(&last).then_some(())
+    });
+}
+
+#[track_caller]
+fn await_value(cluster: &Cluster, path: &str, member: &str, expected: impl Into<Value>) {
+    let expected = expected.into();
+    await_member(cluster, path, member, |found| *found == expected);
+}
+
+fn connect(cluster: &Cluster, user: &str, mut options: ConnectOptions) -> Client {
+    let password = if user == ADMIN.0 { ADMIN.1 } else { PASSWORD };
+    options.connect.user_name = Some(Bytes::copy_from_slice(user.as_bytes()));
+    options.connect.password = Some(Bytes::from_static(password.as_bytes()));
+    Client::connect_soon(cluster.mqtt(0), &options)
+}
+
+fn publisher(cluster: &Cluster) -> Client {
+    connect(cluster, ADMIN.0, ConnectOptions::v5("publisher"))
+}
+
+/// Publishes more bytes to `topic` than retention keeps.
+fn flood(publisher: &mut Client, topic: &str) {
+    for _ in 0..6 {
+        publisher.put(event(topic, vec![b'x'; 400_000]));
+    }
+}
+
+fn expiring(publish: Publish) -> Publish {
+    Publish {
+        message_expiry_s: Some(1),
+        ..publish
+    }
+}
+
+/// Waits until every message that was published as [`expiring`] has expired.
+fn await_expiries(cluster: &Cluster, publisher: &mut Client) {
+    publisher.put(expiring(state("depot/brief", "1")));
+    await_value(
+        cluster,
+        "changes?filter=depot/brief&since=0.0",
+        "/items/0/expired",
+        true,
+    );
+}
