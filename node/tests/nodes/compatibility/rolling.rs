@@ -161,7 +161,7 @@ fn histories_and_views_answer_as_before_through_an_upgrade_and_kills() {
     wait::until("the last feature level", READY_TIMEOUT, || {
         (cluster.member(0)?.feature_level == Some(FeatureLevel::KNOWN.number())).then_some(())
     });
-    // These go to partitions, and push the oldest rows out.
+    // These values push the oldest ones out of the history.
     write_plant(&cluster, 2);
     cluster.kill(1);
     cluster.start_node(1);
@@ -176,6 +176,8 @@ fn histories_and_views_answer_as_before_through_an_upgrade_and_kills() {
             .map(|item| serde_json::from_str::<Value>(item["payload"].as_str().unwrap()).unwrap())
             .map(|document| document["level"].as_u64().unwrap());
         let levels = BTreeSet::from_iter(levels);
-        assert!(!levels.contains(&0) && (100..140).chain(200..240).all(|level| levels.contains(&level)));
+        assert!(!levels.contains(&0), "the oldest value is still there: {levels:?}");
+        let missing = (100..140).chain(200..240).find(|level| !levels.contains(level));
+        assert_eq!(missing, None, "{levels:?}");
     }
 }

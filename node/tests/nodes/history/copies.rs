@@ -72,10 +72,8 @@ fn a_large_history_survives_a_kill_a_snapshot_and_a_restore() {
     let values = |cluster: &Cluster, node| column(&get(cluster, node, "/v1/history?topic=plant/a"), "payload");
     let kept = values(&cluster, 0);
     let first: u32 = kept[0].as_str().unwrap().parse().unwrap();
-    assert!(
-        (25..35).contains(&first) && kept == Value::from_iter((first..80).map(|round| round.to_string())),
-        "{kept}"
-    );
+    assert!((25..35).contains(&first), "{kept}");
+    assert_eq!(kept, Value::from_iter((first..80).map(|round| round.to_string())));
     let (new, saved) = restored(&cluster, "", "");
     assert_eq!(
         (saved, values(&cluster, 2), values(&new, 0)),
