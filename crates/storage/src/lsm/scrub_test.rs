@@ -20,7 +20,7 @@ fn row(number: u64, bytes: u64) -> (Bytes, Option<Bytes>) {
     )
 }
 
-/// A store with a table and a journal, and its reports of damage.
+/// A store with a table and a journal, and its reports of damage. It has no work left for the background.
 fn store_in(directory: &Path) -> (LsmStore, mpsc::Receiver<String>) {
     let store = LsmStore::open(directory, 1 << 20).unwrap();
     let mut replacement = store.begin_replacement().unwrap();
@@ -28,6 +28,9 @@ fn store_in(directory: &Path) -> (LsmStore, mpsc::Receiver<String>) {
         replacement.push(key, value.unwrap()).unwrap();
     }
     replacement.install().unwrap();
+    // Otherwise fjall's thread would move the table to the last level at some time, and so replace the list of tables.
+    while store.compact_at(tokio::time::Instant::now()).unwrap() {}
+    assert_eq!(store.lsm().l0_table_count(), 0);
     store.write(vec![row(1, 2_000), row(2, 2_000)]).unwrap();
     store.write(vec![row(3, 2_000)]).unwrap();
     let (sender, reports) = mpsc::channel();
@@ -43,17 +46,10 @@ fn flip(path: &Path, offset: u64) {
 
 #[test]
 fn a_flipped_bit_is_found_in_each_kind_of_file() {
-    assert!((0..5).any(|_| finds_each_flipped_bit()));
-}
-
-/// Returns `false` if work in the background has replaced the list of tables meanwhile.
-fn finds_each_flipped_bit() -> bool {
     let directory = tempfile::tempdir().unwrap();
     let (store, reports) = store_in(directory.path());
     let [table, pointer] = <[PathBuf; 2]>::try_from(store.files()).unwrap();
-    let version = || store.lsm().tree.current_version().id();
-    let first_version = version();
-    let list = pointer.with_file_name(format!("v{first_version}"));
+    let list = pointer.with_file_name(format!("v{}", store.lsm().tree.current_version().id()));
     let (journal, table_bytes) = (directory.path().join("0.jnl"), table.metadata().unwrap().len());
     let places = [
         (&table, vec![0, 1_200_000, table_bytes - 1]),
@@ -66,17 +62,12 @@ fn finds_each_flipped_bit() -> bool {
             assert!(store.scrub().sum::<Result<u64, _>>().unwrap() > table_bytes + 6_000);
             assert!(reports.try_recv().is_err());
             flip(path, offset);
-            let error_count = store.scrub().filter(Result::is_err).count();
-            if version() != first_version {
-                return false;
-            }
-            assert_eq!(error_count, 1, "{path:?} at {offset}");
+            assert_eq!(store.scrub().filter(Result::is_err).count(), 1, "{path:?} at {offset}");
             let report = reports.try_recv().unwrap();
             assert!(report.contains(directory.path().to_str().unwrap()), "{report}");
             flip(path, offset);
         }
     }
-    true
 }
 
 #[test]
