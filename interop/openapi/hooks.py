@@ -46,6 +46,11 @@ def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, 
         case.query["feed"] = "normal"
     if case.path == "/v1/cluster/snapshot" and str(case.query.get("rate")).isdecimal():
         case.query["rate"] = 0
+    # Without `force`, the size of a history is limited by the disk of the machine.
+    if case.path.startswith("/v1/histories/") and case.method.upper() == "PUT":
+        query = case.query = case.query or {}
+        if str(query.get("force", False)).lower() == "false":
+            query["force"] = "true"
     if case.meta and case.meta.generation.mode.is_positive and random.random() < 0.5:
         steer([case.query, case.path_parameters])
         steer(case.body, case.path == "/v1/publish")
@@ -60,7 +65,14 @@ def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, 
         case.query["topic"] = "#"
 
 
+def is_over_quota(response: Any) -> bool:
+    """Whether a quota, which an earlier request has set, refuses a write. Any other 507 is a failure."""
+    return response.status_code == 507 and response.json().get("type") == "/problems/quota-exceeded"
+
+
 def filter_failure(context: schemathesis.HookContext, failure: Any, case: Any, response: Any) -> bool:
+    if type(failure).__name__ in ("RejectedPositiveData", "ServerError"):
+        return not is_over_quota(response)
     if type(failure).__name__ != "AcceptedNegativeData" or not isinstance(case.body, list):
         return True
     if any(part.mode.is_negative for location, part in case.meta.components.items() if location != "body"):
