@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::thread;
 
 use banyan_backup::offline::recover::Recovery;
 use banyan_consensus::apply::checkpoint_mark;
@@ -38,29 +39,45 @@ fn unpack(archive: &Path, data_dir: &Path) {
     assert!(unpacked.expect("tar runs").success(), "{archive:?}");
 }
 
+/// The digest that the current program computes for a kept archive. Archives that are made anew have other ones.
+fn replayed_digest(name: &str) -> String {
+    let folder = tempfile::tempdir().expect("a directory");
+    let data_dir = folder.path().join("data");
+    unpack(&Path::new(KEPT_FOLDER).join(format!("{name}.tar.gz")), &data_dir);
+    if name.ends_with("killed") {
+        // No entry of its log is purged, so the replay can begin with the first one.
+        fs::remove_dir_all(data_dir.join("state")).expect("a store");
+        let _may_be_missing = fs::remove_file(data_dir.join(checkpoint_mark::FILE));
+    }
+    let recovery = Recovery::open(&data_dir).expect("a readable directory");
+    let peer_address = recovery.peer_address(None).expect("a member");
+    let recovered = recovery.run(&peer_address, 0, &mut |_, _| {});
+    recovered.expect("a valid state").digest.to_string()
+}
+
 /// Members of different versions apply one log, so apply must store the same bytes as the version that wrote it.
 #[test]
 fn logs_of_earlier_versions_replay_to_the_same_digest() {
-    for (name, digest) in KEPT {
-        let folder = tempfile::tempdir().expect("a directory");
-        let data_dir = folder.path().join("data");
-        // Archives that were made anew have other digests.
-        unpack(&Path::new(KEPT_FOLDER).join(format!("{name}.tar.gz")), &data_dir);
-        if name.ends_with("killed") {
-            // No entry of its log is purged, so the replay can begin with the first one.
-            fs::remove_dir_all(data_dir.join("state")).expect("a store");
-            let _may_be_missing = fs::remove_file(data_dir.join(checkpoint_mark::FILE));
+    // Side by side, since each mostly waits for threads of low priority.
+    thread::scope(|scope| {
+        for (name, digest) in KEPT {
+            scope.spawn(move || assert_eq!(replayed_digest(name), *digest, "{name}"));
         }
-        let recovery = Recovery::open(&data_dir).expect("a readable directory");
-        let peer_address = recovery.peer_address(None).expect("a member");
-        let recovered = recovery.run(&peer_address, 0, &mut |_, _| {}).expect("a valid state");
-        assert_eq!(recovered.digest.to_string(), *digest, "{name}");
-    }
+    });
 }
 
 #[test]
-fn data_of_earlier_versions_is_readable() {
-    for (name, _) in KEPT {
+fn data_of_stopped_nodes_of_earlier_versions_is_readable() {
+    check_each("stopped");
+}
+
+#[test]
+fn data_of_killed_nodes_of_earlier_versions_is_readable() {
+    check_each("killed");
+}
+
+fn check_each(ending: &str) {
+    for (name, _) in KEPT.iter().filter(|(name, _)| name.ends_with(ending)) {
         let cluster = Cluster::new(1, SETTINGS);
         unpack(&archive(name), &cluster.data_dir(0));
         cluster.start_all();

@@ -28,10 +28,9 @@ pub(super) fn write(cluster: &Cluster) {
 
 pub(super) fn check(cluster: &Cluster) {
     let sink = read(cluster, "/v1/sinks/archive");
-    assert!(
-        sink["filters"][0] == "meters/#" && sink["state"] == "paused" && sink["waiting"] == 1,
-        "{sink}"
-    );
+    assert_eq!(sink["filters"][0], "meters/#");
+    assert_eq!(sink["state"], "paused");
+    assert_eq!(sink["waiting"], 1);
     assert_eq!(read(cluster, "/v1/groups")["policies"]["fitters"]["max_deliveries"], 5);
     assert_eq!(read(cluster, "/v1/security/roles/meter")["limits"]["sessions"], 7);
 }
