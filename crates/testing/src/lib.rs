@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`cluster`] | nodes that tests can start, stop, kill and query |
 //! | [`launcher`] | their arguments and processes, also for the simulator's real faults and for benchmarks |
+//! | [`replica`] | one replica in memory with a paused clock, for the tests of single crates |
 //! | [`page`] | generated pages of the documentation |
 //! | [`ports`] | ports that stay free while their node is down |
 //! | [`programs`] | the programs built with the test |
@@ -40,6 +41,7 @@ pub mod page;
 pub mod ports;
 pub mod programs;
 pub mod publisher;
+pub mod replica;
 pub mod serial;
 pub mod slow_link;
 pub mod wait;

@@ -30,6 +30,8 @@ mod query;
 mod remote;
 mod supervisor;
 mod trial;
+#[cfg(test)]
+mod views_test;
 mod worker;
 
 use std::collections::BTreeMap;
