@@ -67,6 +67,8 @@ pub mod metrics;
 pub mod needle;
 pub mod past;
 pub mod peer_requests;
+#[cfg(test)]
+mod queries_test;
 pub mod reader;
 pub mod readiness;
 pub mod record;
