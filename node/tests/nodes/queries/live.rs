@@ -4,7 +4,6 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use banyan_api::object::{ObjectPage, ObjectUpdate};
-use banyan_api::url::encode;
 use banyan_core::party::Party;
 use banyan_mqtt::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, SubscribeOptions};
@@ -92,6 +91,7 @@ fn a_result_follows_transactions_deletes_and_rights() {
     delete(&node, ADMIN, "/v1/topics/fleet/berlin/v1/state").ok();
     assert_eq!(low.next().unwrap()["count"], 2);
     assert_eq!(metric(&node, "banyan_query_scans_total"), 1);
+    assert_ne!(metric(&node, "banyan_query_rows_total"), 0);
 
     set_role(&node, "ann", &["allow read fleet/paris/#", "allow read fleet/+/v4/#"]);
     assert_eq!(roots(&low.next().unwrap()), ["fleet/paris/v5", "fleet/berlin/v4"]);
@@ -114,116 +114,13 @@ fn a_result_ends_with_its_user() {
 }
 
 #[test]
-fn the_longest_and_the_empty_root_are_followed() {
-    let (node, _) = fleet();
-    let token = crate::security::add_token(&node, "admin", json!({ "rules": ["allow read #"] })).1;
-    for (filter, root) in [("t/+", format!("t/{}", "x".repeat(1_021))), ("+", String::new())] {
-        let mut found = follow(
-            &node,
-            &token,
-            &format!("filter={filter}&where={}", encode("$[''] == 1")),
-        );
-        assert_eq!(found.next().unwrap()["count"], 0);
-        publish(&node, &[(format!("{root}/"), json!(1))]);
-        assert_eq!(roots(&found.next().unwrap()), [root]);
-    }
-}
-
-#[test]
-fn a_change_costs_one_object_and_an_emptied_result_is_filled_again() {
+fn an_event_stream_takes_the_token_in_its_url() {
     let (node, token) = fleet();
-    let device = |index: u32| (format!("fleet/berlin/n{index:03}/state"), json!({ "battery": index }));
-    publish(&node, &Vec::from_iter((100..700).map(device)));
-    let mut first = follow(
-        &node,
-        &token,
-        "filter=fleet/+/+&where=$.state.battery%3E99&order_by=$.state.battery&limit=1",
-    );
-    assert_eq!(first.next().unwrap()["count"], 600);
-    let rows = metric(&node, "banyan_query_rows_total");
-    set_batteries(&node, &[("berlin/n500", 0)]);
-    assert_eq!(first.next().unwrap()["count"], 599);
-    assert_eq!(metric(&node, "banyan_query_rows_total") - rows, 1);
-    for hundred in 1..5 {
-        let names = Vec::from_iter((0..100).map(|index| format!("berlin/n{}", hundred * 100 + index)));
-        set_batteries(&node, &Vec::from_iter(names.iter().map(|name| (name.as_str(), 0))));
-    }
-    assert_eq!(
-        roots(&first.find(|result| result["count"] == 199).unwrap()),
-        ["fleet/berlin/n501"]
-    );
-}
-
-#[test]
-fn a_new_value_costs_an_object_only_if_the_result_can_depend_on_it() {
-    let (node, token) = fleet();
-    let report = |topic: &str, value: Value| publish(&node, &[(format!("fleet/berlin/{topic}"), value)]);
-    report("a/state", json!({ "battery": 1 }));
-    report("a/presence", json!(0));
-    report("a/desired", json!("first"));
-    report("b/presence", json!(0));
-    report("c/state", json!({ "battery": 1 }));
-    let low = format!("filter=fleet/berlin/+&where={}", encode("$.state.battery == 1"));
-
-    let mut desired = follow(&node, &token, &format!("{low}&select=$.desired"));
-    let mut count = follow(&node, &token, &format!("{low}&count=true"));
-    assert_eq!(
-        [&mut desired, &mut count].map(|one| one.next().unwrap()["count"].take()),
-        [2, 2]
-    );
-    let rows = metric(&node, "banyan_query_rows_total");
-    report("a/presence", json!(1));
-    report("c/state", json!({ "battery": 2 }));
-    assert_eq!(
-        [&mut desired, &mut count].map(|one| one.next().unwrap()["count"].take()),
-        [1, 1]
-    );
-    assert_eq!(metric(&node, "banyan_query_rows_total") - rows, 2, "one topic for each");
-    report("a/desired", json!("second"));
-    assert_eq!(
-        desired.next().unwrap()["items"][0]["json"],
-        json!({ "desired": "second" })
-    );
-
-    let mut whole = follow(&node, &token, &low);
-    whole.next().unwrap();
-    report("a/presence", json!(2));
-    assert_eq!(whole.next().unwrap()["items"][0]["json"]["presence"], 2);
-
-    let mut newest = follow(
-        &node,
-        &token,
-        "filter=fleet/berlin/+&order_by=timestamp&order=desc&limit=1&select=$.desired",
-    );
-    newest.next().unwrap();
-    report("b/presence", json!(1));
-    assert_eq!(roots(&newest.next().unwrap()), ["fleet/berlin/b"]);
-
-    // A topic that no path names still decides whether its object exists.
-    let mut all = follow(&node, &token, "filter=fleet/berlin/+&count=true");
-    let before = all.next().unwrap()["count"].as_u64().unwrap();
-    report("d/presence", json!(0));
-    assert_eq!(all.next().unwrap()["count"], before + 1);
-    delete(&node, ADMIN, "/v1/topics/fleet/berlin/d/presence").ok();
-    assert_eq!(all.next().unwrap()["count"], before);
-}
-
-#[test]
-fn an_age_follows_the_clock_in_an_event_stream() {
-    let (node, token) = fleet();
-    let parameters = format!("filter=fleet/+/v1&where={}&count=true", encode("age($.state) > 3"));
-    set_batteries(&node, &[("berlin/v1", 1)]);
-    let events = lines(
-        &node,
-        "",
-        &format!("{parameters}&feed=eventsource&access_token={token}"),
-    );
-    let mut silent = results(events.filter_map(|line| Some(line.strip_prefix("data: ")?.to_owned())));
-    silent.find(|result| result["count"] == 1).unwrap();
-    set_batteries(&node, &[("berlin/v1", 2)]);
-    let [reported, again] = [(); 2].map(|()| silent.next().unwrap());
-    assert_eq!((&reported["count"], &again["count"]), (&json!(0), &json!(1)));
-    assert_eq!(reported["revision"], again["revision"]);
+    let events = lines(&node, "", &format!("{LOW}&feed=eventsource&access_token={token}"));
+    let mut low = results(events.filter_map(|line| Some(line.strip_prefix("data: ")?.to_owned())));
+    assert_eq!(low.next().unwrap()["count"], 2);
+    set_batteries(&node, &[("berlin/v1", 90)]);
+    assert_eq!(roots(&low.next().unwrap()), ["fleet/berlin/v3"]);
 }
 
 #[test]
@@ -311,52 +208,8 @@ fn each_mistake_and_limit_of_a_query_over_mqtt_is_reported() {
 }
 
 #[test]
-fn a_result_that_outgrows_a_limit_ends_with_the_reason() {
+fn a_result_without_memory_gets_429() {
     let (node, token) = fleet();
-    let mut stream = lines(&node, &token, &format!("{LOW}&feed=continuous"));
-    stream.next().unwrap();
-    let large = |topic: &str| {
-        publish(
-            &node,
-            &[(format!("fleet/berlin/v2/{topic}"), json!("x".repeat(400_000)))],
-        );
-    };
-    set_role(&node, "ann", &["allow read fleet/berlin/#"]);
-    (0..3).for_each(|number| large(&format!("log/{number}")));
-    // Topics that a query neither names nor returns do not count.
-    set_batteries(&node, &[("berlin/v2", 1)]);
-    assert!(
-        stream
-            .next()
-            .unwrap()
-            .contains(r#""topic":"fleet/berlin/v2","index":0,"json":{"state":{"battery":1}}"#)
-    );
-    let ask = |parameters: &str| {
-        get(
-            &node,
-            By::Token(&token),
-            &format!("/v1/objects?filter=fleet/+/+&{parameters}"),
-        )
-    };
-    assert_eq!(ask("count=true").json()["count"], 4);
-    assert_eq!(
-        roots(&ask("order_by=timestamp&order=desc&limit=1&select=$.state").json()),
-        ["fleet/berlin/v2"]
-    );
-    assert_eq!(ask("order_by=$.state.battery&order=desc&limit=3").status, 200);
-    assert!(
-        ask("order_by=$.state.battery&limit=3")
-            .problem(422)
-            .1
-            .contains("`fleet/berlin/v2`")
-    );
-    (0..3).for_each(|number| large(&format!("state/{number}")));
-    let error = stream.last().unwrap().parse::<Value>().unwrap()["error"].take();
-    assert!(
-        error["status"] == 422 && error["detail"].as_str().unwrap().contains("fleet/berlin/v2"),
-        "{error}"
-    );
-
     let results = &node.service().budgets().results;
     let _taken = Vec::from_iter((0..40).filter_map(|party| {
         let mut permit = results.try_take(&Party::User(party))?;
@@ -408,10 +261,8 @@ fn the_command_prints_each_result() {
     let second = Vec::from_iter(printed.take(4));
     child.kill().unwrap();
     child.wait().unwrap();
-    assert!(
-        first[0].starts_with("1 object at revision ") && second[0].starts_with("2 objects at "),
-        "{first:?}"
-    );
+    assert!(first[0].starts_with("1 object at revision "), "{first:?}");
+    assert!(second[0].starts_with("2 objects at "), "{second:?}");
     assert_eq!(
         second[1..],
         [

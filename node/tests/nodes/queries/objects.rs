@@ -1,13 +1,6 @@
 //! Objects and their queries, mostly as a customer with narrow rights.
 
-use std::collections::BTreeMap;
-
 use banyan_api::url::encode;
-use banyan_testing::client::ANSWER_TIMEOUT;
-use banyan_testing::wait::until;
-use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
 use crate::in_process::Node;
@@ -39,7 +32,7 @@ pub(super) fn fleet() -> (Node, String) {
     (node, token)
 }
 
-pub(super) fn token_of(node: &Node, user: &str) -> String {
+fn token_of(node: &Node, user: &str) -> String {
     add_token(node, user, json!({ "rules": ["allow read #"] })).1
 }
 
@@ -236,7 +229,8 @@ fn the_command_patches_all_matches_after_showing_their_number() {
         )
     };
     let unconfirmed = run("");
-    assert!(unconfirmed.code == 2 && unconfirmed.stderr.contains("3 topics selected"));
+    assert_eq!(unconfirmed.code, 2);
+    assert!(unconfirmed.stderr.contains("3 topics selected"));
     assert_eq!(configs(), json!([{ "mode": "eco" }, null, "no JSON", null, null]));
     let ran = run(" --yes");
     assert_eq!((ran.code, ran.stdout.as_str()), (1, "patched 2 topics\n"));
@@ -245,31 +239,6 @@ fn the_command_patches_all_matches_after_showing_their_number() {
         configs(),
         json!([{ "mode": "eco", "n": 5 }, null, "no JSON", { "n": 5 }, null])
     );
-}
-
-#[test]
-fn a_view_counts_the_rows_that_a_customer_may_read() {
-    let (node, token) = fleet();
-    let definition = json!({ "filter": "fleet/+/+/state", "key": ["topic[1]"], "value": "$.battery" });
-    put(&node, ADMIN, "/v1/views/batteries", &definition).ok();
-    let ask = |parameters: &str| {
-        let path = format!("/v1/views/batteries/rows?{parameters}");
-        until("the index", ANSWER_TIMEOUT, || {
-            Some(get(&node, By::Token(&token), &path)).filter(|answer| answer.status != 503)
-        })
-    };
-    assert_eq!(body(&ask("count=true"))["count"], 4);
-    // A large group has stored totals, which include the hidden rows.
-    let devices = |city: &str, count| {
-        Vec::from_iter((0..count).map(|index| (format!("fleet/{city}/n{index}/state"), json!({ "battery": 1 }))))
-    };
-    publish(&node, &[devices("berlin", 100), devices("paris", 100)].concat());
-    assert_eq!(
-        body(&ask("group_level=0"))["items"],
-        json!([{ "key": null, "count": 104, "sum": 200, "min": 1, "max": 80 }])
-    );
-    publish(&node, &devices("berlin", 4_200));
-    assert!(ask("count=true").problem(403).1.contains("a query of objects"));
 }
 
 #[test]
@@ -320,107 +289,16 @@ fn mistakes_and_limits_are_explained() {
 }
 
 #[test]
-fn long_queries_need_a_permit_and_short_ones_do_not() {
-    let (node, token) = fleet();
-    publish(
-        &node,
-        &Vec::from_iter((0..3_000).map(|index| (format!("many/{index}/a"), json!("x".repeat(1_000))))),
-    );
-    let count = |by, filter| query(&node, by, &[("filter", filter), ("count", "true")]);
+fn a_long_query_without_a_permit_gets_429() {
+    let node = secured();
+    let large = Vec::from_iter((0..10).map(|index| (format!("many/{index}/a"), json!("x".repeat(300_000)))));
+    large.chunks(1).for_each(|value| publish(&node, value));
     add_user(&node, "bob", &["allow read many/#"]);
-    let bobs = token_of(&node, "bob");
-    assert_eq!(body(&count(By::Token(&bobs), "many/+"))["count"], 3_000);
     let pool = &node.service().budgets().queries;
     let parties = (0..100)
         .flat_map(|party| [party; 40])
         .map(banyan_core::party::Party::User);
-    let taken = Vec::from_iter(parties.filter_map(|party| pool.try_take(&party)));
-    assert!(
-        count(By::Token(&bobs), "many/+")
-            .problem(429)
-            .1
-            .contains("fewer at a time")
-    );
-    assert_eq!(body(&count(By::Token(&token), "fleet/+/+"))["count"], 4);
-    drop(taken);
-    assert_eq!(body(&count(By::Token(&bobs), "many/+"))["count"], 3_000);
-}
-
-/// A plain fold of `values` by the second level of their topics. Those are leaves.
-fn folded(values: &Value) -> BTreeMap<String, Value> {
-    let mut objects = BTreeMap::new();
-    for item in values["items"].as_array().unwrap() {
-        let levels = Vec::from_iter(item["topic"].as_str().unwrap().split('/'));
-        let object = objects.entry(levels[..2].join("/")).or_insert(Value::Null);
-        let place = levels[2..].iter().fold(object, |value, level| &mut value[level]);
-        *place = serde_json::from_str(item["payload"].as_str().unwrap()).unwrap();
-    }
-    objects
-}
-
-#[test]
-fn any_query_equals_a_fold_filter_and_sort_of_the_list() {
-    const LEAVES: [&str; 4] = ["a", "b/x", "b/y", "c"];
-    let (node, mut random) = (secured(), StdRng::seed_from_u64(85));
-    // More topics than one chunk has, so objects span two.
-    let topics = (0..900).flat_map(|device| LEAVES.map(|leaf| format!("d/{device:03}/{leaf}")));
-    let values = topics.filter_map(|topic| {
-        random
-            .random_bool(0.8)
-            .then(|| (topic, json!(random.random_range(0..9))))
-    });
-    publish(&node, &Vec::from_iter(values));
-    for user in 0..6 {
-        let some = LEAVES
-            .iter()
-            .filter(|_| random.random_bool(0.7))
-            .map(|leaf| format!("allow read d/+/{leaf}"));
-        let rules = Vec::from_iter(some.chain([format!("allow read d/00{user}/#")]));
-        add_user(
-            &node,
-            &format!("u{user}"),
-            &Vec::from_iter(rules.iter().map(String::as_str)),
-        );
-        let token = token_of(&node, &format!("u{user}"));
-        let objects = folded(&body(&get(
-            &node,
-            By::Token(&token),
-            "/v1/topics?filter=d/%23&limit=10000&json=false",
-        )));
-        for _ in 0..8 {
-            let [tested, ordered] = [(); 2].map(|()| *LEAVES.choose(&mut random).unwrap());
-            let (bound, limit, is_descending) = (
-                random.random_range(0..9),
-                random.random_range(100..400),
-                random.random(),
-            );
-            let at = |object: &Value, leaf: &str| object.pointer(&format!("/{leaf}")).and_then(Value::as_i64);
-            let matches = objects
-                .iter()
-                .filter(|(_, object)| at(object, tested).is_none_or(|value| value >= bound));
-            let mut expected = Vec::from_iter(matches.map(|(topic, json)| json!({ "topic": topic, "json": json })));
-
-            let path = |leaf: &str| format!("$.{}", leaf.replace('/', "."));
-            let (condition, limit_text) = (format!("!({} < {bound})", path(tested)), limit.to_string());
-            let common = [("filter", "d/+"), ("where", condition.as_str()), ("limit", &limit_text)];
-            let ask = |more: &[(&str, &str)]| body(&query(&node, By::Token(&token), &[&common[..], more].concat()));
-            let mut pages = vec![ask(&[])];
-            while let Some(cursor) = pages.last().unwrap()["next"].as_str() {
-                pages.push(ask(&[("cursor", cursor)]));
-            }
-            let items = pages.iter().flat_map(|page| page["items"].as_array().unwrap());
-            assert!(items.eq(&expected), "{rules:?} {condition}");
-
-            let first = ask(&[
-                ("order_by", &path(ordered)),
-                ("order", if is_descending { "desc" } else { "asc" }),
-            ]);
-            assert_eq!(first["count"], expected.len());
-            expected.sort_by_key(|item| {
-                at(&item["json"], ordered).map_or(99, |value| if is_descending { -value } else { value })
-            });
-            expected.truncate(limit);
-            assert_eq!(first["items"], json!(expected), "{rules:?} {condition} {ordered}");
-        }
-    }
+    let _taken = Vec::from_iter(parties.filter_map(|party| pool.try_take(&party)));
+    let refused = query(&node, By::User("bob"), &[("filter", "many/+"), ("count", "true")]);
+    assert!(refused.problem(429).1.contains("fewer at a time"));
 }

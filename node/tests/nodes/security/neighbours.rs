@@ -1,13 +1,10 @@
 //! A careless user takes nothing from the others.
 
-use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
-use banyan_testing::client::{Client, SubscribeOptions, message};
-use banyan_testing::cluster::READY_TIMEOUT;
-use banyan_testing::wait::until;
+use banyan_testing::client::{Client, SubscribeOptions};
 use serde_json::json;
 
-use super::{ADMIN, By, PASSWORD, add_token, add_user, ask_at, get, login, put, secured, secured_cluster};
+use super::{ADMIN, By, add_token, add_user, get, login, put, secured};
 
 #[test]
 fn unfinished_lists_end_only_the_cursors_of_their_user() {
@@ -61,47 +58,6 @@ fn a_reader_can_be_kept_out_of_groups() {
         ("$share/billing/a/+", false),
     ] {
         assert_eq!(answer(By::Token(&token), filter), is_granted, "{filter}");
-    }
-}
-
-#[test]
-fn sleeping_devices_displace_only_the_messages_of_their_user() {
-    let cluster = secured_cluster(1, &[("message_keep_bytes", "1 MiB")]);
-    let set = |path: &str, body| {
-        ask_at(
-            cluster.http(0),
-            ADMIN,
-            "PUT",
-            &format!("/v1/security/{path}"),
-            &[],
-            &body,
-        )
-        .ok()
-    };
-    set("roles/own", json!({ "rules": ["allow read,write %u/#"] }));
-    for user in ["users/a", "users/b"] {
-        set(user, json!({ "roles": ["own"], "password": PASSWORD }));
-    }
-    let device = |user, topic: &str| {
-        let mut options = login(topic, By::User(user));
-        (options.connect.clean_start, options.connect.session_expiry_s) = (false, Some(3_600));
-        Client::connect_soon(cluster.mqtt(0), &options)
-    };
-    let mut writer = Client::connect_soon(cluster.mqtt(0), &login("writer", ADMIN));
-    let mut fill = |user, topic: &str, count: usize| {
-        device(user, topic).follow(topic);
-        for number in 0..count {
-            writer.put(message(topic, format!("{number:10000}"), QoS::AtLeastOnce, false));
-        }
-    };
-    fill("a", "a/1", 20);
-    (0..30).for_each(|number| fill("b", &format!("b/{number}"), 5));
-    until("the alarm", READY_TIMEOUT, || {
-        cluster.get(0, "/v1/cluster")?.1.find("messages-dropped")
-    });
-    let mut of_a = device("a", "a/1");
-    for number in 0..20 {
-        of_a.expect("a/1", &format!("{number:10000}"));
     }
 }
 

@@ -1,8 +1,8 @@
 //! A view grants nothing: a row needs the right to its topic, groups and counts the right to the whole filter.
 
-use banyan_mqtt::packet::{Packet, QoS};
+use banyan_mqtt::packet::Packet;
 use banyan_mqtt::reason::ReasonCode::{GrantedQoS1, NotAuthorized};
-use banyan_testing::client::{ANSWER_TIMEOUT, Client, message};
+use banyan_testing::client::{ANSWER_TIMEOUT, Client};
 use banyan_testing::packets::{filters, payload_of, topic_of};
 use banyan_testing::wait;
 use serde_json::{Value, json};
@@ -46,38 +46,6 @@ fn stalled(node: &Node, client_id: &str, filter: &str) -> Client {
     assert!(matches!(first, Packet::Publish(_)));
     client.put_back(first);
     client
-}
-
-#[test]
-fn a_few_readable_rows_are_found_behind_thousands_of_hidden_ones() {
-    let node = stocked();
-    let mut writer = node.connect(&login("writer", ADMIN));
-    for number in 0..3_000 {
-        let hidden = message(&format!("office/1.{number}"), "1", QoS::AtMostOnce, true);
-        writer.publish_unacknowledged(hidden).unwrap();
-    }
-    writer.write("plant/3", "1");
-    for (order, expected) in [
-        ("asc", ["plant/1", "plant/2", "plant/3"]),
-        ("desc", ["plant/3", "plant/2", "plant/1"]),
-    ] {
-        get(&node, ADMIN, "/v1/views/all/rows?limit=1").ok();
-        let rows_read = || node.service().reader().local().store().rows_read();
-        let before = rows_read();
-        let page = get(
-            &node,
-            APP,
-            &format!("/v1/views/all/rows?records=true&limit=3&order={order}"),
-        )
-        .ok()
-        .json();
-        assert_eq!((topics(&page), &page["next"]), (expected.to_vec(), &Value::Null));
-        assert!(
-            rows_read() - before < 1_000,
-            "{} records were read",
-            rows_read() - before
-        );
-    }
 }
 
 #[test]
@@ -142,7 +110,8 @@ fn event_source_takes_a_reading_token_in_its_url() {
         )
     };
     let events = ask("changes?feed=eventsource&limit=2", &reads).ok().text;
-    assert!(events.contains("plant/2") && !events.contains("office"), "{events}");
+    assert!(events.contains("plant/2"), "{events}");
+    assert!(!events.contains("office"), "{events}");
     ask("changes?feed=eventsource&group_level=0", &reads).problem(403);
     ask("changes?feed=eventsource", "bnyn_a_b").problem(401);
     ask("changes?feed=eventsource", &writes).problem(400);

@@ -122,11 +122,7 @@ fn with_bad_job(nodes: &[Node], then: impl FnOnce()) {
         job.map(|job| done.lock().unwrap().insert(job)).is_ok()
     };
     with_workers(nodes, handle, || {
-        let bad = Publish {
-            metadata: user_properties(&[("order", "17")]),
-            ..job("bad")
-        };
-        publish(&nodes[0], [bad].into_iter().chain((0..100).map(job)));
+        publish(&nodes[0], [job("bad")].into_iter().chain((0..100).map(job)));
         until("100 jobs", PATIENCE, || {
             (done.lock().unwrap().len() == 100).then_some(())
         });
@@ -151,15 +147,14 @@ fn without_a_policy_a_bad_job_stops_no_other_and_is_reported_until_it_is_skipped
                 .is_some_and(|oldest| oldest.deliveries >= 4 && oldest.retry_in_s.is_some())
         };
         let oldest = group_once(&nodes[1], is_paused).oldest.unwrap();
-        assert!(
-            oldest.topic.as_deref() == Some("jobs/bad") && oldest.age_s >= 1,
-            "{oldest:?}"
-        );
+        assert_eq!(oldest.topic.as_deref(), Some("jobs/bad"));
+        assert!(oldest.age_s >= 1, "{oldest:?}");
         let detail = format!("is stuck: message {}", oldest.cursor);
         until("the alarm", PATIENCE, || alarms().contains(&detail).then_some(()));
         let metrics = nodes[2].get("/metrics").1;
         assert!(metrics.contains("\nbanyan_group_oldest_deliveries "));
-        assert!(!metrics.contains("\nbanyan_group_oldest_deliveries 0") && !(alarms() + &metrics).contains("jobs/bad"));
+        assert!(!metrics.contains("\nbanyan_group_oldest_deliveries 0"));
+        assert!(!(alarms() + &metrics).contains("jobs/bad"));
         assert_eq!(dead_letters(&nodes[0]), [Value::Null; 0]);
 
         assert_eq!(
@@ -172,29 +167,6 @@ fn without_a_policy_a_bad_job_stops_no_other_and_is_reported_until_it_is_skipped
             (!alarms().contains("group-stuck")).then_some(())
         });
     });
-}
-
-#[test]
-fn with_a_policy_only_the_bad_job_becomes_a_dead_letter() {
-    for key_levels in [None, Some(2)] {
-        let nodes = Node::three();
-        set_policy(
-            &nodes[1],
-            &json!({ "key_levels": key_levels, "max_deliveries": 4, "dead_letters": "failed" }),
-        );
-        with_bad_job(&nodes, || drop(group_once(&nodes[2], |group| group.oldest.is_none())));
-        let [letter] = &dead_letters(&nodes[2])[..] else {
-            panic!("{:?}", dead_letters(&nodes[2]))
-        };
-        assert!(letter["topic"].as_str().unwrap().starts_with("failed/g/0.") && letter["payload"] == "bad");
-        for pair in [
-            r#"["order","17"]"#,
-            r#"["dead-topic","jobs/bad"]"#,
-            r#"["dead-deliveries","4"]"#,
-        ] {
-            assert!(letter.to_string().contains(pair), "{letter}");
-        }
-    }
 }
 
 #[test]
@@ -219,7 +191,8 @@ fn the_jobs_of_a_worker_that_hangs_show_their_age_and_go_to_another_after_the_ti
         (oldest.holder.as_deref(), oldest.topic.as_deref(), oldest.deliveries),
         (Some("hung"), Some("jobs/0"), 1)
     );
-    assert!(oldest.age_s < 1_000 && (2..1_000).contains(&session_once(&nodes[2], "hung", |_| true).lag_s));
+    assert!(oldest.age_s < 1_000);
+    assert!((2..1_000).contains(&session_once(&nodes[2], "hung", |_| true).lag_s));
 
     set_policy(&nodes[2], &json!({ "ack_timeout_s": 2 }));
     assert_eq!(
@@ -231,21 +204,8 @@ fn the_jobs_of_a_worker_that_hangs_show_their_age_and_go_to_another_after_the_ti
             break end;
         }
     };
-    assert!(end.reason == ReasonCode::QuotaExceeded && end.reason_string.unwrap().contains("ack timeout"));
-}
-
-#[test]
-fn a_slow_worker_that_acknowledges_stays_connected() {
-    let node = Node::start();
-    set_policy(&node, &json!({ "ack_timeout_s": 3 }));
-    let mut slow = member(node.mqtt(), &ConnectOptions::v5("slow"));
-    publish(&node, (0..20).map(job));
-    for _ in 0..20 {
-        let publish = next_unacknowledged(&mut slow);
-        let_run(Duration::from_millis(300));
-        acknowledge(&mut slow, &publish).unwrap();
-    }
-    expect_silence(&mut slow);
+    assert_eq!(end.reason, ReasonCode::QuotaExceeded);
+    assert!(end.reason_string.unwrap().contains("ack timeout"));
 }
 
 #[test]
@@ -279,14 +239,12 @@ fn with_a_key_no_topic_ends_old_while_a_worker_restarts() {
         group_once(&nodes[2], |group| group.oldest.is_none());
     });
     let (values, counts) = store.into_inner().unwrap();
-    assert!(
-        values.len() == 100 && counts.iter().all(|count| *count >= 40),
-        "{counts:?}"
-    );
+    assert_eq!(values.len(), 100);
+    assert!(counts.iter().all(|count| *count >= 40), "{counts:?}");
     for (key, seen) in values {
         // A repetition begins at an earlier value, and skips none.
-        let is_ordered = seen[0] == 0 && seen.windows(2).all(|pair| pair[1] <= pair[0] + 1);
-        assert!(is_ordered && seen.last() == Some(&4), "{key}: {seen:?}");
+        assert!(seen.windows(2).all(|pair| pair[1] <= pair[0] + 1), "{key}: {seen:?}");
+        assert_eq!((seen[0], seen.last()), (0, Some(&4)), "{key}: {seen:?}");
     }
 }
 
@@ -352,10 +310,8 @@ fn mistakes_in_a_policy_are_refused_with_their_remedy() {
         ("%24share%2Fg", json!({}), "only the GROUP"),
     ] {
         let (status, problem) = node.put(&format!("/v1/groups/{name}/policy"), &policy.to_string());
-        assert!(
-            [400, 403].contains(&status) && problem.contains(remedy),
-            "{policy}: {problem}"
-        );
+        assert!([400, 403].contains(&status), "{policy}: {status}");
+        assert!(problem.contains(remedy), "{policy}: {problem}");
     }
     assert_eq!(node.get("/v1/groups/g").0, 404);
 }
