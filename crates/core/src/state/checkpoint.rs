@@ -122,9 +122,9 @@ impl State {
         };
         position.feature_level.check(FeatureLevel::KNOWN)?;
 
-        let mut rows = Rows::open(base, &position);
+        let rows = Rows::open(base, &position);
         let mut state = Self {
-            consumers: Consumers::open(&mut rows, &*snapshot, &position)?,
+            consumers: Consumers::open(&rows, &*snapshot, &position)?,
             rows,
             jobs: JobState::open(&*snapshot)?,
             subtrees: Subtrees::open(&*snapshot)?,

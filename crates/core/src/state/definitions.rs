@@ -47,31 +47,31 @@ impl State {
     #[must_use]
     pub fn definitions(&self) -> Definitions {
         Definitions {
-            members: Arc::clone(&self.cluster.members()),
-            directory: Arc::clone(&self.access.directory()),
+            members: Arc::clone(self.cluster.members()),
+            directory: Arc::clone(self.access.directory()),
             defaults: self.subtrees.defaults().clone(),
             quotas: self.subtrees.quotas().clone(),
             keeps: self.subtrees.keeps().clone(),
-            catalog: Arc::clone(&self.views.catalog()),
+            catalog: Arc::clone(self.views.catalog()),
             databases: self.sync.databases().clone(),
             jobs: self.jobs.sync_jobs().clone(),
             sinks: self.consumers.sinks().clone(),
             sources: self.jobs.sources().clone(),
             histories: self.histories.current().clone(),
-            presence: Arc::clone(&self.consumers.presence()),
+            presence: Arc::clone(self.consumers.presence()),
         }
     }
 
     /// [`Definitions::directory`] alone.
     #[must_use]
     pub const fn directory(&self) -> &Arc<Directory> {
-        &self.access.directory()
+        self.access.directory()
     }
 
     /// [`Definitions::catalog`] alone.
     #[must_use]
     pub const fn catalog(&self) -> &Arc<Catalog> {
-        &self.views.catalog()
+        self.views.catalog()
     }
 
     /// The rules of [`Definitions::keeps`] alone.
@@ -83,7 +83,7 @@ impl State {
     /// [`Definitions::histories`] alone.
     #[must_use]
     pub const fn histories(&self) -> &Histories {
-        &self.histories.current()
+        self.histories.current()
     }
 }
 

@@ -133,25 +133,10 @@ impl Access {
         let settings = SecurityRow::Settings(next.settings());
         let old = (former.revision() > 0).then(|| SecurityRow::Settings(former.settings()).value());
         rows.replace_row(settings.key(), old.flatten(), settings.value());
-        self.store_login_secret(rows, &request.change, &former, &next);
+        store_login_secret(rows, &request.change, &former, &next);
         rows.take_revision(revision);
         self.directory = Arc::new(next);
         Outcome::SecurityChanged { revision, revokes }
-    }
-
-    /// An issuer has a secret only as long as it has a login service.
-    fn store_login_secret(&mut self, rows: &mut Rows, change: &SecurityChange, former: &Directory, next: &Directory) {
-        let (name, secret) = match change {
-            SecurityChange::PutIssuer { name, login_secret, .. } => (name, login_secret.as_str()),
-            SecurityChange::DeleteIssuer(name) => (name, ""),
-            _ => return,
-        };
-        let has_service = |directory: &Directory| directory.issuer(name).is_some_and(|issuer| issuer.login.is_some());
-        match (has_service(former), has_service(next)) {
-            (_, true) if !secret.is_empty() => rows.store_secret(&login_secret_key(name), secret.as_bytes()),
-            (true, false) => rows.store_secret(&login_secret_key(name), &[]),
-            _ => {}
-        }
     }
 }
 
@@ -213,5 +198,20 @@ impl Directory {
             SecurityRow::Issuer(name, _) => SecurityRow::Issuer(Arc::clone(name), self.issuer(name).cloned()),
         };
         stored.value()
+    }
+}
+
+/// An issuer has a secret only as long as it has a login service.
+fn store_login_secret(rows: &mut Rows, change: &SecurityChange, former: &Directory, next: &Directory) {
+    let (name, secret) = match change {
+        SecurityChange::PutIssuer { name, login_secret, .. } => (name, login_secret.as_str()),
+        SecurityChange::DeleteIssuer(name) => (name, ""),
+        _ => return,
+    };
+    let has_service = |directory: &Directory| directory.issuer(name).is_some_and(|issuer| issuer.login.is_some());
+    match (has_service(former), has_service(next)) {
+        (_, true) if !secret.is_empty() => rows.store_secret(&login_secret_key(name), secret.as_bytes()),
+        (true, false) => rows.store_secret(&login_secret_key(name), &[]),
+        _ => {}
     }
 }

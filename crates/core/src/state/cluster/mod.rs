@@ -3,18 +3,18 @@
 mod members;
 mod origin;
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
 use bytes::Bytes;
 
+pub use self::members::{Admission, EnterRefusal, Members};
 use super::OpenError;
 use super::rows::Rows;
 use crate::keyspace::meta::MEMBERSHIP_KEY;
 use crate::keyspace::origin::{origin_key, origin_of_key};
 use crate::keyspace::{KeyKind, OriginRow};
 use crate::store::{Direction, StoreSnapshot};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
-pub use self::members::{Admission, EnterRefusal, Members};
 
 /// The members of the cluster and their origins.
 pub(super) struct Cluster {

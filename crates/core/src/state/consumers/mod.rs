@@ -14,7 +14,9 @@ use std::sync::Arc;
 pub use self::fates::{Displaced, Dropped, Fates};
 pub use self::groups::{Group, Receiver, Unacknowledged};
 pub(super) use self::groups::{GroupMarks, Groups};
-pub(super) use self::retention::{Appended, BacklogIndex, Interest, StoredMessages, Wants, entries_of};
+#[cfg(test)]
+pub(super) use self::retention::Wants;
+pub(super) use self::retention::{Appended, BacklogIndex, Interest, StoredMessages, entries_of};
 pub use self::retention::{BacklogSize, Retention};
 pub(super) use self::scratch::EntryScratch;
 pub(super) use self::sessions::{Kept, Sessions, read_presence};
@@ -58,11 +60,7 @@ pub(super) struct Consumers {
 
 impl Consumers {
     /// Reads the consumers in `store`, which is the base of `rows`.
-    pub(super) fn open(
-        rows: &mut Rows,
-        store: &dyn StoreSnapshot,
-        position: &StatePosition,
-    ) -> Result<Self, OpenError> {
+    pub(super) fn open(rows: &Rows, store: &dyn StoreSnapshot, position: &StatePosition) -> Result<Self, OpenError> {
         let mut consumers = Self {
             sessions: Sessions::default(),
             fence: position.fence,

@@ -97,20 +97,6 @@ impl HistoryState {
         Some(PartitionId::new(history.id, number))
     }
 
-    /// Adds a version to `partition`, and returns its share of the digest. `past` is its key in the table `past`.
-    pub(super) fn put_in_partition(
-        &mut self,
-        rows: &mut Rows,
-        partition: PartitionId,
-        past: &[u8],
-        value: &[u8],
-    ) -> u128 {
-        let key = partition_key(partition, past);
-        // It is not certain to be new: the store may have kept it from before a crash.
-        rows.append(&key, RowState::Value, value);
-        row_hash(&key, value)
-    }
-
     /// Counts `change` for the last partition. `digest` is the share of the versions that it has stored there.
     pub(super) fn count_in_partition(&mut self, rows: &mut Rows, at: usize, change: &JournalChange, digest: u128) {
         self.replace_history_hash(rows, at, None, Some(digest));
@@ -158,7 +144,7 @@ impl HistoryState {
             }
             let (past, value) = row?;
             if definition.covers(&scan::topic(&topic_key_of_past(&past).collect())?) {
-                let digest = self.put_in_partition(rows, target, &past, &value);
+                let digest = put_in_partition(rows, target, &past, &value);
                 copy.digest.replace_hash(None, Some(digest));
             }
             rows.add_work(past.len() + value.len());
@@ -170,4 +156,12 @@ impl HistoryState {
         self.replace_history_hash(rows, at, Some(former), Some(copy.digest));
         Ok(())
     }
+}
+
+/// Adds a version to `partition`, and returns its share of the digest. `past` is its key in the table `past`.
+pub(super) fn put_in_partition(rows: &mut Rows, partition: PartitionId, past: &[u8], value: &[u8]) -> u128 {
+    let key = partition_key(partition, past);
+    // It is not certain to be new: the store may have kept it from before a crash.
+    rows.append(&key, RowState::Value, value);
+    row_hash(&key, value)
 }

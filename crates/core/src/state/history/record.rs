@@ -1,6 +1,7 @@
 //! Adds changes and late values to the history of their topic.
 
 use super::HistoryState;
+use super::partition::put_in_partition;
 use super::versions::Versions;
 use crate::keyspace::history::{JournalChange, Stamp, Version, VersionContent, encode_page, past_key};
 use crate::position::MessagePosition;
@@ -66,13 +67,7 @@ impl HistoryState {
     }
 
     /// Whether the history has the same write or delete already.
-    fn has_twin(
-        &mut self,
-        rows: &mut Rows,
-        at: usize,
-        topic: &TopicName,
-        version: &Version,
-    ) -> Result<bool, ApplyError> {
+    fn has_twin(&self, rows: &mut Rows, at: usize, topic: &TopicName, version: &Version) -> Result<bool, ApplyError> {
         let (store, time_us) = (rows.appended_snapshot(), version.stamp.timestamp_us);
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
         let (store, revision, history) = (&store, rows.revision(), &self.current.0[at]);
@@ -116,7 +111,7 @@ impl HistoryState {
             let (key, value) = (past_key(topic, stored.stamp), stored.encode());
             change.version_bytes += (key.len() + value.len()) as u32;
             let hash = match partition {
-                Some(partition) => self.put_in_partition(rows, partition, &key, &value),
+                Some(partition) => put_in_partition(rows, partition, &key, &value),
                 None => {
                     rows.append(&key, RowState::New, &value);
                     row_hash(&key, &value)

@@ -55,8 +55,7 @@ impl JobState {
                 Operation::Event(_) => &mut offset.last_event,
                 _ => &mut offset.last_value,
             };
-            if !(position.is_some_and(|position| position <= *last)
-                && self.is_known(writer.rows, writer.topics, &message)?)
+            if !(position.is_some_and(|position| position <= *last) && is_known(writer.rows, writer.topics, &message)?)
             {
                 match writer.by_author(Author::User(None), |writer| publish(writer, message, applied))? {
                     refusal @ (Outcome::OverQuota(_) | Outcome::TimestampAhead { .. }) if count == 0 => {
@@ -76,21 +75,6 @@ impl JobState {
         Ok(Outcome::Imported { count })
     }
 
-    /// Whether a message that is not later than the last one can be left out. A value would otherwise count as a late write.
-    fn is_known(&mut self, rows: &Rows, topics: &Topics, message: &Operation) -> Result<bool, ApplyError> {
-        let (Operation::Put(Put {
-            topic, timestamp_us, ..
-        })
-        | Operation::Delete(Delete {
-            topic, timestamp_us, ..
-        })) = message
-        else {
-            return Ok(true);
-        };
-        let current = topics.current(rows, &TopicKey::of(topic))?;
-        Ok(timestamp_us.is_some() && rows.plausible_timestamp_us(&current) >= *timestamp_us)
-    }
-
     pub(super) fn store_source(&mut self, rows: &mut Rows, name: String, new: Option<SourceJob>) {
         let old = self.sources.remove(&name);
         rows.replace(Table::Source.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
@@ -106,4 +90,19 @@ impl StateSnapshot {
     pub fn source_secret(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
         self.store.get(&source_secret_key(name))
     }
+}
+
+/// Whether a message that is not later than the last one can be left out. A value would otherwise count as a late write.
+fn is_known(rows: &Rows, topics: &Topics, message: &Operation) -> Result<bool, ApplyError> {
+    let (Operation::Put(Put {
+        topic, timestamp_us, ..
+    })
+    | Operation::Delete(Delete {
+        topic, timestamp_us, ..
+    })) = message
+    else {
+        return Ok(true);
+    };
+    let current = topics.current(rows, &TopicKey::of(topic))?;
+    Ok(timestamp_us.is_some() && rows.plausible_timestamp_us(&current) >= *timestamp_us)
 }

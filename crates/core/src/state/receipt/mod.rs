@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use self::shares::charged_bytes;
+use self::shares::{change_share, charged_bytes};
 use super::rows::Rows;
 use super::{ApplyError, OpenError, Outcome, State};
 use crate::command::RequestKey;
@@ -56,7 +56,7 @@ impl Receipts {
     /// Breaks with the outcome if `key` has a receipt already, or there is no room for one. Otherwise the command must be applied, and
     /// the value goes to [`store_receipt`](Self::store_receipt).
     pub(super) fn look_up_receipt(
-        &mut self,
+        &self,
         rows: &mut Rows,
         key: &RequestKey,
     ) -> Result<ControlFlow<Outcome, Option<Bytes>>, ApplyError> {
@@ -65,24 +65,9 @@ impl Receipts {
             (None, _) => (!self.has_room_for_receipt(rows, key.party)?).then_some(Outcome::TooManyKeys),
             (Some(row), number) if number.is_some() != row.starts_with(&[OF_WRITER]) => Some(Outcome::KeyReused),
             (Some(row), Some(number)) => writer::outcome_in(row, number.get(), key.request).map_err(|_| MALFORMED)?,
-            (Some(row), None) => Some(self.outcome_in(rows, row, key)?),
+            (Some(row), None) => Some(outcome_in(rows, row, key)?),
         };
         Ok(known.map_or(ControlFlow::Continue(old), ControlFlow::Break))
-    }
-
-    fn outcome_in(&mut self, rows: &mut Rows, row: &Bytes, key: &RequestKey) -> Result<Outcome, ApplyError> {
-        let mut reader = FieldReader::new(row, 0..row.len());
-        match (reader.u8(), reader.u128()) {
-            (Ok(VERSION), Ok(request)) if request != key.request => Ok(Outcome::KeyReused),
-            (Ok(VERSION), Ok(_)) if row.len() > LARGE_BYTES && rows.read_bytes() >= ENTRY_READ_BYTES_MAX => {
-                Ok(Outcome::Deferred)
-            }
-            (Ok(VERSION), Ok(_)) => {
-                rows.add_read_bytes(row.len());
-                Ok(outcome::decode(&mut reader).map_err(|_| MALFORMED)?)
-            }
-            _ => Err(MALFORMED.into()),
-        }
     }
 
     /// Stores the receipt for `key`, unless `outcome` leaves the request undecided.
@@ -113,7 +98,7 @@ impl Receipts {
             let party = key.party.into_iter().flat_map(u64::to_be_bytes).collect();
             rows.replace_row(receipt_age_key(now_us, key.id), None, Some(party));
             if let Some(party) = key.party {
-                self.change_share(rows, party, |own| {
+                change_share(rows, party, |own| {
                     (own.count, own.bytes) = (own.count + 1, own.bytes + charged_bytes(&row));
                 })?;
             }
@@ -158,7 +143,7 @@ impl Receipts {
             rows.replace_row(key, Some(receipt), None);
         }
         for (party, (count, bytes)) in dropped {
-            self.change_share(rows, party, |own| {
+            change_share(rows, party, |own| {
                 (own.count, own.bytes) = (own.count - count, own.bytes - bytes);
             })?;
         }
@@ -201,5 +186,20 @@ impl State {
         let is_room_short = count > RECEIPTS_MAX / 10 * 9 || bytes > RECEIPT_BYTES_MAX / 10 * 9;
         let is_trusted = is_room_short || steady_for >= Duration::from_micros(RECEIPT_AGE_US);
         count > 0 && is_trusted && now_us.saturating_sub(oldest_us) >= RECEIPT_AGE_US
+    }
+}
+
+fn outcome_in(rows: &mut Rows, row: &Bytes, key: &RequestKey) -> Result<Outcome, ApplyError> {
+    let mut reader = FieldReader::new(row, 0..row.len());
+    match (reader.u8(), reader.u128()) {
+        (Ok(VERSION), Ok(request)) if request != key.request => Ok(Outcome::KeyReused),
+        (Ok(VERSION), Ok(_)) if row.len() > LARGE_BYTES && rows.read_bytes() >= ENTRY_READ_BYTES_MAX => {
+            Ok(Outcome::Deferred)
+        }
+        (Ok(VERSION), Ok(_)) => {
+            rows.add_read_bytes(row.len());
+            Ok(outcome::decode(&mut reader).map_err(|_| MALFORMED)?)
+        }
+        _ => Err(MALFORMED.into()),
     }
 }

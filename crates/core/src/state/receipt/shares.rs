@@ -28,25 +28,24 @@ impl Receipts {
         let Some(party) = party.filter(|_| is_full) else {
             return Ok(!is_full);
         };
-        let own = self.receipts_of(rows, party)?;
+        let own = receipts_of(rows, party)?;
         Ok(has_room(own.count, count, RECEIPTS_MAX) && has_room(own.bytes, bytes, RECEIPT_BYTES_MAX))
     }
+}
 
-    fn receipts_of(&self, rows: &Rows, party: u64) -> Result<ReceiptTotals, ApplyError> {
-        let row: Option<Bytes> = rows.get(&party_key(party))?;
-        Ok(row.as_ref().map(ReceiptTotals::parse).transpose()?.unwrap_or_default())
-    }
+fn receipts_of(rows: &Rows, party: u64) -> Result<ReceiptTotals, ApplyError> {
+    let row: Option<Bytes> = rows.get(&party_key(party))?;
+    Ok(row.as_ref().map(ReceiptTotals::parse).transpose()?.unwrap_or_default())
+}
 
-    pub(super) fn change_share(
-        &mut self,
-        rows: &mut Rows,
-        party: u64,
-        change: impl FnOnce(&mut ReceiptTotals),
-    ) -> Result<(), ApplyError> {
-        let old = self.receipts_of(rows, party)?;
-        let mut new = old;
-        change(&mut new);
-        rows.replace_row(party_key(party), old.encode(), new.encode());
-        Ok(())
-    }
+pub(super) fn change_share(
+    rows: &mut Rows,
+    party: u64,
+    change: impl FnOnce(&mut ReceiptTotals),
+) -> Result<(), ApplyError> {
+    let old = receipts_of(rows, party)?;
+    let mut new = old;
+    change(&mut new);
+    rows.replace_row(party_key(party), old.encode(), new.encode());
+    Ok(())
 }

@@ -105,7 +105,7 @@ impl State {
         StateSnapshot {
             receipts: self.receipts.totals(),
             position: self.position(),
-            origins: Arc::clone(&self.cluster.origins()),
+            origins: Arc::clone(self.cluster.origins()),
             definitions: self.definitions(),
             earlier: None,
             has_names: self.topics.unindexed().is_none(),

@@ -124,7 +124,7 @@ impl Subtrees {
             KeptAs::Event => return Ok(Ok(message.payload.clone())),
             _ if message.payload.is_empty() => Err(Unkept::Empty),
             KeptAs::Value => Ok(message.payload.clone()),
-            KeptAs::Merged => self.merged(rows, topics, message)?,
+            KeptAs::Merged => merged(rows, topics, message)?,
         };
         if let Ok(payload) = &payload
             && !planted(Bug::KeepOverQuota)
@@ -137,27 +137,6 @@ impl Subtrees {
             return Ok(Err(Unkept::Quota));
         }
         Ok(payload)
-    }
-
-    /// A value that is missing, or is no JSON object, counts as an empty object (RFC 7396).
-    fn merged(&mut self, rows: &mut Rows, topics: &Topics, message: &Event) -> Result<Kept<Bytes>, ApplyError> {
-        let key = TopicKey::of(&message.topic);
-        let record = match topics.current(rows, &key)? {
-            _ if message.payload.len() > MERGED_BYTES_MAX => return Ok(Err(Unkept::TooLarge)),
-            Current::Record(stored) if stored.head.content_bytes() > 2 * MERGED_BYTES_MAX as u64 => {
-                return Ok(Err(Unkept::TooLarge));
-            }
-            Current::Record(_) => Some(topics.record(rows, &key)?),
-            Current::Missing | Current::Tombstone(_) => None,
-        };
-        let former = record.as_ref().map_or(&[][..], |record| record.payload_bytes());
-        rows.add_work(former.len() + message.payload.len());
-        let merged = Json::parse(&message.payload).and_then(|patch| patch.merged_into(Json::parse(former).as_ref()));
-        Ok(match merged {
-            None => Err(Unkept::NotObject),
-            Some(merged) if merged.len() > MERGED_BYTES_MAX => Err(Unkept::TooLarge),
-            Some(merged) => Ok(merged.into()),
-        })
     }
 
     fn count_kept(&mut self, name: &str, kept: Kept, topic: &TopicName) {
@@ -287,4 +266,25 @@ fn original_of(operation: &Operation) -> Option<(Event, Option<u64>)> {
         }
         _ => None,
     }
+}
+
+/// A value that is missing, or is no JSON object, counts as an empty object (RFC 7396).
+fn merged(rows: &mut Rows, topics: &Topics, message: &Event) -> Result<Kept<Bytes>, ApplyError> {
+    let key = TopicKey::of(&message.topic);
+    let record = match topics.current(rows, &key)? {
+        _ if message.payload.len() > MERGED_BYTES_MAX => return Ok(Err(Unkept::TooLarge)),
+        Current::Record(stored) if stored.head.content_bytes() > 2 * MERGED_BYTES_MAX as u64 => {
+            return Ok(Err(Unkept::TooLarge));
+        }
+        Current::Record(_) => Some(topics.record(rows, &key)?),
+        Current::Missing | Current::Tombstone(_) => None,
+    };
+    let former = record.as_ref().map_or(&[][..], |record| record.payload_bytes());
+    rows.add_work(former.len() + message.payload.len());
+    let merged = Json::parse(&message.payload).and_then(|patch| patch.merged_into(Json::parse(former).as_ref()));
+    Ok(match merged {
+        None => Err(Unkept::NotObject),
+        Some(merged) if merged.len() > MERGED_BYTES_MAX => Err(Unkept::TooLarge),
+        Some(merged) => Ok(merged.into()),
+    })
 }

@@ -32,17 +32,6 @@ impl SyncState {
         Ok(Outcome::Synced)
     }
 
-    /// Whether all attachments of `content` are stored completely.
-    pub(super) fn has_blobs(&mut self, rows: &mut Rows, content: &Content) -> Result<bool, ApplyError> {
-        for attachment in &content.attachments {
-            let blob = rows.load::<Blob>(&blob_key(&attachment.blob))?.unwrap_or_default();
-            if u64::from(blob.piece_count) != attachment.length.div_ceil(BLOB_PIECE_BYTES as u64) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
     /// Adds `difference` to the references of the blobs of `content`.
     pub(super) fn count_references(
         &mut self,
@@ -84,4 +73,15 @@ impl SyncState {
         self.move_row(rows, old.and_then(due), new.and_then(due), &Bytes::new());
         rows.replace(key, old.as_ref(), new.as_ref());
     }
+}
+
+/// Whether all attachments of `content` are stored completely.
+pub(super) fn has_blobs(rows: &mut Rows, content: &Content) -> Result<bool, ApplyError> {
+    for attachment in &content.attachments {
+        let blob = rows.load::<Blob>(&blob_key(&attachment.blob))?.unwrap_or_default();
+        if u64::from(blob.piece_count) != attachment.length.div_ceil(BLOB_PIECE_BYTES as u64) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

@@ -76,44 +76,6 @@ impl Databases {
 }
 
 impl SyncState {
-    fn set_database(&mut self, rows: &mut Rows, mut database: Database, settings: DatabaseSettings) -> Database {
-        database.revision = rows.next_revision();
-        database.sweep = Some(Table::Document.range_beneath(&database.name).0);
-        // Clients may still have revisions of the topics that were skipped, and must bring them back.
-        if !database
-            .settings
-            .skip
-            .iter()
-            .all(|filter| settings.skip.contains(filter))
-        {
-            (database.instance, database.started_at_us) = (database.revision, rows.log_time_us());
-        }
-        Database { settings, ..database }
-    }
-
-    fn new_database(&mut self, rows: &mut Rows, name: &TopicName, settings: DatabaseSettings) -> Database {
-        let revision = rows.next_revision();
-        Database {
-            name: name.detach(),
-            settings,
-            phase: Phase::Open,
-            sweep: None,
-            last: MessagePosition::default(),
-            dropped_through: MessagePosition::default(),
-            instance: revision,
-            revision,
-            started_at_us: rows.log_time_us(),
-            rolled_back_at_us: 0,
-            local_count: 0,
-            reader_local_count: 0,
-            shared_local_count: 0,
-            local_serial: 0,
-            waiting_count: 0,
-            conflict_count: 0,
-            discarded_count: 0,
-        }
-    }
-
     /// Makes new instances of the databases of a restored state, so that clients compare everything again.
     pub(in crate::state) fn restart_databases(&mut self, rows: &mut Rows) {
         for mut database in self.databases.clone().iter().cloned() {
@@ -159,11 +121,11 @@ impl SyncState {
             }
             Some(other) if other.name != *name => return Ok(SyncRefusal::Overlaps.into()),
             Some(old) if old.settings == settings => return Ok(Outcome::Unchanged { revision: old.revision }),
-            Some(old) => self.set_database(writer.rows, old, settings),
+            Some(old) => set_database(writer.rows, old, settings),
             None if self.databases.0.len() >= DATABASES_MAX => {
                 return Ok(SyncRefusal::TooManyDatabases.into());
             }
-            None => self.new_database(writer.rows, name, settings),
+            None => new_database(writer.rows, name, settings),
         };
         let (revision, created) = (database.revision, current.is_none());
         self.store_database(writer.rows, database);
@@ -193,5 +155,43 @@ impl SyncState {
         self.sweep(writer, name, applied)?;
         let remains = self.databases.0.get(name).filter(is_meant).is_some();
         Ok(if remains { Outcome::Deferred } else { Outcome::Synced })
+    }
+}
+
+fn set_database(rows: &mut Rows, mut database: Database, settings: DatabaseSettings) -> Database {
+    database.revision = rows.next_revision();
+    database.sweep = Some(Table::Document.range_beneath(&database.name).0);
+    // Clients may still have revisions of the topics that were skipped, and must bring them back.
+    if !database
+        .settings
+        .skip
+        .iter()
+        .all(|filter| settings.skip.contains(filter))
+    {
+        (database.instance, database.started_at_us) = (database.revision, rows.log_time_us());
+    }
+    Database { settings, ..database }
+}
+
+fn new_database(rows: &mut Rows, name: &TopicName, settings: DatabaseSettings) -> Database {
+    let revision = rows.next_revision();
+    Database {
+        name: name.detach(),
+        settings,
+        phase: Phase::Open,
+        sweep: None,
+        last: MessagePosition::default(),
+        dropped_through: MessagePosition::default(),
+        instance: revision,
+        revision,
+        started_at_us: rows.log_time_us(),
+        rolled_back_at_us: 0,
+        local_count: 0,
+        reader_local_count: 0,
+        shared_local_count: 0,
+        local_serial: 0,
+        waiting_count: 0,
+        conflict_count: 0,
+        discarded_count: 0,
     }
 }

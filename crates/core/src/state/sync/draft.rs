@@ -55,28 +55,6 @@ impl Draft {
 }
 
 impl SyncState {
-    pub(super) fn draft(&mut self, rows: &mut Rows, database: Database, topic: TopicName) -> Result<Draft, ApplyError> {
-        let stored: Option<Document> = rows.load(&Table::Document.key_of(&topic))?;
-        let document = stored.clone().unwrap_or_default();
-        rows.add_read_bytes(DOCUMENT_COST_BYTES * database.subtrees_of(&topic).count());
-        rows.add_read_bytes(REV_COST_BYTES * document.tree.revs().len());
-        Ok(Draft {
-            database,
-            topic,
-            stored,
-            document,
-            contents: BTreeMap::new(),
-        })
-    }
-
-    /// The content of a leaf of `draft`.
-    pub(super) fn content(&mut self, rows: &mut Rows, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
-        match draft.contents.get(rev) {
-            Some(content) => Ok(content.clone()),
-            None => Ok(rows.load(&content_key(&draft.topic, rev))?.unwrap_or_default()),
-        }
-    }
-
     pub(super) fn save(&mut self, rows: &mut Rows, mut draft: Draft) -> Result<(), ApplyError> {
         draft.document.tree.cut();
         self.save_contents(rows, &mut draft)?;
@@ -188,4 +166,26 @@ fn share_of(id: &[u8], document: &Document) -> Subtree {
 fn size_of_content(content: &Content) -> u64 {
     let attached: u64 = content.attachments.iter().map(|attachment| attachment.length).sum();
     (content.payload.len() + content.metadata.as_bytes().len()) as u64 + attached
+}
+
+pub(super) fn open_draft(rows: &mut Rows, database: Database, topic: TopicName) -> Result<Draft, ApplyError> {
+    let stored: Option<Document> = rows.load(&Table::Document.key_of(&topic))?;
+    let document = stored.clone().unwrap_or_default();
+    rows.add_read_bytes(DOCUMENT_COST_BYTES * database.subtrees_of(&topic).count());
+    rows.add_read_bytes(REV_COST_BYTES * document.tree.revs().len());
+    Ok(Draft {
+        database,
+        topic,
+        stored,
+        document,
+        contents: BTreeMap::new(),
+    })
+}
+
+/// The content of a leaf of `draft`.
+pub(super) fn leaf_content(rows: &mut Rows, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
+    match draft.contents.get(rev) {
+        Some(content) => Ok(content.clone()),
+        None => Ok(rows.load(&content_key(&draft.topic, rev))?.unwrap_or_default()),
+    }
 }

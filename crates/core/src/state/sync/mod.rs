@@ -28,6 +28,7 @@ mod write;
 use bytes::Bytes;
 
 pub use self::databases::Databases;
+use self::draft::open_draft;
 use super::jobs::JobState;
 use super::rows::Rows;
 use super::write::Writer;
@@ -143,7 +144,7 @@ impl SyncState {
             (_, Some(database)) if !database.holds(&topic) => Ok(SyncRefusal::Skipped.into()),
             (SyncChange::PutPiece { blob, index, bytes }, _) => self.put_piece(writer.rows, &blob, index, &bytes),
             (SyncChange::Write { publisher, write }, Some(database)) => {
-                let draft = self.draft(writer.rows, database, topic)?;
+                let draft = open_draft(writer.rows, database, topic)?;
                 self.write_document(writer, draft, write, publisher, applied)
             }
         }

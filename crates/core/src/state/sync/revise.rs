@@ -1,7 +1,7 @@
 //! Gives a document a revision for the current value of its topic. Topics do not change.
 
 use super::SyncState;
-use super::draft::Draft;
+use super::draft::{Draft, leaf_content, open_draft};
 use crate::command::IncomingRev;
 use crate::keyspace::TopicRecord;
 use crate::keyspace::sync::{Subtree, Table};
@@ -68,94 +68,9 @@ impl SyncState {
         if rows.is_exhausted() {
             return Ok(false);
         }
-        let mut draft = self.draft(rows, database, topic)?;
-        self.revise(rows, topics, &mut draft, urgency)?;
+        let mut draft = open_draft(rows, database, topic)?;
+        revise(rows, topics, &mut draft, urgency)?;
         self.save(rows, draft).map(|()| true)
-    }
-
-    /// Revises `draft` if it is behind.
-    pub(super) fn revise(
-        &mut self,
-        rows: &mut Rows,
-        topics: &Topics,
-        draft: &mut Draft,
-        urgency: Urgency,
-    ) -> Result<(), ApplyError> {
-        let key = TopicKey::of(&draft.topic);
-        let current = topics.current(rows, &key)?;
-        let (now_us, interval_us) = (rows.log_time_us(), draft.database.settings.pace_us());
-        let document = &mut draft.document;
-        document.pace.follow_reset(now_us);
-        let is_behind = !matches!(current, Current::Missing) && document.is_behind(current.revision(), &draft.database);
-        document.is_waiting = is_behind && urgency == Urgency::Paced && document.pace.next_us(interval_us) > now_us;
-        if !is_behind || document.is_waiting {
-            return Ok(());
-        }
-        let winner = draft.live_winner();
-        match &current {
-            // Only expiry keeps the timestamp. The deletion then follows from the tree alone, and is the same on every cluster.
-            Current::Tombstone(tombstone) if tombstone.timestamp_us == draft.document.timestamp_us => {
-                draft.document.tree.add_deletion(0);
-            }
-            Current::Tombstone(tombstone) => draft.document.tree.add_deletion(tombstone.timestamp_us),
-            _ => {
-                let record = topics.record(rows, &key)?;
-                self.add_value(rows, draft, &record)?;
-            }
-        }
-        draft.stand_for(&current);
-        match draft.live_winner() == winner {
-            true => draft.document.is_repeated = winner.is_some(),
-            false => draft.document.pace.take(now_us, interval_us),
-        }
-        Ok(())
-    }
-
-    /// Gives a value that repeats the winner a revision after all, if `merged` brings an older value, which would otherwise replace it.
-    pub(super) fn revise_repeated(
-        &mut self,
-        rows: &mut Rows,
-        draft: &mut Draft,
-        merged: &[IncomingRev],
-    ) -> Result<(), ApplyError> {
-        let Some(winner) = draft.live_winner().filter(|_| draft.document.is_repeated) else {
-            return Ok(());
-        };
-        let (tree, repeated_us) = (&draft.document.tree, draft.document.timestamp_us);
-        let unknown = merged
-            .iter()
-            .flat_map(IncomingRev::path)
-            .filter(|rev| !tree.contains(rev));
-        let newest_us = unknown.filter_map(|rev| rev.value_time_us()).max();
-        if newest_us.is_some_and(|time_us| time_us < repeated_us) {
-            let (content, now_us) = (self.content(rows, draft, &winner)?, rows.log_time_us());
-            draft.add_value(repeated_us, content, now_us);
-            draft.document.is_repeated = false;
-            draft.document.pace.take(now_us, draft.database.settings.pace_us());
-        }
-        Ok(())
-    }
-
-    fn add_value(&mut self, rows: &mut Rows, draft: &mut Draft, record: &TopicRecord) -> Result<(), ApplyError> {
-        rows.add_read_bytes(record.as_bytes().len());
-        let mut content = Content::of_record(record);
-        if let Some(winner) = draft.live_winner() {
-            // The topic was deleted in between, which ends all branches.
-            if record.created_revision() > draft.document.stands_for {
-                draft.document.tree.close_all_but(&winner);
-            }
-            let former = self.content(rows, draft, &winner)?;
-            if !draft.document.is_rolled_back(&draft.database) && former == content {
-                return Ok(());
-            }
-            // A restore repeats the winner.
-            if record.revision() == draft.document.stands_for {
-                content.attachments = former.attachments;
-            }
-        }
-        let time_us = record.timestamp_us().max(draft.database.rolled_back_at_us);
-        draft.add_value(time_us, content, rows.log_time_us());
-        Ok(())
     }
 }
 
@@ -174,4 +89,78 @@ impl Draft {
         self.document.is_waiting = false;
         self.document.is_repeated = false;
     }
+}
+
+/// Gives a value that repeats the winner a revision after all, if `merged` brings an older value, which would otherwise replace it.
+pub(super) fn revise_repeated(rows: &mut Rows, draft: &mut Draft, merged: &[IncomingRev]) -> Result<(), ApplyError> {
+    let Some(winner) = draft.live_winner().filter(|_| draft.document.is_repeated) else {
+        return Ok(());
+    };
+    let (tree, repeated_us) = (&draft.document.tree, draft.document.timestamp_us);
+    let unknown = merged
+        .iter()
+        .flat_map(IncomingRev::path)
+        .filter(|rev| !tree.contains(rev));
+    let newest_us = unknown.filter_map(|rev| rev.value_time_us()).max();
+    if newest_us.is_some_and(|time_us| time_us < repeated_us) {
+        let (content, now_us) = (leaf_content(rows, draft, &winner)?, rows.log_time_us());
+        draft.add_value(repeated_us, content, now_us);
+        draft.document.is_repeated = false;
+        draft.document.pace.take(now_us, draft.database.settings.pace_us());
+    }
+    Ok(())
+}
+
+fn add_value(rows: &mut Rows, draft: &mut Draft, record: &TopicRecord) -> Result<(), ApplyError> {
+    rows.add_read_bytes(record.as_bytes().len());
+    let mut content = Content::of_record(record);
+    if let Some(winner) = draft.live_winner() {
+        // The topic was deleted in between, which ends all branches.
+        if record.created_revision() > draft.document.stands_for {
+            draft.document.tree.close_all_but(&winner);
+        }
+        let former = leaf_content(rows, draft, &winner)?;
+        if !draft.document.is_rolled_back(&draft.database) && former == content {
+            return Ok(());
+        }
+        // A restore repeats the winner.
+        if record.revision() == draft.document.stands_for {
+            content.attachments = former.attachments;
+        }
+    }
+    let time_us = record.timestamp_us().max(draft.database.rolled_back_at_us);
+    draft.add_value(time_us, content, rows.log_time_us());
+    Ok(())
+}
+
+/// Revises `draft` if it is behind.
+pub(super) fn revise(rows: &mut Rows, topics: &Topics, draft: &mut Draft, urgency: Urgency) -> Result<(), ApplyError> {
+    let key = TopicKey::of(&draft.topic);
+    let current = topics.current(rows, &key)?;
+    let (now_us, interval_us) = (rows.log_time_us(), draft.database.settings.pace_us());
+    let document = &mut draft.document;
+    document.pace.follow_reset(now_us);
+    let is_behind = !matches!(current, Current::Missing) && document.is_behind(current.revision(), &draft.database);
+    document.is_waiting = is_behind && urgency == Urgency::Paced && document.pace.next_us(interval_us) > now_us;
+    if !is_behind || document.is_waiting {
+        return Ok(());
+    }
+    let winner = draft.live_winner();
+    match &current {
+        // Only expiry keeps the timestamp. The deletion then follows from the tree alone, and is the same on every cluster.
+        Current::Tombstone(tombstone) if tombstone.timestamp_us == draft.document.timestamp_us => {
+            draft.document.tree.add_deletion(0);
+        }
+        Current::Tombstone(tombstone) => draft.document.tree.add_deletion(tombstone.timestamp_us),
+        _ => {
+            let record = topics.record(rows, &key)?;
+            add_value(rows, draft, &record)?;
+        }
+    }
+    draft.stand_for(&current);
+    match draft.live_winner() == winner {
+        true => draft.document.is_repeated = winner.is_some(),
+        false => draft.document.pace.take(now_us, interval_us),
+    }
+    Ok(())
 }

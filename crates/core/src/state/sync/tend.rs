@@ -3,7 +3,8 @@
 
 use bytes::Bytes;
 
-use super::revise::Urgency;
+use super::draft::open_draft;
+use super::revise::{Urgency, revise};
 use super::{SyncState, visit_rows};
 use crate::authorize::Sight;
 use crate::command::{Condition, Delete, DeleteFilter};
@@ -56,7 +57,7 @@ impl SyncState {
             return Err(StoreError(format!("the document {topic} has no database")).into());
         };
         let is_wanted = database.phase == Phase::Open && database.holds(&topic);
-        let mut draft = self.draft(rows, database, topic)?;
+        let mut draft = open_draft(rows, database, topic)?;
         let (document, now_us) = (&mut draft.document, rows.log_time_us());
         document
             .lost
@@ -65,7 +66,7 @@ impl SyncState {
         if !is_wanted || ends_at_us.is_some_and(|at_us| at_us <= now_us) {
             *document = Document::default();
         } else if document.is_waiting {
-            self.revise(rows, topics, &mut draft, Urgency::Paced)?;
+            revise(rows, topics, &mut draft, Urgency::Paced)?;
         }
         self.save(rows, draft)
     }
@@ -113,7 +114,7 @@ impl SyncState {
             return Ok(());
         };
         database.sweep = next;
-        if database.phase == Phase::DeletingTopics && self.delete_topics(writer, &database, applied)? {
+        if database.phase == Phase::DeletingTopics && delete_topics(writer, &database, applied)? {
             database.phase = Phase::Dropping;
         }
         if database.phase == Phase::Dropping {
@@ -167,27 +168,6 @@ impl SyncState {
         self.store_database(writer.rows, database);
         Ok(is_done)
     }
-
-    /// As [`sweep_topics`](Self::sweep_topics), below its feature level: each step searches from the first topic.
-    fn delete_topics(
-        &mut self,
-        writer: &mut Writer<'_>,
-        database: &Database,
-        applied: &mut Applied,
-    ) -> Result<bool, ApplyError> {
-        let Some(filter) = topics_of(&database.name) else {
-            return Ok(true);
-        };
-        let delete = DeleteFilter {
-            filter,
-            limit: DELETE_FILTER_TOPICS_MAX / 10,
-            publisher: Bytes::new(),
-            unchanged_since: Some(database.revision),
-            found: None,
-        };
-        let outcome = writer.write(delete.into(), applied)?;
-        Ok(!matches!(outcome, Outcome::DeletedMany { more: true, .. }))
-    }
 }
 
 impl State {
@@ -203,4 +183,20 @@ impl State {
 /// The filter of the topics beneath the database `name`. Names of databases leave room for its levels.
 fn topics_of(name: &TopicName) -> Option<TopicFilter> {
     TopicFilter::parse(&format!("{name}/+/#")).ok()
+}
+
+/// As [`sweep_topics`](sweep_topics), below its feature level: each step searches from the first topic.
+fn delete_topics(writer: &mut Writer<'_>, database: &Database, applied: &mut Applied) -> Result<bool, ApplyError> {
+    let Some(filter) = topics_of(&database.name) else {
+        return Ok(true);
+    };
+    let delete = DeleteFilter {
+        filter,
+        limit: DELETE_FILTER_TOPICS_MAX / 10,
+        publisher: Bytes::new(),
+        unchanged_since: Some(database.revision),
+        found: None,
+    };
+    let outcome = writer.write(delete.into(), applied)?;
+    Ok(!matches!(outcome, Outcome::DeletedMany { more: true, .. }))
 }

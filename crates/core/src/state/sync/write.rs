@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
-use super::draft::Draft;
-use super::revise::Urgency;
+use super::blobs::has_blobs;
+use super::draft::{Draft, leaf_content};
+use super::revise::{Urgency, revise, revise_repeated};
 use super::{SyncRefusal, SyncState};
 use crate::command::{DocumentWrite, IncomingRev};
 use crate::keyspace::{RecordFields, TopicRecord};
@@ -22,58 +23,6 @@ use crate::sync::{Content, Rev, RevTree};
 const QOS: u8 = 1;
 
 impl SyncState {
-    /// The outcome of a write that is refused, or brings nothing new.
-    fn outcome_without_effect(
-        &mut self,
-        rows: &mut Rows,
-        tree: &RevTree,
-        write: &DocumentWrite,
-    ) -> Result<Option<Outcome>, ApplyError> {
-        if !is_current(tree, write) {
-            return Ok(Some(SyncRefusal::Conflict.into()));
-        }
-        let mut has_effect = !matches!(write, DocumentWrite::Merge(_));
-        for revision in write.revs().iter().filter(|new| !tree.contains(&new.rev)) {
-            rows.add_read_bytes(REV_COST_BYTES * (1 + revision.ancestors.len()));
-            let newest_us = revision.path().filter_map(|rev| rev.value_time_us()).max();
-            if let Some(refusal) = newest_us.and_then(|time_us| rows.timestamp_ahead(time_us)) {
-                return Ok(Some(refusal));
-            }
-            if !self.has_blobs(rows, &revision.content)? {
-                return Ok(Some(SyncRefusal::MissingAttachment.into()));
-            }
-            has_effect = true;
-        }
-        Ok((!has_effect).then_some(Outcome::Synced))
-    }
-
-    /// Merged revisions were made earlier, and compete with the value of the topic. Edits and resolutions are made now: like any
-    /// write they replace values that no client was offered, but they do not undo a deletion.
-    fn must_revise_before(
-        &self,
-        rows: &Rows,
-        topics: &Topics,
-        draft: &Draft,
-        write: &DocumentWrite,
-    ) -> Result<bool, ApplyError> {
-        Ok(match (write, topics.current(rows, &TopicKey::of(&draft.topic))?) {
-            (DocumentWrite::Merge(_), _) => !planted(Bug::P48),
-            _ if draft.document.is_rolled_back(&draft.database) => true,
-            (_, Current::Record(record)) => record.head.created_revision > draft.document.stands_for,
-            _ => true,
-        })
-    }
-
-    /// The content of a live leaf, as the topic holds it.
-    fn value_of(&mut self, rows: &mut Rows, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
-        let mut content = self.content(rows, draft, rev)?;
-        content.attachments.clear();
-        content.expires_at_us.take_if(|_| rev.value_time_us().is_none());
-        Ok(content)
-    }
-}
-
-impl SyncState {
     pub(super) fn write_document(
         &mut self,
         writer: &mut Writer<'_>,
@@ -82,17 +31,17 @@ impl SyncState {
         publisher: Bytes,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
-        if let Some(outcome) = self.outcome_without_effect(writer.rows, &draft.document.tree, &write)? {
+        if let Some(outcome) = outcome_without_effect(writer.rows, &draft.document.tree, &write)? {
             return Ok(outcome);
         }
-        if self.must_revise_before(writer.rows, writer.topics, &draft, &write)? {
-            self.revise(writer.rows, writer.topics, &mut draft, Urgency::Now)?;
+        if must_revise_before(writer.rows, writer.topics, &draft, &write)? {
+            revise(writer.rows, writer.topics, &mut draft, Urgency::Now)?;
             if !is_current(&draft.document.tree, &write) {
                 return self.save(writer.rows, draft).map(|()| SyncRefusal::Conflict.into());
             }
         }
         if let DocumentWrite::Merge(merged) = &write {
-            self.revise_repeated(writer.rows, &mut draft, merged)?;
+            revise_repeated(writer.rows, &mut draft, merged)?;
         }
         let former = draft.live_winner();
         let is_resolution = matches!(write, DocumentWrite::Resolve { .. });
@@ -104,7 +53,7 @@ impl SyncState {
         let winner = planted_winner.or_else(|| draft.live_winner());
         if winner != former {
             let has_arrived = !is_resolution && winner.as_ref().is_some_and(|rev| draft.contents.contains_key(rev));
-            let value = winner.map(|rev| self.value_of(writer.rows, &draft, &rev)).transpose()?;
+            let value = winner.map(|rev| value_of(writer.rows, &draft, &rev)).transpose()?;
             // The winner may be a stored revision that had lost so far.
             let planned = value
                 .iter()
@@ -116,76 +65,10 @@ impl SyncState {
             {
                 return self.save(writer.rows, unwritten).map(|()| refusal);
             }
-            self.publish(writer, &draft, value, has_arrived, publisher, applied)?;
+            publish_winner(writer, &draft, value, has_arrived, publisher, applied)?;
             draft.stand_for(&writer.topics.current(writer.rows, &TopicKey::of(&draft.topic))?);
         }
         self.save(writer.rows, draft).map(|()| Outcome::Synced)
-    }
-
-    /// Writes `value` to the topic, or deletes it. An equal value is written only if its revision `has_arrived`.
-    fn publish(
-        &mut self,
-        writer: &mut Writer<'_>,
-        draft: &Draft,
-        value: Option<Content>,
-        has_arrived: bool,
-        publisher: Bytes,
-        applied: &mut Applied,
-    ) -> Result<(), ApplyError> {
-        let (topic, key) = (draft.topic.clone(), TopicKey::of(&draft.topic));
-        let current = writer.topics.current(writer.rows, &key)?;
-        let old = current
-            .value_revision()
-            .map(|_| writer.topics.record(writer.rows, &key))
-            .transpose()?;
-        if !has_arrived && old.as_ref().map(Content::of_record) == value {
-            return Ok(());
-        }
-        let timestamp_us = match draft.document.tree.winner().and_then(|leaf| leaf.rev.value_time_us()) {
-            Some(time_us) => writer
-                .rows
-                .plausible_timestamp_us(&current)
-                .map_or(time_us, |last_us| time_us.max(last_us + 1)),
-            None => writer.rows.stamp(&current),
-        };
-        let (revision, ordinal) = (writer.rows.next_revision(), 0);
-        let change = if let Some(value) = value {
-            let user = writer.user_for(&topic, &publisher);
-            let fields = RecordFields {
-                revision,
-                ordinal,
-                created_revision: old.as_ref().map_or(revision, TopicRecord::created_revision),
-                timestamp_us,
-                expires_at_us: value.expires_at_us,
-                qos: QOS,
-                publisher: &publisher,
-                user: user.as_deref(),
-                metadata: &value.metadata,
-                payload: &value.payload,
-            };
-            let record = fields.encode();
-            writer.store_record(&topic, key, &current, &record)?;
-            Change {
-                revision,
-                ordinal,
-                topic,
-                kind: ChangeKind::Put { record, qos: QOS },
-            }
-        } else {
-            let deletion = Deletion {
-                timestamp_us,
-                publisher,
-                metadata: Metadata::empty(),
-                qos: QOS,
-                cause: DeleteCause::Client,
-            };
-            writer.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?
-        };
-        writer
-            .consumers
-            .published(writer.rows, std::slice::from_ref(&change), &mut applied.assigned)?;
-        applied.changes.push(change);
-        Ok(())
     }
 }
 
@@ -233,4 +116,112 @@ impl Draft {
         }
         self.close(live, now_us);
     }
+}
+
+/// Merged revisions were made earlier, and compete with the value of the topic. Edits and resolutions are made now: like any
+/// write they replace values that no client was offered, but they do not undo a deletion.
+fn must_revise_before(rows: &Rows, topics: &Topics, draft: &Draft, write: &DocumentWrite) -> Result<bool, ApplyError> {
+    Ok(match (write, topics.current(rows, &TopicKey::of(&draft.topic))?) {
+        (DocumentWrite::Merge(_), _) => !planted(Bug::P48),
+        _ if draft.document.is_rolled_back(&draft.database) => true,
+        (_, Current::Record(record)) => record.head.created_revision > draft.document.stands_for,
+        _ => true,
+    })
+}
+
+/// Writes `value` to the topic, or deletes it. An equal value is written only if its revision `has_arrived`.
+fn publish_winner(
+    writer: &mut Writer<'_>,
+    draft: &Draft,
+    value: Option<Content>,
+    has_arrived: bool,
+    publisher: Bytes,
+    applied: &mut Applied,
+) -> Result<(), ApplyError> {
+    let (topic, key) = (draft.topic.clone(), TopicKey::of(&draft.topic));
+    let current = writer.topics.current(writer.rows, &key)?;
+    let old = current
+        .value_revision()
+        .map(|_| writer.topics.record(writer.rows, &key))
+        .transpose()?;
+    if !has_arrived && old.as_ref().map(Content::of_record) == value {
+        return Ok(());
+    }
+    let timestamp_us = match draft.document.tree.winner().and_then(|leaf| leaf.rev.value_time_us()) {
+        Some(time_us) => writer
+            .rows
+            .plausible_timestamp_us(&current)
+            .map_or(time_us, |last_us| time_us.max(last_us + 1)),
+        None => writer.rows.stamp(&current),
+    };
+    let (revision, ordinal) = (writer.rows.next_revision(), 0);
+    let change = if let Some(value) = value {
+        let user = writer.user_for(&topic, &publisher);
+        let fields = RecordFields {
+            revision,
+            ordinal,
+            created_revision: old.as_ref().map_or(revision, TopicRecord::created_revision),
+            timestamp_us,
+            expires_at_us: value.expires_at_us,
+            qos: QOS,
+            publisher: &publisher,
+            user: user.as_deref(),
+            metadata: &value.metadata,
+            payload: &value.payload,
+        };
+        let record = fields.encode();
+        writer.store_record(&topic, key, &current, &record)?;
+        Change {
+            revision,
+            ordinal,
+            topic,
+            kind: ChangeKind::Put { record, qos: QOS },
+        }
+    } else {
+        let deletion = Deletion {
+            timestamp_us,
+            publisher,
+            metadata: Metadata::empty(),
+            qos: QOS,
+            cause: DeleteCause::Client,
+        };
+        writer.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?
+    };
+    writer
+        .consumers
+        .published(writer.rows, std::slice::from_ref(&change), &mut applied.assigned)?;
+    applied.changes.push(change);
+    Ok(())
+}
+
+/// The outcome of a write that is refused, or brings nothing new.
+fn outcome_without_effect(
+    rows: &mut Rows,
+    tree: &RevTree,
+    write: &DocumentWrite,
+) -> Result<Option<Outcome>, ApplyError> {
+    if !is_current(tree, write) {
+        return Ok(Some(SyncRefusal::Conflict.into()));
+    }
+    let mut has_effect = !matches!(write, DocumentWrite::Merge(_));
+    for revision in write.revs().iter().filter(|new| !tree.contains(&new.rev)) {
+        rows.add_read_bytes(REV_COST_BYTES * (1 + revision.ancestors.len()));
+        let newest_us = revision.path().filter_map(|rev| rev.value_time_us()).max();
+        if let Some(refusal) = newest_us.and_then(|time_us| rows.timestamp_ahead(time_us)) {
+            return Ok(Some(refusal));
+        }
+        if !has_blobs(rows, &revision.content)? {
+            return Ok(Some(SyncRefusal::MissingAttachment.into()));
+        }
+        has_effect = true;
+    }
+    Ok((!has_effect).then_some(Outcome::Synced))
+}
+
+/// The content of a live leaf, as the topic holds it.
+fn value_of(rows: &mut Rows, draft: &Draft, rev: &Rev) -> Result<Content, ApplyError> {
+    let mut content = leaf_content(rows, draft, rev)?;
+    content.attachments.clear();
+    content.expires_at_us.take_if(|_| rev.value_time_us().is_none());
+    Ok(content)
 }

@@ -89,17 +89,7 @@ impl Topics {
 
     /// Frees the cached records.
     pub(in crate::state) fn forget_records(&mut self, rows: &Rows) {
-        self.cached_records = record_cache(self.topic_cache_bytes(rows));
-    }
-
-    /// See [`State::topic_cache_bytes`].
-    fn topic_cache_bytes(&self, rows: &Rows) -> usize {
-        rows.layer().notes_bytes_max()
-    }
-
-    /// See [`State::cached_topic_count`].
-    pub(super) fn cached_topic_count(&self, rows: &Rows) -> u64 {
-        rows.layer().note_count() as u64
+        self.cached_records = record_cache(rows.layer().notes_bytes_max());
     }
 
     fn cache_load_from(&self, rows: &Rows, from: Bytes, keys: KeysRead) -> Option<CacheLoad> {
@@ -122,13 +112,13 @@ impl State {
     /// The limit from [`set_topic_cache_bytes`](Self::set_topic_cache_bytes).
     #[must_use]
     pub fn topic_cache_bytes(&self) -> usize {
-        self.topics.topic_cache_bytes(&self.rows)
+        self.rows.layer().notes_bytes_max()
     }
 
     /// The number of topics that a write replaces without a read.
     #[must_use]
     pub fn cached_topic_count(&self) -> u64 {
-        self.topics.cached_topic_count(&self.rows)
+        self.rows.layer().note_count() as u64
     }
 
     /// The first chunk of topics for the cache; `None` if it has all.

@@ -221,7 +221,7 @@ impl Topics {
             if due.len() == limit as usize || !self.is_far_behind(rows, position.revision) {
                 break;
             }
-            let Some(tombstone) = self.tombstone_at(rows, position, &stored)? else {
+            let Some(tombstone) = tombstone_at(rows, position, &stored)? else {
                 continue;
             };
             // The log time of deletes grows with their revision, so all following tombstones are younger.
@@ -242,20 +242,6 @@ impl Topics {
 
     fn is_long_ago(&self, rows: &Rows, time_us: u64) -> bool {
         rows.log_time_us().abs_diff(time_us) >= self.tombstone_bounds.age_us
-    }
-
-    /// The tombstone that the index has at `position`; `None` if the topic has changed since.
-    fn tombstone_at(
-        &self,
-        rows: &Rows,
-        position: MessagePosition,
-        stored_topic: &[u8],
-    ) -> Result<Option<Tombstone>, ApplyError> {
-        let Some(row) = rows.get(&tombstone_key(stored_topic))? else {
-            return Ok(None);
-        };
-        let tombstone = Tombstone::parse(&row)?;
-        Ok((tombstone.position() == position).then_some(tombstone))
     }
 }
 
@@ -283,4 +269,13 @@ impl State {
             Err(other) => Err(StoreError(other.to_string())),
         }
     }
+}
+
+/// The tombstone that the index has at `position`; `None` if the topic has changed since.
+fn tombstone_at(rows: &Rows, position: MessagePosition, stored_topic: &[u8]) -> Result<Option<Tombstone>, ApplyError> {
+    let Some(row) = rows.get(&tombstone_key(stored_topic))? else {
+        return Ok(None);
+    };
+    let tombstone = Tombstone::parse(&row)?;
+    Ok((tombstone.position() == position).then_some(tombstone))
 }

@@ -32,19 +32,6 @@ pub(in crate::state) fn name_work(topic_bytes: usize, level_count: usize) -> usi
 }
 
 impl Topics {
-    /// Adds or removes the name of a stored topic whose row has the kind `row`.
-    pub(super) fn index_name(&mut self, rows: &mut Rows, row: KeyKind, stored_topic: &[u8], is_present: bool) {
-        if rows.level() < HAS_NAMES {
-            return;
-        }
-        let state = if is_present { RowState::Value } else { RowState::Removed };
-        for list in NameList::all_of(stored_topic) {
-            list.with_key(row, stored_topic, |key| rows.append(&key.concat(), state, &[]));
-        }
-        let level_count = stored_topic.split(|byte| *byte == STORED_SEPARATOR).count();
-        rows.add_work(name_work(stored_topic.len(), level_count));
-    }
-
     /// See [`State::names_due`].
     fn names_due(&self, rows: &Rows) -> bool {
         rows.level() >= HAS_NAMES && self.unindexed.is_some()
@@ -70,7 +57,7 @@ impl Topics {
                 return Ok(());
             }
             let kind = KeyKind::of_key(&key).expect("the range has records and tombstones");
-            self.index_name(rows, kind, &key[1..], true);
+            index_name(rows, kind, &key[1..], true);
             rows.add_work(value.len());
         }
         self.set_unindexed(rows, None);
@@ -112,4 +99,17 @@ impl StateSnapshot {
             with_deleted,
         })
     }
+}
+
+/// Adds or removes the name of a stored topic whose row has the kind `row`.
+pub(super) fn index_name(rows: &mut Rows, row: KeyKind, stored_topic: &[u8], is_present: bool) {
+    if rows.level() < HAS_NAMES {
+        return;
+    }
+    let state = if is_present { RowState::Value } else { RowState::Removed };
+    for list in NameList::all_of(stored_topic) {
+        list.with_key(row, stored_topic, |key| rows.append(&key.concat(), state, &[]));
+    }
+    let level_count = stored_topic.split(|byte| *byte == STORED_SEPARATOR).count();
+    rows.add_work(name_work(stored_topic.len(), level_count));
 }

@@ -10,6 +10,7 @@
 use bytes::Bytes;
 
 use super::Topics;
+use super::names::index_name;
 use crate::command::Batch;
 use crate::keyspace::expiry::expiry_key;
 use crate::keyspace::tombstone::tombstone_key;
@@ -117,7 +118,7 @@ impl Topics {
     pub(super) fn possible_rows(&self, rows: &Rows) -> PossibleRows {
         PossibleRows {
             // Only records have notes.
-            record: self.cached_topic_count(rows) != self.topic_count,
+            record: rows.layer().note_count() as u64 != self.topic_count,
             tombstone: self.tombstone_count > 0,
         }
     }
@@ -167,7 +168,7 @@ impl Topics {
         let old = current.record();
         if old.is_none() {
             self.topic_count += 1;
-            self.index_name(rows, KeyKind::Topic, key.stored(), true);
+            index_name(rows, KeyKind::Topic, key.stored(), true);
         }
         let (expired_at_us, expires_at_us) = (old.and_then(|old| old.head.expires_at_us), new.head.expires_at_us);
         if expired_at_us != expires_at_us {
@@ -200,7 +201,7 @@ impl Topics {
                     rows.delete_undigested(&expiry_key(time, &stored));
                 }
                 self.topic_count -= 1;
-                self.index_name(rows, KeyKind::Topic, &stored, false);
+                index_name(rows, KeyKind::Topic, &stored, false);
                 self.cache_record(rows, key, None);
                 rows.delete_record(key, old);
             }
@@ -208,7 +209,7 @@ impl Topics {
             Current::Missing => {}
         }
         self.tombstone_count += 1;
-        self.index_name(rows, KeyKind::Tombstone, &stored, true);
+        index_name(rows, KeyKind::Tombstone, &stored, true);
         rows.put_tombstone(stored, tombstone);
     }
 
@@ -216,7 +217,7 @@ impl Topics {
     pub(super) fn drop_tombstone(&mut self, rows: &mut Rows, stored_topic: &[u8], tombstone: &Tombstone) {
         self.read_ahead.remove(stored_topic);
         self.tombstone_count -= 1;
-        self.index_name(rows, KeyKind::Tombstone, stored_topic, false);
+        index_name(rows, KeyKind::Tombstone, stored_topic, false);
         rows.delete_tombstone(stored_topic, tombstone);
     }
 }

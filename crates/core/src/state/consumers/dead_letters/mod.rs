@@ -25,6 +25,11 @@ use crate::tenant::Qualified;
 use crate::topic::TopicName;
 
 impl Group {
+    /// Whether the group must not receive `change`, although its filter may match.
+    pub(super) fn is_withheld(&self, rows: &Rows, change: &Change) -> bool {
+        rows.level() >= HAS_GROUP_POLICIES && self.has_given_up(change)
+    }
+
     /// Whether `change` writes a dead letter of a group with this name.
     #[must_use]
     pub fn has_given_up(&self, change: &Change) -> bool {
@@ -33,25 +38,9 @@ impl Group {
 }
 
 impl Consumers {
-    /// Whether `group` must not receive `change`, although its filter may match.
-    pub(super) fn is_withheld(&self, rows: &Rows, group: &Group, change: &Change) -> bool {
-        rows.level() >= HAS_GROUP_POLICIES && group.has_given_up(change)
-    }
-
-    fn letter_at(
-        &mut self,
-        rows: &mut Rows,
-        topics: &Topics,
-        topic: &TopicName,
-    ) -> Result<Option<TopicRecord>, ApplyError> {
-        let key = TopicKey::of(topic);
-        let revision = topics.current(rows, &key)?.value_revision();
-        revision.map(|_| topics.record(rows, &key)).transpose()
-    }
-
     /// The text of the group that gets the message of a letter: the one that has given it up, or else the first of that name whose
     /// filter matches.
-    fn group_for(&mut self, rows: &mut Rows, owner: &LetterOwner, opened: &Opened) -> Option<Bytes> {
+    fn group_for(&self, rows: &mut Rows, owner: &LetterOwner, opened: &Opened) -> Option<Bytes> {
         let LetterOwner::Group(name) = owner else { return None };
         let texts = self.groups.matching(&opened.message.topic);
         rows.add_work(texts.len() * ROW_WORK);
@@ -127,7 +116,7 @@ impl Writer<'_> {
         for number in (2..).take_while(|_| has_details) {
             let Some(taken) = topic
                 .as_ref()
-                .map(|topic| self.consumers.letter_at(self.rows, self.topics, topic))
+                .map(|topic| letter_at(self.rows, self.topics, topic))
                 .transpose()?
                 .flatten()
             else {
@@ -242,10 +231,7 @@ impl Writer<'_> {
             done_count += 1;
             self.rows.add_work(ROW_WORK);
             let position = MessagePosition::first_of(self.rows.revision() + 1);
-            let letter = self
-                .consumers
-                .letter_at(self.rows, self.topics, topic)?
-                .filter(|letter| retry.owner.has_written(letter));
+            let letter = letter_at(self.rows, self.topics, topic)?.filter(|letter| retry.owner.has_written(letter));
             let Some(opened) = letter.and_then(|letter| format::open(&letter, position)) else {
                 continue;
             };
@@ -288,4 +274,10 @@ impl Writer<'_> {
         }
         Ok(Outcome::Retried { done_count, sent_count })
     }
+}
+
+fn letter_at(rows: &mut Rows, topics: &Topics, topic: &TopicName) -> Result<Option<TopicRecord>, ApplyError> {
+    let key = TopicKey::of(topic);
+    let revision = topics.current(rows, &key)?.value_revision();
+    revision.map(|_| topics.record(rows, &key)).transpose()
 }

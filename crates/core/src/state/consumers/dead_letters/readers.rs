@@ -19,7 +19,7 @@ const MEMBERS_MAX: usize = 4;
 
 impl Consumers {
     /// The topic beneath which the group with `text` writes the letter of `change`.
-    pub(super) fn letter_subtree(&mut self, rows: &mut Rows, access: &Access, text: &Bytes, change: &Change) -> String {
+    pub(super) fn letter_subtree(&self, rows: &mut Rows, access: &Access, text: &Bytes, change: &Change) -> String {
         let Some(group) = self.groups.get(text) else {
             return String::new();
         };

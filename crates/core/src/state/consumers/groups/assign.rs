@@ -185,11 +185,7 @@ impl Consumers {
         change: &Change,
         assigned: &mut Vec<Assigned>,
     ) -> Result<bool, ApplyError> {
-        let Some(group) = self
-            .groups
-            .get(text)
-            .filter(|group| !self.is_withheld(rows, group, change))
-        else {
+        let Some(group) = self.groups.get(text).filter(|group| !group.is_withheld(rows, change)) else {
             return Ok(false);
         };
         let must_wait = group.is_behind() || group.is_held_up();
@@ -315,7 +311,7 @@ impl Consumers {
         rows.add_work(ROW_WORK + change.as_ref().map_or(0, payload_bytes));
         let mut is_tracked = false;
         let cause = change.as_ref().map_or(DropCause::Retention, |_| DropCause::Expired);
-        if let Some(change) = change.filter(|change| !self.is_expired(rows, change)) {
+        if let Some(change) = change.filter(|change| !is_expired(rows, change)) {
             let next = self.groups.get(text).and_then(|group| group.next_ready(&change.topic));
             let Some(client_id) = next.cloned() else {
                 self.await_owner(text, &change.topic);
@@ -356,14 +352,14 @@ impl Consumers {
                 return Ok(());
             };
             let is_matched = change.qos() > 0 && group.filter.filter().matches(&change.topic);
-            if !is_matched || self.is_withheld(rows, group, &change) {
+            if !is_matched || group.is_withheld(rows, &change) {
                 continue;
             }
             let (filter, next) = (group.filter.filter().clone(), group.next_ready(&change.topic).cloned());
             if self.is_dropped_for(rows, &filter, change.position())? {
                 continue;
             }
-            if self.is_expired(rows, &change) {
+            if is_expired(rows, &change) {
                 self.count_read(text, 1);
                 self.count_for_group(rows, text, Fate::Dropped(DropCause::Expired), 1);
                 continue;
@@ -457,10 +453,6 @@ impl Consumers {
             assignment,
         });
         Ok(qos > 0)
-    }
-
-    fn is_expired(&self, rows: &Rows, change: &Change) -> bool {
-        change.expires_at_us().is_some_and(|time| time <= rows.log_time_us())
     }
 
     /// Moves the group's cursor. While the group has one, it counts as a disconnected session in the summary of
@@ -560,4 +552,8 @@ fn payload_bytes(change: &Change) -> usize {
         ChangeKind::Delete(_) => 0,
         ChangeKind::Event { event, .. } => event.payload.len(),
     }
+}
+
+fn is_expired(rows: &Rows, change: &Change) -> bool {
+    change.expires_at_us().is_some_and(|time| time <= rows.log_time_us())
 }

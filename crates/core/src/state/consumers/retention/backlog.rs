@@ -20,6 +20,7 @@ use bytes::Bytes;
 
 use super::interest::{Awaiting, Backlog, BacklogSize, Contents};
 use super::losses::Losses;
+use super::messages::marks;
 use crate::feature::{HAS_BACKLOGS, SHARES_BACKLOGS};
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range, parse_entry};
 use crate::keyspace::message::{message_key, message_of_key};
@@ -145,11 +146,7 @@ impl Consumers {
     }
 
     /// The highest mark of the backlogs of a session's own subscriptions.
-    pub(in crate::state::consumers) fn mark_of(
-        &mut self,
-        rows: &mut Rows,
-        client_id: &Bytes,
-    ) -> Option<MessagePosition> {
+    pub(in crate::state::consumers) fn mark_of(&self, rows: &mut Rows, client_id: &Bytes) -> Option<MessagePosition> {
         let marks = &self.interest.index.marks;
         if marks.is_empty() {
             return None;
@@ -169,7 +166,7 @@ impl Consumers {
     /// A backlog to shorten, and the size limit that applies to it.
     fn next_to_trim(&self, rows: &Rows, retention: Retention) -> Option<(BacklogName, u64)> {
         let oldest = self.interest.oldest();
-        let too_old = oldest.filter(|(kept_at_us, _)| self.is_too_old(rows, *kept_at_us, retention));
+        let too_old = oldest.filter(|(kept_at_us, _)| is_too_old(rows, *kept_at_us, retention));
         if let Some(name) = self.interest.first_surplus().or(too_old.map(|(_, name)| name)) {
             return Some((name.clone(), u64::MAX));
         }
@@ -178,10 +175,6 @@ impl Consumers {
         let of_user = self.interest.shares.largest_above(largest.bytes);
         let of_user = of_user.filter(|_| rows.level() >= SHARES_BACKLOGS);
         Some((of_user.or(largest.name.as_ref()).cloned(), retention.keep_bytes))
-    }
-
-    const fn is_too_old(&self, rows: &Rows, kept_at_us: u64, retention: Retention) -> bool {
-        rows.log_time_us().saturating_sub(kept_at_us) >= retention.keep_us
     }
 
     /// Removes entries from the front of one backlog. The size limit takes at most half of it: then another may be the largest.
@@ -199,9 +192,7 @@ impl Consumers {
         while let Some((position, entry)) = new.first {
             let is_received = position <= received_through;
             let is_too_much = self.waiting_bytes() > retention.keep_bytes && 2 * new.bytes > old.bytes;
-            if !allowance.is_left()
-                || !(is_received || is_too_much || self.is_too_old(rows, entry.kept_at_us, retention))
-            {
+            if !allowance.is_left() || !(is_received || is_too_much || is_too_old(rows, entry.kept_at_us, retention)) {
                 break;
             }
             allowance.spend(1, entry.bytes as usize);
@@ -209,7 +200,7 @@ impl Consumers {
             rows.replace_row(key, Some(value), None);
             while run.pop_front_if(|(other, _)| *other < position).is_some() {}
             if run.is_empty() && allowance.run_bytes > 0 {
-                run = self.read_run(rows, position, ahead.as_slice())?;
+                run = read_run(rows, position, ahead.as_slice())?;
                 let bytes = run.iter().map(|(_, row)| row.len()).sum();
                 allowance.run_bytes = allowance.run_bytes.saturating_sub(bytes);
             }
@@ -236,7 +227,7 @@ impl Consumers {
             new.first = ahead.next();
         }
         new.mark = new.mark.filter(|mark| *mark > received_through);
-        self.replace_mark_row(rows, name, old.mark, new.mark);
+        replace_mark_row(rows, name, old.mark, new.mark);
         allowance.spend(
             if old.count > 1 {
                 RANGE_COST
@@ -263,21 +254,7 @@ impl Consumers {
             });
             old.mark
         });
-        self.replace_mark_row(rows, &Some(filter.clone()), old, old.max(Some(position)));
-    }
-
-    fn replace_mark_row(
-        &mut self,
-        rows: &mut Rows,
-        name: &BacklogName,
-        old: Option<MessagePosition>,
-        new: Option<MessagePosition>,
-    ) {
-        if old != new {
-            let value = |mark: Option<_>| mark.map(|mark| BacklogRow::Mark(mark).encode(name).1);
-            let (key, _) = BacklogRow::Mark(MessagePosition::END).encode(name);
-            rows.replace_row(key, value(old), value(new));
-        }
+        replace_mark_row(rows, &Some(filter.clone()), old, old.max(Some(position)));
     }
 
     /// Whether retention has dropped the stored message at `position` for the holders of `filter`. Other filters may still keep it.
@@ -362,24 +339,6 @@ impl Consumers {
         Ok(count)
     }
 
-    /// The rows of all messages from `first` on, if most of them belong to the entries `ahead`; otherwise none. The store reads a
-    /// range several times as fast as its single rows.
-    fn read_run(
-        &self,
-        rows: &Rows,
-        first: MessagePosition,
-        ahead: &[(MessagePosition, BacklogEntry)],
-    ) -> Result<VecDeque<(MessagePosition, Bytes)>, StoreError> {
-        match ahead.get(RUN_ENTRIES) {
-            Some(&(last, _)) if last.revision - first.revision <= 2 * RUN_ENTRIES as u64 => {
-                let (run, _) =
-                    rows.read_positions(|reader| reader.message_rows(first, last, 2 * RUN_ENTRIES, RUN_BYTES_MAX))?;
-                Ok(run.into())
-            }
-            _ => Ok(VecDeque::new()),
-        }
-    }
-
     /// Updates the `row` of a message after one of its entries was removed.
     fn leave_backlog(
         &mut self,
@@ -415,7 +374,7 @@ impl Consumers {
                 &message.topic,
                 position,
                 matches!(message.content, MessageContent::Put(_)),
-                self.marks(rows),
+                marks(rows),
             );
             if !backlogs.is_empty() || self.interest.held.contains(position) {
                 self.store_message(rows, position, message, backlogs);
@@ -455,7 +414,7 @@ impl State {
         let oldest = self.consumers.interest.oldest();
         self.consumers.stored.trimmed_through == MessagePosition::END
             && self.consumers.waiting_bytes() <= retention.keep_bytes
-            && !oldest.is_some_and(|(kept_at_us, _)| self.consumers.is_too_old(&self.rows, *kept_at_us, retention))
+            && !oldest.is_some_and(|(kept_at_us, _)| is_too_old(&self.rows, *kept_at_us, retention))
     }
 }
 
@@ -506,5 +465,34 @@ impl StateSnapshot {
             .into_iter()
             .flatten()
             .fold(self.position.dropped_through, Ord::max)
+    }
+}
+
+pub(in crate::state) const fn is_too_old(rows: &Rows, kept_at_us: u64, retention: Retention) -> bool {
+    rows.log_time_us().saturating_sub(kept_at_us) >= retention.keep_us
+}
+
+fn replace_mark_row(rows: &mut Rows, name: &BacklogName, old: Option<MessagePosition>, new: Option<MessagePosition>) {
+    if old != new {
+        let value = |mark: Option<_>| mark.map(|mark| BacklogRow::Mark(mark).encode(name).1);
+        let (key, _) = BacklogRow::Mark(MessagePosition::END).encode(name);
+        rows.replace_row(key, value(old), value(new));
+    }
+}
+
+/// The rows of all messages from `first` on, if most of them belong to the entries `ahead`; otherwise none. The store reads a
+/// range several times as fast as its single rows.
+fn read_run(
+    rows: &Rows,
+    first: MessagePosition,
+    ahead: &[(MessagePosition, BacklogEntry)],
+) -> Result<VecDeque<(MessagePosition, Bytes)>, StoreError> {
+    match ahead.get(RUN_ENTRIES) {
+        Some(&(last, _)) if last.revision - first.revision <= 2 * RUN_ENTRIES as u64 => {
+            let (run, _) =
+                rows.read_positions(|reader| reader.message_rows(first, last, 2 * RUN_ENTRIES, RUN_BYTES_MAX))?;
+            Ok(run.into())
+        }
+        _ => Ok(VecDeque::new()),
     }
 }

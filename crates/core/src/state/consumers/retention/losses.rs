@@ -10,6 +10,7 @@ use std::ops::Bound::{Excluded, Included};
 use bytes::Bytes;
 
 use super::interest::BacklogIndex;
+use super::messages::message_of;
 use crate::gap::Gap;
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::group::POLICY_PREFIX;
@@ -91,7 +92,7 @@ impl Consumers {
         for (text, group) in texts.iter().filter_map(|text| Some((text, self.groups.get(text)?))) {
             if is_of(group.filter.filter())
                 && group.cursor.is_some_and(|cursor| cursor < position)
-                && !self.is_withheld(rows, group, &change)
+                && !group.is_withheld(rows, &change)
             {
                 add(losses.groups.entry(text.clone()).or_default());
             }
@@ -205,7 +206,7 @@ impl Consumers {
         others.iter().for_each(|name| self.count_for_sink(rows, name, fate, 1));
         if !sinks.is_empty() {
             rows.take_revision(revision);
-            let message = self.message_of(rows, topic, content(position));
+            let message = message_of(rows, topic, content(position));
             self.store_unannounced(rows, position, message, Audience { sinks, is_late: true });
         }
     }

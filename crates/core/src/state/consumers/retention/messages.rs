@@ -141,7 +141,7 @@ impl Consumers {
                 self.store_addressed(
                     rows,
                     position,
-                    self.message_of(rows, &change.topic, change.content()),
+                    message_of(rows, &change.topic, change.content()),
                     audience,
                 );
             }
@@ -149,7 +149,7 @@ impl Consumers {
         }
         let mut backlogs = Vec::new();
         let is_needed = if self.has_backlogs_at(rows, position) {
-            backlogs = self.interest.waiting(&change.topic, position, false, self.marks(rows));
+            backlogs = self.interest.waiting(&change.topic, position, false, marks(rows));
             !backlogs.is_empty() || is_shared && self.interest.held.contains(position)
         } else {
             is_shared || self.interest.wants(&change.topic)
@@ -160,7 +160,7 @@ impl Consumers {
         self.store_message(
             rows,
             position,
-            self.message_of(rows, &change.topic, change.content()),
+            message_of(rows, &change.topic, change.content()),
             backlogs,
         );
     }
@@ -184,7 +184,7 @@ impl Consumers {
             && let Some(audience) = self.audience_of_qos_0(rows, topic, position)
         {
             let content = MessageContent::Put(topics.record(rows, key)?);
-            self.store_addressed(rows, position, self.message_of(rows, topic, content), audience);
+            self.store_addressed(rows, position, message_of(rows, topic, content), audience);
             return Ok(());
         }
         if head.qos == 0 && !is_held {
@@ -192,7 +192,7 @@ impl Consumers {
         }
         let mut backlogs = Vec::new();
         let is_awaited = if rows.level() >= HAS_BACKLOGS {
-            backlogs = self.interest.waiting(topic, position, true, self.marks(rows));
+            backlogs = self.interest.waiting(topic, position, true, marks(rows));
             !backlogs.is_empty()
         } else {
             self.interest.wants_every(topic)
@@ -205,7 +205,7 @@ impl Consumers {
             self.store_message(
                 rows,
                 position,
-                self.message_of(rows, topic, MessageContent::Put(record)),
+                message_of(rows, topic, MessageContent::Put(record)),
                 backlogs,
             );
         }
@@ -218,7 +218,7 @@ impl Consumers {
             0 => self.audience_of_qos_0(rows, topic, head.position()).is_some(),
             _ => !self
                 .interest
-                .waiting(topic, head.position(), true, self.marks(rows))
+                .waiting(topic, head.position(), true, marks(rows))
                 .is_empty(),
         };
         self.interest.held.contains(head.position()) || self.may_be_awaited(rows, head) && is_wanted()
@@ -242,29 +242,9 @@ impl Consumers {
         (!sinks.is_empty() && !planted(Bug::Unstored)).then_some(Audience { sinks, is_late: false })
     }
 
-    /// The effect of marks at this feature level.
-    pub(super) fn marks(&self, rows: &Rows) -> Marks {
-        if rows.counts_messages() {
-            Marks::Ignored
-        } else {
-            Marks::Final
-        }
-    }
-
     /// Whether a message at `position` gets its entries in backlogs when it is stored.
     fn has_backlogs_at(&self, rows: &Rows, position: MessagePosition) -> bool {
         rows.level() >= HAS_BACKLOGS && position <= self.stored.trimmed_through
-    }
-
-    /// A message for all subscribers that is stored now.
-    pub(super) fn message_of(&self, rows: &Rows, topic: &TopicName, content: MessageContent) -> Message {
-        Message {
-            kept_at_us: rows.log_time_us(),
-            topic: topic.clone(),
-            content,
-            backlog_count: 0,
-            audience: None,
-        }
     }
 
     /// Stores a message for `audience` alone, in the own backlogs of its sinks.
@@ -378,5 +358,25 @@ impl State {
     #[must_use]
     pub fn low_water(&self) -> Option<MessagePosition> {
         self.consumers.low_water(&self.rows)
+    }
+}
+
+/// The effect of marks at this feature level.
+pub(super) fn marks(rows: &Rows) -> Marks {
+    if rows.counts_messages() {
+        Marks::Ignored
+    } else {
+        Marks::Final
+    }
+}
+
+/// A message for all subscribers that is stored now.
+pub(super) fn message_of(rows: &Rows, topic: &TopicName, content: MessageContent) -> Message {
+    Message {
+        kept_at_us: rows.log_time_us(),
+        topic: topic.clone(),
+        content,
+        backlog_count: 0,
+        audience: None,
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::presence::Attendance;
+use super::will::{is_back_in_time, put_will, take_will};
 use crate::command::{BatchId, Connect, ReplayFrom, Will};
 use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::session::session_key;
@@ -33,55 +34,6 @@ impl Consumers {
             && self.sessions.by_user().get(&user).is_some_and(|count| *count >= limit);
         is_reached.then_some(limit)
     }
-
-    /// Whether the session belongs to the user who connects, or has no owner.
-    fn is_owned(&self, access: &Access, session: &Session, connect: &Connect) -> bool {
-        let identity = |credential: &Credential| (Arc::clone(&credential.user), credential.created);
-        let owner = session.credential.as_ref().map(identity);
-        let user = connect.credential.as_ref().map(identity);
-        access.directory().mode() != Mode::Enforce || owner.is_none() || owner == user || planted(Bug::P59)
-    }
-
-    /// Whether a connecting client may take over or end the session: the session is its own or has ended, its user was deleted,
-    /// or the client's credentials prescribe this identifier.
-    fn may_take(&self, rows: &Rows, access: &Access, session: &Session, connect: &Connect) -> bool {
-        let is_prescribed = || {
-            let client_id = Qualified::of_bytes(&connect.client_id).name;
-            let credential = connect.credential.as_ref();
-            credential.is_some_and(|credential| access.directory().names_client(credential, client_id))
-        };
-        self.is_owned(access, session, connect)
-            || session
-                .credential
-                .as_ref()
-                .is_some_and(|owner| !access.directory().knows(owner))
-            || (session.connection.is_none() && !self.is_resumable(rows, session))
-            || is_prescribed()
-    }
-
-    /// Whether a connecting client finds the session: a session without expiry ends with its connection, even by a
-    /// takeover, and an expired session counts as ended even if the leader has not removed it yet.
-    fn is_resumable(&self, rows: &Rows, session: &Session) -> bool {
-        match session.expires_at_us() {
-            Some(expires_at_us) => expires_at_us > rows.log_time_us(),
-            None => session.expiry_s > 0,
-        }
-    }
-
-    /// After a reconnect, the will is due if its delay has passed or was 0, and is deleted otherwise [MQTT-3.1.3-9].
-    /// Returns the will if it must be published.
-    fn settle_will(&mut self, rows: &mut Rows, session: &Session) -> Result<Option<Will>, ApplyError> {
-        if !session.has_will {
-            return Ok(None);
-        }
-        let will = self.take_will(rows, &session.client_id)?;
-        let now_us = rows.log_time_us();
-        let is_due = match session.will_due_us {
-            Some(due_us) => due_us <= now_us,
-            None => will.delay_s == 0 && session.will_grace_s == 0,
-        };
-        Ok(is_due.then_some(will))
-    }
 }
 
 impl Writer<'_> {
@@ -96,7 +48,7 @@ impl Writer<'_> {
         let former = self.consumers.sessions.get(&connect.client_id);
         if former
             .as_ref()
-            .is_some_and(|former| !self.consumers.may_take(self.rows, self.access, former, connect))
+            .is_some_and(|former| !may_take(self.rows, self.access, former, connect))
         {
             return Ok(Outcome::NotOwner);
         }
@@ -110,26 +62,23 @@ impl Writer<'_> {
             applied.closed.extend(closed(former, CloseReason::TakenOver));
         }
         let resumed = former.as_ref().filter(|former| {
-            !connect.clean_start
-                && self.consumers.is_resumable(self.rows, former)
-                && self.consumers.is_owned(self.access, former, connect)
+            !connect.clean_start && is_resumable(self.rows, former) && is_owned(self.access, former, connect)
         });
         let session_present = resumed.is_some();
         let mut due_will = None;
         let mut session = match (resumed, &former) {
             (Some(resumed), _) => {
-                due_will = self.consumers.settle_will(self.rows, resumed)?;
+                due_will = settle_will(self.rows, resumed)?;
                 Session::clone(resumed)
             }
             (None, former) => {
                 if let Some(former) = former {
-                    let is_spared = self.consumers.is_back_in_time(self.rows, former)
-                        && self.consumers.is_owned(self.access, former, connect);
+                    let is_spared = is_back_in_time(self.rows, former) && is_owned(self.access, former, connect);
                     if is_spared {
-                        self.consumers.take_will(self.rows, &former.client_id)?;
+                        take_will(self.rows, &former.client_id)?;
                     }
-                    let is_alive = former.connection.is_some() || self.consumers.is_resumable(self.rows, former);
-                    if is_alive && !self.consumers.is_owned(self.access, former, connect) {
+                    let is_alive = former.connection.is_some() || is_resumable(self.rows, former);
+                    if is_alive && !is_owned(self.access, former, connect) {
                         self.consumers.report_displaced(former, connect.credential.as_ref());
                         self.consumers.scratch.is_displacing = true;
                     }
@@ -165,7 +114,7 @@ impl Writer<'_> {
         session.will_grace_s = 0;
         session.has_will = connect.will.is_some();
         if let Some(will) = &connect.will {
-            self.consumers.put_will(self.rows, &session.client_id, will);
+            put_will(self.rows, &session.client_id, will);
         }
         let credential = former.as_ref().and_then(|former| former.credential.clone());
         let former = former.filter(|_| session_present);
@@ -206,4 +155,53 @@ fn read_anew(session: &mut Session) {
             session.subscriptions.insert(row);
         }
     }
+}
+
+/// Whether the session belongs to the user who connects, or has no owner.
+fn is_owned(access: &Access, session: &Session, connect: &Connect) -> bool {
+    let identity = |credential: &Credential| (Arc::clone(&credential.user), credential.created);
+    let owner = session.credential.as_ref().map(identity);
+    let user = connect.credential.as_ref().map(identity);
+    access.directory().mode() != Mode::Enforce || owner.is_none() || owner == user || planted(Bug::P59)
+}
+
+/// Whether a connecting client finds the session: a session without expiry ends with its connection, even by a
+/// takeover, and an expired session counts as ended even if the leader has not removed it yet.
+fn is_resumable(rows: &Rows, session: &Session) -> bool {
+    match session.expires_at_us() {
+        Some(expires_at_us) => expires_at_us > rows.log_time_us(),
+        None => session.expiry_s > 0,
+    }
+}
+
+/// Whether a connecting client may take over or end the session: the session is its own or has ended, its user was deleted,
+/// or the client's credentials prescribe this identifier.
+fn may_take(rows: &Rows, access: &Access, session: &Session, connect: &Connect) -> bool {
+    let is_prescribed = || {
+        let client_id = Qualified::of_bytes(&connect.client_id).name;
+        let credential = connect.credential.as_ref();
+        credential.is_some_and(|credential| access.directory().names_client(credential, client_id))
+    };
+    is_owned(access, session, connect)
+        || session
+            .credential
+            .as_ref()
+            .is_some_and(|owner| !access.directory().knows(owner))
+        || (session.connection.is_none() && !is_resumable(rows, session))
+        || is_prescribed()
+}
+
+/// After a reconnect, the will is due if its delay has passed or was 0, and is deleted otherwise [MQTT-3.1.3-9].
+/// Returns the will if it must be published.
+fn settle_will(rows: &mut Rows, session: &Session) -> Result<Option<Will>, ApplyError> {
+    if !session.has_will {
+        return Ok(None);
+    }
+    let will = take_will(rows, &session.client_id)?;
+    let now_us = rows.log_time_us();
+    let is_due = match session.will_due_us {
+        Some(due_us) => due_us <= now_us,
+        None => will.delay_s == 0 && session.will_grace_s == 0,
+    };
+    Ok(is_due.then_some(will))
 }

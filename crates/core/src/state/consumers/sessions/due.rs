@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::will::take_will;
 use crate::keyspace::Session;
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::state::cluster::Cluster;
@@ -57,7 +58,7 @@ impl Writer<'_> {
             {
                 self.end_session(&session, applied)?;
             } else {
-                let will = self.consumers.take_will(self.rows, &session.client_id)?;
+                let will = take_will(self.rows, &session.client_id)?;
                 let without_will = Session {
                     has_will: false,
                     will_due_us: None,

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::connect::closed;
 use super::presence::Attendance;
 use super::replace::returned;
+use super::will::{take_will, will};
 use crate::cause::Cause;
 use crate::command::{Disconnect, Kick};
 use crate::feature::HAS_VERDICTS;
@@ -90,7 +91,7 @@ impl Writer<'_> {
             session.expiry_s = expiry_s;
         }
         if session.has_will && !disconnect.publishes_will {
-            self.consumers.take_will(self.rows, client_id)?;
+            take_will(self.rows, client_id)?;
             session.has_will = false;
         }
         self.end_connection(&old, session, applied)?;
@@ -209,14 +210,12 @@ impl Writer<'_> {
         session.give_up_shared();
         let mut published = None;
         if session.has_will {
-            let delay_s = self
-                .consumers
-                .will(self.rows, &session.client_id)?
+            let delay_s = will(self.rows, &session.client_id)?
                 .delay_s
                 .min(session.expiry_s)
                 .max(grace_s);
             if delay_s == 0 {
-                published = Some(self.consumers.take_will(self.rows, &session.client_id)?);
+                published = Some(take_will(self.rows, &session.client_id)?);
                 session.has_will = false;
             } else {
                 session.will_due_us = Some(seconds_after(now_us, delay_s));
@@ -242,7 +241,7 @@ impl Writer<'_> {
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let will = if has_will {
-            Some(self.consumers.take_will(self.rows, &session.client_id)?)
+            Some(take_will(self.rows, &session.client_id)?)
         } else {
             None
         };

@@ -77,53 +77,14 @@ impl Consumers {
         self.presence = Arc::new(row);
     }
 
-    fn new_place(
-        &self,
-        access: &Access,
-        setting: &Presence,
-        client_id: &[u8],
-        credential: Option<&Credential>,
-    ) -> Option<Place> {
-        let name = Qualified::of(str::from_utf8(client_id).ok()?).name;
-        Some(Place {
-            topic: setting.topic_of(client_id, &access.directory().subject(credential, name))?,
-            template: xxh3_64(setting.topic.as_bytes()),
-        })
-    }
-
-    fn place_of(&self, rows: &Rows, client_id: &[u8]) -> Result<Option<Place>, ApplyError> {
-        if rows.level() < PLACES_PRESENCE {
-            return Ok(None);
-        }
-        Ok(rows
-            .get(&Place::key(client_id))?
-            .as_ref()
-            .map(Place::parse)
-            .transpose()?)
-    }
-
     /// Whether the present template has given `place`.
     fn is_current(&self, place: &Place) -> bool {
         let setting = self.presence.setting.as_ref();
         setting.is_some_and(|setting| xxh3_64(setting.topic.as_bytes()) == place.template)
     }
 
-    /// Changes the number of clients with the topic of `place`, and returns the new one.
-    fn count_at(&mut self, rows: &mut Rows, place: &Place, change: i32) -> Result<u32, ApplyError> {
-        let key = Place::count_key(&place.topic);
-        let row = rows.get(&key)?;
-        let count = row
-            .as_ref()
-            .map(parse_count)
-            .transpose()?
-            .unwrap_or(0)
-            .saturating_add_signed(change);
-        rows.replace_row(key, row, encode_count(count));
-        Ok(count)
-    }
-
     /// Whether a topic of the former template shows another client under the present one, as after a change between `a/%c` and `a/%u`.
-    fn is_taken(&mut self, rows: &mut Rows, topic: &TopicName, client_id: &[u8]) -> Result<bool, ApplyError> {
+    fn is_taken(&self, rows: &mut Rows, topic: &TopicName, client_id: &[u8]) -> Result<bool, ApplyError> {
         let row = Arc::clone(&self.presence);
         Ok(match &row.setting {
             Some(setting) if setting.is_by_user() => rows.get(&Place::count_key(topic))?.is_some(),
@@ -171,10 +132,7 @@ impl Writer<'_> {
             let session = kept.session(client_id);
             // One that has connected since the change has its place by claims that its session does not keep.
             if session.connection.is_some()
-                && !self
-                    .consumers
-                    .place_of(self.rows, client_id)?
-                    .is_some_and(|place| self.consumers.is_current(&place))
+                && !place_of(self.rows, client_id)?.is_some_and(|place| self.consumers.is_current(&place))
             {
                 let (credential, took_over) = (session.credential.as_ref(), false);
                 self.announce(client_id, Attendance::Online { credential, took_over }, applied)?;
@@ -217,7 +175,7 @@ impl Writer<'_> {
         {
             let place = match (attendance, &row.setting) {
                 (Attendance::Online { credential, .. }, Some(setting)) if setting.is_by_user() && !is_left_out => {
-                    self.consumers.new_place(self.access, setting, client_id, credential)
+                    new_place(self.access, setting, client_id, credential)
                 }
                 _ => None,
             };
@@ -239,15 +197,15 @@ impl Writer<'_> {
         attendance: Attendance<'_>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        let former = self.consumers.place_of(self.rows, client_id)?;
+        let former = place_of(self.rows, client_id)?;
         if former != place {
             let [old, new] = [&former, &place].map(|place| place.as_ref().map(Place::encode));
             self.rows.replace_row(Place::key(client_id), old, new);
             if let Some(place) = &place {
-                self.consumers.count_at(self.rows, place, 1)?;
+                count_at(self.rows, place, 1)?;
             }
             if let Some(former) = former
-                && self.consumers.count_at(self.rows, &former, -1)? == 0
+                && count_at(self.rows, &former, -1)? == 0
             {
                 let ended = match attendance {
                     // A connection with another place has taken over the client identifier.
@@ -311,4 +269,37 @@ impl State {
     pub fn is_presence_changing(&self) -> bool {
         self.consumers.presence.swept_through.is_some()
     }
+}
+
+fn new_place(access: &Access, setting: &Presence, client_id: &[u8], credential: Option<&Credential>) -> Option<Place> {
+    let name = Qualified::of(str::from_utf8(client_id).ok()?).name;
+    Some(Place {
+        topic: setting.topic_of(client_id, &access.directory().subject(credential, name))?,
+        template: xxh3_64(setting.topic.as_bytes()),
+    })
+}
+
+fn place_of(rows: &Rows, client_id: &[u8]) -> Result<Option<Place>, ApplyError> {
+    if rows.level() < PLACES_PRESENCE {
+        return Ok(None);
+    }
+    Ok(rows
+        .get(&Place::key(client_id))?
+        .as_ref()
+        .map(Place::parse)
+        .transpose()?)
+}
+
+/// Changes the number of clients with the topic of `place`, and returns the new one.
+fn count_at(rows: &mut Rows, place: &Place, change: i32) -> Result<u32, ApplyError> {
+    let key = Place::count_key(&place.topic);
+    let row = rows.get(&key)?;
+    let count = row
+        .as_ref()
+        .map(parse_count)
+        .transpose()?
+        .unwrap_or(0)
+        .saturating_add_signed(change);
+    rows.replace_row(key, row, encode_count(count));
+    Ok(count)
 }

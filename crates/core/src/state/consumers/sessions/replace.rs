@@ -46,7 +46,7 @@ impl Consumers {
             let (old, new) = (old.map(SubscriptionRow::encode), new.map(SubscriptionRow::encode));
             rows.replace_row(subscription_key(&client_id, filter), old, new);
         });
-        let returned = returned(old, self.continued(rows, old, new.as_deref()));
+        let returned = returned(old, continued(rows, old, new.as_deref()));
         let let_go = self.index_session(old, new.as_ref());
         passed
             .iter()
@@ -63,13 +63,6 @@ impl Consumers {
             }
         }
         self.replace_member(rows, &client_id, old, new.as_deref(), returned)
-    }
-
-    /// `new`, if it keeps the messages of groups that `old` has: its connection goes on. At lower levels, one that takes over keeps them too.
-    fn continued<'a>(&self, rows: &Rows, old: Option<&Session>, new: Option<&'a Session>) -> Option<&'a Session> {
-        let fence = |session: Option<&Session>| Some(session?.connection?.fence);
-        let is_replaced = rows.level() >= HAS_GROUP_POLICIES && fence(old) != fence(new);
-        new.filter(|new| new.connection.is_some() && !is_replaced)
     }
 
     /// Updates the data derived from the rows; does not change the rows. Returns the positions of messages that the
@@ -94,9 +87,7 @@ impl Consumers {
         returned: Vec<(MessagePosition, Bytes)>,
     ) -> Result<(), ApplyError> {
         let failing = match old {
-            Some(old) if !returned.is_empty() && self.continued(rows, Some(old), new).is_none() => {
-                self.failing(rows, old)
-            }
+            Some(old) if !returned.is_empty() && continued(rows, Some(old), new).is_none() => self.failing(rows, old),
             _ => BTreeSet::new(),
         };
         let mut unreturned = old.map(Session::shared_counts).unwrap_or_default();
@@ -233,4 +224,11 @@ fn add_differences<I: Iterator<Item = MessagePosition>>(
     let mut rest = new.peekable();
     removed.extend(old.filter(|position| rest.next_if_eq(position).is_none()));
     added.extend(rest);
+}
+
+/// `new`, if it keeps the messages of groups that `old` has: its connection goes on. At lower levels, one that takes over keeps them too.
+fn continued<'a>(rows: &Rows, old: Option<&Session>, new: Option<&'a Session>) -> Option<&'a Session> {
+    let fence = |session: Option<&Session>| Some(session?.connection?.fence);
+    let is_replaced = rows.level() >= HAS_GROUP_POLICIES && fence(old) != fence(new);
+    new.filter(|new| new.connection.is_some() && !is_replaced)
 }

@@ -25,36 +25,6 @@ impl Consumers {
         }
         Outcome::SessionChanged
     }
-
-    /// Whether a new connection of the session's client arrives within the grace period of its will.
-    pub(super) fn is_back_in_time(&self, rows: &Rows, session: &Session) -> bool {
-        let is_recent = |at_us| rows.log_time_us() < seconds_after(at_us, session.will_grace_s.into());
-        session.has_will && session.will_grace_s > 0 && session.disconnected_at_us.is_none_or(is_recent)
-    }
-
-    /// The will of a session, which must have one.
-    pub(super) fn will(&self, rows: &Rows, client_id: &[u8]) -> Result<Will, ApplyError> {
-        Ok(parse_will(&self.will_row(rows, client_id)?)?)
-    }
-
-    /// As [`will`](Self::will), and removes it.
-    pub(super) fn take_will(&mut self, rows: &mut Rows, client_id: &[u8]) -> Result<Will, ApplyError> {
-        let row = self.will_row(rows, client_id)?;
-        let will = parse_will(&row)?;
-        rows.add_work(row.len());
-        rows.replace_row(will_key(client_id), Some(row), None);
-        Ok(will)
-    }
-
-    /// Stores the will of a session that has none.
-    pub(super) fn put_will(&mut self, rows: &mut Rows, client_id: &[u8], will: &Will) {
-        rows.replace_row(will_key(client_id), None, Some(encode_will(will)));
-    }
-
-    fn will_row(&self, rows: &Rows, client_id: &[u8]) -> Result<Bytes, ApplyError> {
-        let row = rows.get(&will_key(client_id))?;
-        Ok(row.ok_or(FormatError::new("will", "is missing"))?)
-    }
 }
 
 impl Writer<'_> {
@@ -133,4 +103,34 @@ impl Writer<'_> {
         self.by_author(author, |writer| writer.publish_message(operation, applied))
             .map(drop)
     }
+}
+
+/// Whether a new connection of the session's client arrives within the grace period of its will.
+pub(super) fn is_back_in_time(rows: &Rows, session: &Session) -> bool {
+    let is_recent = |at_us| rows.log_time_us() < seconds_after(at_us, session.will_grace_s.into());
+    session.has_will && session.will_grace_s > 0 && session.disconnected_at_us.is_none_or(is_recent)
+}
+
+/// Stores the will of a session that has none.
+pub(super) fn put_will(rows: &mut Rows, client_id: &[u8], will: &Will) {
+    rows.replace_row(will_key(client_id), None, Some(encode_will(will)));
+}
+
+fn will_row(rows: &Rows, client_id: &[u8]) -> Result<Bytes, ApplyError> {
+    let row = rows.get(&will_key(client_id))?;
+    Ok(row.ok_or(FormatError::new("will", "is missing"))?)
+}
+
+/// The will of a session, which must have one.
+pub(super) fn will(rows: &Rows, client_id: &[u8]) -> Result<Will, ApplyError> {
+    Ok(parse_will(&will_row(rows, client_id)?)?)
+}
+
+/// As [`will`](will), and removes it.
+pub(super) fn take_will(rows: &mut Rows, client_id: &[u8]) -> Result<Will, ApplyError> {
+    let row = will_row(rows, client_id)?;
+    let will = parse_will(&row)?;
+    rows.add_work(row.len());
+    rows.replace_row(will_key(client_id), Some(row), None);
+    Ok(will)
 }
