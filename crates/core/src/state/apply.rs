@@ -126,12 +126,9 @@ impl State {
                 }
                 Item::RaiseLevel(level) => {
                     level.check(FeatureLevel::KNOWN)?;
-                    let counted = self.rows.counts_messages();
+                    let former = self.rows.level();
                     self.rows.raise_level(level);
-                    if self.rows.counts_messages() && !counted {
-                        self.consumers.begin_counting(&mut self.rows);
-                    }
-                    self.consumers.begin_backlogs(&self.rows);
+                    self.consumers.follow_level(&mut self.rows, former);
                     self.topics.begin_names(&mut self.rows);
                 }
                 Item::MemberChange(change) => self.cluster.change_members(&mut writer!(self), &change, &mut applied)?,

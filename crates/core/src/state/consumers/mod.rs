@@ -3,6 +3,7 @@
 mod dead_letters;
 mod fates;
 mod groups;
+mod legacy;
 mod retention;
 mod scratch;
 mod sessions;

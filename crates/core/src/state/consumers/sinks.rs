@@ -75,15 +75,6 @@ impl Consumers {
         rows.replace_row(Table::Sink.key(&[name.as_bytes()]), Some(old), Some(new));
     }
 
-    /// Gives each sink the gap that the marks of its filters stand for. From now on, those marks are not set for sinks.
-    pub(in crate::state) fn begin_counting(&mut self, rows: &mut Rows) {
-        for (name, sink) in self.sinks.clone() {
-            if let Some(mark) = self.interest.index.mark_after(&sink.input, self.stored.dropped_through) {
-                self.annotate_sink(rows, &name, |queue| queue.lost_through = mark);
-            }
-        }
-    }
-
     pub(in crate::state) fn store_sink(&mut self, rows: &mut Rows, name: String, new: Option<Sink>) {
         let old = self.sinks.remove(&name);
         rows.replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());

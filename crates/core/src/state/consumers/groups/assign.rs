@@ -25,9 +25,7 @@ use super::group::Group;
 use super::receiver::receiver;
 use super::retries::Blame;
 use crate::feature::{COUNTS_MESSAGES, HAS_GROUP_WINDOWS, SCOPES_POLICIES, SERVES_GROUPS_ALIKE};
-use crate::gap::Gap;
 use crate::keyspace::FormatError;
-use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::group::RevisionGap;
 use crate::limits::{
     ASSIGN_CHUNK_MESSAGES_MAX, ENTRY_SERVE_ROWS_MAX, GROUP_OWNERS_MAX, GROUP_SERVE_BYTES_MAX, GROUP_SERVE_REVISIONS,
@@ -48,7 +46,7 @@ use crate::topic::SharedFilter;
 #[derive(Debug, Default)]
 pub(in crate::state) struct GroupMarks {
     /// Groups with waiting messages; derived from the groups.
-    behind: BTreeSet<Bytes>,
+    pub(in crate::state::consumers) behind: BTreeSet<Bytes>,
     /// Groups with messages that pause; derived from the groups.
     pub(super) pausing: BTreeSet<Bytes>,
     /// Groups without members; derived from the groups.
@@ -473,21 +471,6 @@ impl Consumers {
         self.interest.replace_cursor(former, cursor);
         self.group_marks.changed.insert(text.clone());
         self.mark_behind(text);
-    }
-
-    /// Retention has dropped the messages of the backlog `name` up to `mark`. The members of the groups that waited for them get a gap.
-    pub(in crate::state::consumers) fn groups_missed(&mut self, name: &BacklogName, mark: MessagePosition) {
-        let mut missed = Vec::new();
-        for group in self.group_marks.behind.iter().filter_map(|text| self.groups.get(text)) {
-            let is_affected = name.as_ref().is_none_or(|filter| filter == group.filter.filter());
-            if let Some(cursor) = group.cursor.filter(|cursor| is_affected && *cursor < mark) {
-                let (from, through) = (cursor.revision, mark.revision);
-                missed.extend(group.client_ids().map(|member| (member.clone(), Gap { from, through })));
-            }
-        }
-        missed
-            .iter()
-            .for_each(|(member, gap)| self.session_missed(member, *gap));
     }
 
     /// The revision skips `gap`. Waiting messages are before the gap, and groups must not search for messages in it.

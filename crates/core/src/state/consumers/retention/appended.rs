@@ -27,7 +27,7 @@ pub(in crate::state) struct Appended {
 
 /// The index of a tail, valid until the entries are written.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TailId(u16);
+pub(in crate::state::consumers) struct TailId(u16);
 
 /// The collected entries of one backlog. All follow its first entry, which is in the layer.
 #[derive(Debug)]

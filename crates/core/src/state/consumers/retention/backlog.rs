@@ -20,11 +20,10 @@ use bytes::Bytes;
 
 use super::interest::{Awaiting, Backlog, BacklogSize, Contents};
 use super::losses::Losses;
-use super::messages::marks;
-use crate::feature::{HAS_BACKLOGS, SHARES_BACKLOGS};
+use crate::feature::SHARES_BACKLOGS;
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range, parse_entry};
-use crate::keyspace::message::{message_key, message_of_key};
-use crate::keyspace::{FormatError, KeyKind, Message, MessageContent};
+use crate::keyspace::message::message_key;
+use crate::keyspace::{FormatError, KeyKind, Message};
 use crate::limits::TRIM_CHUNK_BYTES_MAX;
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
@@ -51,7 +50,7 @@ const COUNTED_ENTRIES_MAX: usize = 4_096;
 const COUNTED_COMMON_MAX: usize = 256;
 
 /// The work that is left to a `Trim`.
-struct Allowance {
+pub(in crate::state::consumers) struct Allowance {
     entries: u32,
     bytes: usize,
     /// What may still be read in ranges. They also contain the messages of other backlogs, which can be much larger.
@@ -59,11 +58,11 @@ struct Allowance {
 }
 
 impl Allowance {
-    const fn is_left(&self) -> bool {
+    pub(in crate::state::consumers) const fn is_left(&self) -> bool {
         self.entries > 0 && self.bytes > 0
     }
 
-    const fn spend(&mut self, entries: u32, bytes: usize) {
+    pub(in crate::state::consumers) const fn spend(&mut self, entries: u32, bytes: usize) {
         self.entries = self.entries.saturating_sub(entries);
         self.bytes = self.bytes.saturating_sub(bytes);
     }
@@ -136,13 +135,6 @@ impl Consumers {
     /// Whether [`trim_backlogs`](Self::trim_backlogs) has work.
     pub(super) fn backlogs_due(&self, rows: &Rows, retention: Retention) -> bool {
         self.stored.trimmed_through < MessagePosition::END || self.next_to_trim(rows, retention).is_some()
-    }
-
-    /// Begins to use backlogs at once if the level permits and no message lacks its entries.
-    pub(in crate::state) fn begin_backlogs(&mut self, rows: &Rows) {
-        if rows.level() >= HAS_BACKLOGS && self.waiting_bytes() == 0 {
-            self.stored.trimmed_through = MessagePosition::END;
-        }
     }
 
     /// The highest mark of the backlogs of a session's own subscriptions.
@@ -352,35 +344,6 @@ impl Consumers {
         let stays = Message::backlog_count(&row) > 1 || self.interest.held.contains(position);
         let new = stays.then(|| Message::with_one_backlog_less(&row));
         self.replace_message(rows, position, Some(row), new);
-        Ok(())
-    }
-
-    /// Stores the messages of a lower level again, with their entries.
-    fn enter_former_messages(&mut self, rows: &mut Rows, allowance: &mut Allowance) -> Result<(), ApplyError> {
-        let Some(first) = self.stored.trimmed_through.next() else {
-            return Ok(());
-        };
-        let (snapshot, (_, upper)) = (rows.layer().settled_snapshot(), KeyKind::Message.range());
-        for row in snapshot.range(&message_key(first), Some(&upper), Direction::Ascending) {
-            if !allowance.is_left() {
-                return Ok(());
-            }
-            let (key, row) = row?;
-            let (position, message) = (message_of_key(&key)?, Message::parse(&row)?);
-            allowance.spend(1, row.len());
-            self.replace_message(rows, position, Some(row), None);
-            self.stored.trimmed_through = position;
-            let backlogs = self.interest.waiting(
-                &message.topic,
-                position,
-                matches!(message.content, MessageContent::Put(_)),
-                marks(rows),
-            );
-            if !backlogs.is_empty() || self.interest.held.contains(position) {
-                self.store_message(rows, position, message, backlogs);
-            }
-        }
-        self.stored.trimmed_through = MessagePosition::END;
         Ok(())
     }
 

@@ -136,7 +136,7 @@ impl Backlog {
 
 /// The effect of a mark on an earlier value that is superseded later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Marks {
+pub(in crate::state) enum Marks {
     /// The value is not stored.
     Final,
     /// It is stored, so that it is counted if retention drops it.
@@ -145,7 +145,7 @@ pub(super) enum Marks {
 
 /// A backlog that waits for a message.
 #[derive(Debug)]
-pub(super) enum Awaiting {
+pub(in crate::state) enum Awaiting {
     /// The entry can be appended to this tail, without searching the backlog again.
     Tail(TailId),
     Named(BacklogName),
@@ -269,7 +269,7 @@ impl Interest {
     }
 
     /// The backlogs that wait for the message of `topic` at `position`, at most [`MESSAGE_BACKLOGS_MAX`].
-    pub(super) fn waiting(
+    pub(in crate::state::consumers) fn waiting(
         &self,
         topic: &TopicName,
         position: MessagePosition,

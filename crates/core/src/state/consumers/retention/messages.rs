@@ -284,7 +284,7 @@ impl Consumers {
     }
 
     /// Writes the row of a message, and its entries in the `backlogs` that wait for it.
-    pub(super) fn store_message(
+    pub(in crate::state::consumers) fn store_message(
         &mut self,
         rows: &mut Rows,
         position: MessagePosition,
@@ -311,7 +311,7 @@ impl Consumers {
     }
 
     /// Replaces the row of the message at `position`, and updates the counts.
-    pub(super) fn replace_message(
+    pub(in crate::state::consumers) fn replace_message(
         &mut self,
         rows: &mut Rows,
         position: MessagePosition,
@@ -362,7 +362,7 @@ impl State {
 }
 
 /// The effect of marks at this feature level.
-pub(super) fn marks(rows: &Rows) -> Marks {
+pub(in crate::state::consumers) fn marks(rows: &Rows) -> Marks {
     if rows.counts_messages() {
         Marks::Ignored
     } else {
