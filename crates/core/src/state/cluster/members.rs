@@ -61,7 +61,7 @@ pub enum EnterRefusal {
 
 impl Members {
     /// Reads the rows when a state is opened.
-    pub(in crate::state) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+    pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
         let (lower, upper) = KeyKind::Member.range();
         let mut members = Self::default();
         for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {

@@ -74,7 +74,7 @@ impl Dropped {
 
 impl Rows {
     /// Whether fates are counted at this feature level.
-    pub(in crate::state) fn counts_messages(&self) -> bool {
+    pub(super) fn counts_messages(&self) -> bool {
         self.level() >= COUNTS_MESSAGES
     }
 }

@@ -13,17 +13,20 @@ mod sinks;
 use std::sync::Arc;
 
 pub use self::fates::{Displaced, Dropped, Fates};
+use self::groups::GroupMarks;
+pub(super) use self::groups::Groups;
 pub use self::groups::{Group, Receiver, Unacknowledged};
-pub(super) use self::groups::{GroupMarks, Groups};
 #[cfg(test)]
 pub(super) use self::retention::Wants;
-pub(super) use self::retention::{Appended, BacklogIndex, Interest, StoredMessages, entries_of};
+use self::retention::{Appended, Interest, StoredMessages};
+pub(super) use self::retention::{BacklogIndex, entries_of};
 pub use self::retention::{BacklogSize, Retention};
-pub(super) use self::scratch::EntryScratch;
-pub(super) use self::sessions::{Kept, Sessions, read_presence};
+use self::scratch::EntryScratch;
+pub(super) use self::sessions::Kept;
+use self::sessions::{Sessions, read_presence};
 pub use self::shedding::Holding;
 pub use self::sinks::Sinks;
-pub(super) use self::sinks::has_entry_for;
+use self::sinks::has_entry_for;
 use super::jobs::read_jobs;
 use super::rows::{ROW_WORK, Rows};
 use super::{ApplyError, Assigned, Change, OpenError};

@@ -11,7 +11,7 @@ use crate::state::Fates;
 
 /// The counts and unwritten rows of the current entry. Each entry begins with the default.
 #[derive(Default)]
-pub(in crate::state) struct EntryScratch {
+pub(super) struct EntryScratch {
     /// Waiting messages that it has read for groups, counted against
     /// [`ENTRY_SERVE_ROWS_MAX`](crate::limits::ENTRY_SERVE_ROWS_MAX).
     pub(super) served_rows: usize,

@@ -34,7 +34,7 @@ impl Consumers {
     }
 
     /// Lets a sink of the latest values begin a new pass.
-    pub(in crate::state) fn start_sink_over(&mut self, rows: &mut Rows, name: &str) {
+    pub(super) fn start_sink_over(&mut self, rows: &mut Rows, name: &str) {
         if let Some(sink) = self.sinks.get(name).cloned() {
             let revision = rows.next_revision();
             self.store_sink(
@@ -51,20 +51,20 @@ impl Consumers {
     }
 
     /// The names of the sinks that have yet to send the message of `topic` at `position`, by their filters.
-    pub(in crate::state) fn sinks_of(&self, topic: &TopicName, position: MessagePosition) -> Vec<String> {
+    pub(super) fn sinks_of(&self, topic: &TopicName, position: MessagePosition) -> Vec<String> {
         let sinks = self.sinks.iter();
         let waiting = sinks.filter(|(_, sink)| sink.input.cursor < position && sink.input.matches(topic, position));
         waiting.map(|(name, _)| name.clone()).collect()
     }
 
     /// Counts messages that the sink `name` will not send.
-    pub(in crate::state) fn count_for_sink(&mut self, rows: &mut Rows, name: &str, fate: Fate, count: u64) {
+    pub(super) fn count_for_sink(&mut self, rows: &mut Rows, name: &str, fate: Fate, count: u64) {
         self.report_fate(ConsumerKind::Sink, name.as_bytes(), fate, count);
         self.annotate_sink(rows, name, |queue| queue.tally.add(fate, count));
     }
 
     /// Changes the queue of the sink `name`, apart from its filters and its cursor.
-    pub(in crate::state) fn annotate_sink(&mut self, rows: &mut Rows, name: &str, change: impl FnOnce(&mut SinkQueue)) {
+    pub(super) fn annotate_sink(&mut self, rows: &mut Rows, name: &str, change: impl FnOnce(&mut SinkQueue)) {
         let Some(sink) = self.sinks.get_mut(name) else {
             return;
         };
@@ -75,7 +75,7 @@ impl Consumers {
         rows.replace_row(Table::Sink.key(&[name.as_bytes()]), Some(old), Some(new));
     }
 
-    pub(in crate::state) fn store_sink(&mut self, rows: &mut Rows, name: String, new: Option<Sink>) {
+    pub(super) fn store_sink(&mut self, rows: &mut Rows, name: String, new: Option<Sink>) {
         let old = self.sinks.remove(&name);
         rows.replace(Table::Sink.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
         self.interest.replace_sink(&name, old.as_ref(), new.as_ref());
@@ -83,7 +83,7 @@ impl Consumers {
     }
 
     /// Adds the holders of a state that is being opened.
-    pub(in crate::state) fn open_sinks(&mut self) {
+    pub(super) fn open_sinks(&mut self) {
         for (name, sink) in &self.sinks {
             self.interest.replace_sink(name, None, Some(sink));
         }
@@ -204,7 +204,7 @@ impl StateSnapshot {
 }
 
 /// Whether a backlog of the sink `name` has an entry for the message at `position`. `get` reads a row.
-pub(in crate::state) fn has_entry_for(
+pub(super) fn has_entry_for(
     name: &str,
     queue: &SinkQueue,
     position: MessagePosition,

@@ -84,7 +84,7 @@ pub(in crate::state) struct StalePositions {
 
 impl RecentPositions {
     /// Creates empty indexes for a store with a checkpoint at `revision`.
-    pub(in crate::state) fn new(revision: u64) -> Self {
+    pub(super) fn new(revision: u64) -> Self {
         Self {
             frozen_revision: revision,
             ..Self::default()
@@ -92,7 +92,7 @@ impl RecentPositions {
     }
 
     /// Adds a written topic at a position greater than all previous ones.
-    pub(in crate::state) fn push_record(&mut self, record: &RecordHead, stored: Bytes) {
+    pub(super) fn push_record(&mut self, record: &RecordHead, stored: Bytes) {
         self.changes.active.push_back(PositionRow {
             position: record.position(),
             stored,
@@ -100,7 +100,7 @@ impl RecentPositions {
     }
 
     /// Adds a deleted topic at a position greater than all previous ones.
-    pub(in crate::state) fn push_tombstone(&mut self, tombstone: &Tombstone, stored: Bytes) {
+    pub(super) fn push_tombstone(&mut self, tombstone: &Tombstone, stored: Bytes) {
         let row = PositionRow {
             position: tombstone.position(),
             stored,
@@ -110,14 +110,14 @@ impl RecentPositions {
     }
 
     /// Marks the position of a replaced record as stale.
-    pub(in crate::state) fn retire_record(&mut self, record: &RecordHead) {
+    pub(super) fn retire_record(&mut self, record: &RecordHead) {
         if record.revision <= self.frozen_revision {
             self.changes.stale.push(record.position());
         }
     }
 
     /// Marks the position of a replaced tombstone as stale.
-    pub(in crate::state) fn retire_tombstone(&mut self, tombstone: &Tombstone) {
+    pub(super) fn retire_tombstone(&mut self, tombstone: &Tombstone) {
         if tombstone.revision <= self.frozen_revision {
             let position = tombstone.position();
             self.changes.stale.push(position);
@@ -141,7 +141,7 @@ impl RecentPositions {
     }
 
     /// Begins a checkpoint at `revision`.
-    pub(in crate::state) fn freeze(&mut self, revision: u64) -> StalePositions {
+    pub(super) fn freeze(&mut self, revision: u64) -> StalePositions {
         self.frozen_revision = revision;
         StalePositions {
             changes: self.changes.freeze(),
@@ -151,7 +151,7 @@ impl RecentPositions {
     }
 
     /// Ends the checkpoint.
-    pub(in crate::state) fn thaw(&mut self) {
+    pub(super) fn thaw(&mut self) {
         self.changes.frozen = Rows::new();
         self.tombstones.frozen = Rows::new();
     }

@@ -37,7 +37,7 @@ type Kept<T = ()> = Result<T, Unkept>;
 
 impl Keeps {
     /// Reads the rows when a state is opened.
-    pub(in crate::state) fn read(rows: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+    pub(super) fn read(rows: &dyn StoreSnapshot) -> Result<Self, OpenError> {
         let table = DefinitionTable::read(rows)?;
         let rules = rules_of(&table);
         Ok(Self { table, rules })

@@ -20,7 +20,7 @@ pub struct Databases(pub(super) OrdMap<TopicName, Database>);
 
 impl Databases {
     /// Reads the rows when a state is opened.
-    pub(in crate::state) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+    pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
         let (lower, upper) = Table::Database.range();
         let mut databases = OrdMap::new();
         for row in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
@@ -88,7 +88,7 @@ impl SyncState {
         }
     }
 
-    pub(in crate::state) fn store_database(&mut self, rows: &mut Rows, database: Database) {
+    pub(super) fn store_database(&mut self, rows: &mut Rows, database: Database) {
         let old = self.databases.0.get(&database.name).cloned();
         rows.replace(Table::Database.key_of(&database.name), old.as_ref(), Some(&database));
         self.databases.0.insert(database.name.clone(), database);

@@ -29,7 +29,7 @@ const RECORDS_SHARE: usize = 4;
 const RECORD_OVERHEAD_BYTES: usize = 64;
 
 /// An empty cache of records, as part of a topic cache of `bytes_max`.
-pub(in crate::state) fn record_cache(bytes_max: usize) -> Notes<TopicRecord> {
+pub(super) fn record_cache(bytes_max: usize) -> Notes<TopicRecord> {
     Notes::weighing(bytes_max / RECORDS_SHARE, |record| {
         record.as_bytes().len() + RECORD_OVERHEAD_BYTES
     })

@@ -23,7 +23,7 @@ use crate::store::{Direction, StoreError, StoreSnapshot};
 /// Where the indexes by expiry and by age begin. They lose rows at their front, and the store passes over each deleted row until
 /// its own compaction. So a search from the start of an index would take longer with every chunk.
 #[derive(Debug)]
-pub(in crate::state) struct Fronts {
+pub(super) struct Fronts {
     /// No key of the index by expiry is lower.
     expiry: Bytes,
     /// No tombstone has an earlier position.

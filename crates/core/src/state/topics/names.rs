@@ -19,7 +19,7 @@ use crate::state::{ApplyError, State, StateSnapshot};
 use crate::store::{Direction, LayeredSnapshot, RowState, StoreError, StoreSnapshot};
 
 /// The first key whose name may be missing from the index; `None` if the index is complete.
-pub(in crate::state) fn read_unindexed(snapshot: &dyn StoreSnapshot) -> Result<Option<Bytes>, StoreError> {
+pub(super) fn read_unindexed(snapshot: &dyn StoreSnapshot) -> Result<Option<Bytes>, StoreError> {
     let next = snapshot
         .get(&NAMES_KEY)?
         .unwrap_or(Bytes::from_static(&[KeyKind::Topic as u8]));

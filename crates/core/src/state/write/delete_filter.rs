@@ -65,7 +65,7 @@ impl Writer<'_> {
         Ok(true)
     }
 
-    pub(in crate::state) fn delete_filter(
+    pub(super) fn delete_filter(
         &mut self,
         delete: &DeleteFilter,
         revision: u64,

@@ -39,7 +39,7 @@ impl Rows {
 }
 
 impl Writer<'_> {
-    pub(in crate::state) fn put(
+    pub(super) fn put(
         &mut self,
         put: Put,
         expiry: MissingExpiry,
@@ -161,7 +161,7 @@ fn event_of(delete: Delete) -> Event {
 }
 
 impl Writer<'_> {
-    pub(in crate::state) fn delete(
+    pub(super) fn delete(
         &mut self,
         delete: Delete,
         revision: u64,
@@ -278,13 +278,7 @@ impl Writer<'_> {
 
 impl Writer<'_> {
     /// `retain` is that of the PUBLISH.
-    pub(in crate::state) fn event(
-        &mut self,
-        event: Event,
-        retain: bool,
-        revision: u64,
-        changes: &mut Vec<Change>,
-    ) -> Outcome {
+    pub(super) fn event(&mut self, event: Event, retain: bool, revision: u64, changes: &mut Vec<Change>) -> Outcome {
         let ordinal = self.rows.take_ordinal(revision, changes);
         let topic = event.topic.clone();
         let kind = ChangeKind::Event {

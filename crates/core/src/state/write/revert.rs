@@ -24,7 +24,7 @@ pub struct Reverted {
 }
 
 impl Writer<'_> {
-    pub(in crate::state) fn revert(
+    pub(super) fn revert(
         &mut self,
         revert: Revert,
         revision: u64,

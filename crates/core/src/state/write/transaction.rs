@@ -132,7 +132,7 @@ impl Rows {
 }
 
 impl Writer<'_> {
-    pub(in crate::state) fn transact(
+    pub(super) fn transact(
         &mut self,
         transaction: Transaction,
         sight: Sight,

@@ -44,7 +44,7 @@ use crate::topic::SharedFilter;
 
 /// Groups that need attention, by the texts of their subscriptions.
 #[derive(Debug, Default)]
-pub(in crate::state) struct GroupMarks {
+pub(in crate::state::consumers) struct GroupMarks {
     /// Groups with waiting messages; derived from the groups.
     pub(in crate::state::consumers) behind: BTreeSet<Bytes>,
     /// Groups with messages that pause; derived from the groups.
@@ -176,7 +176,7 @@ impl Consumers {
 
     /// Offers a new message to the group with `text`: assigns it or lets it wait. Returns whether the message must be
     /// stored.
-    pub(in crate::state) fn offer(
+    pub(in crate::state::consumers) fn offer(
         &mut self,
         rows: &mut Rows,
         text: &Bytes,

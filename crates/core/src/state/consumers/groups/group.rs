@@ -392,7 +392,7 @@ impl Groups {
     }
 
     /// Texts of the groups whose filters match `topic`.
-    pub(in crate::state) fn matching(&self, topic: &TopicName) -> BTreeSet<Bytes> {
+    pub(in crate::state::consumers) fn matching(&self, topic: &TopicName) -> BTreeSet<Bytes> {
         let mut texts = BTreeSet::new();
         if !self.filters.is_empty() {
             self.filters.for_each_match(topic, &mut |text, ()| {

@@ -12,7 +12,7 @@ mod retries;
 mod rows;
 mod set_policy;
 
-pub(in crate::state) use self::assign::GroupMarks;
+pub(super) use self::assign::GroupMarks;
 pub use self::group::Group;
 pub(in crate::state) use self::group::Groups;
 pub use self::receiver::Receiver;

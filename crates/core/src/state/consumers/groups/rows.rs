@@ -39,7 +39,7 @@ impl Consumers {
     }
 
     /// Writes the rows of the groups that this entry has changed.
-    pub(in crate::state) fn settle_groups(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+    pub(in crate::state::consumers) fn settle_groups(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         while let Some(text) = self.group_marks.changed.pop_first() {
             let new = self.groups.get(&text).map(|group| {
                 let row = GroupRow {
@@ -58,7 +58,7 @@ impl Consumers {
     }
 
     /// Builds the groups of a state that is being opened, from its sessions and the rows of groups.
-    pub(in crate::state) fn open_groups(&mut self, rows: &Rows) -> Result<(), OpenError> {
+    pub(in crate::state::consumers) fn open_groups(&mut self, rows: &Rows) -> Result<(), OpenError> {
         let sessions = self.sessions.by_client();
         for kept in sessions.values() {
             // Members of groups are never packed.

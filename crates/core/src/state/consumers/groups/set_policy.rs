@@ -47,7 +47,7 @@ impl Consumers {
     }
 
     /// Reads the policies of a state that is being opened.
-    pub(in crate::state) fn open_policies(&mut self, rows: &dyn StoreSnapshot) -> Result<(), OpenError> {
+    pub(in crate::state::consumers) fn open_policies(&mut self, rows: &dyn StoreSnapshot) -> Result<(), OpenError> {
         self.groups.policies.0 = DefinitionTable::read(rows)?;
         Ok(())
     }

@@ -23,7 +23,7 @@ impl Consumers {
     }
 
     /// Gives each sink the gap that the marks of its filters stand for. From now on, those marks are not set for sinks.
-    pub(in crate::state) fn begin_counting(&mut self, rows: &mut Rows) {
+    pub(super) fn begin_counting(&mut self, rows: &mut Rows) {
         for (name, sink) in self.sinks.clone() {
             if let Some(mark) = self.interest.index.mark_after(&sink.input, self.stored.dropped_through) {
                 self.annotate_sink(rows, &name, |queue| queue.lost_through = mark);

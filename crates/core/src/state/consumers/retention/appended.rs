@@ -19,7 +19,7 @@ const TAIL_BYTES: usize = 256;
 
 /// The collected entries of all backlogs.
 #[derive(Debug, Default)]
-pub(in crate::state) struct Appended {
+pub(in crate::state::consumers) struct Appended {
     tails: Vec<Tail>,
     /// Size of their rows.
     bytes: usize,

@@ -50,7 +50,7 @@ const COUNTED_ENTRIES_MAX: usize = 4_096;
 const COUNTED_COMMON_MAX: usize = 256;
 
 /// The work that is left to a `Trim`.
-pub(in crate::state::consumers) struct Allowance {
+pub(in crate::state) struct Allowance {
     entries: u32,
     bytes: usize,
     /// What may still be read in ranges. They also contain the messages of other backlogs, which can be much larger.
@@ -395,7 +395,7 @@ pub(in crate::state) fn entries_of<'a>(
 }
 
 /// Whether one of the backlogs `names` has an entry for the message at `position`. `get` reads a row.
-pub(in crate::state::consumers) fn has_entry(
+pub(in crate::state) fn has_entry(
     names: impl IntoIterator<Item = BacklogName>,
     position: MessagePosition,
     get: impl Fn(&[u8]) -> Result<Option<Bytes>, StoreError>,
@@ -431,7 +431,7 @@ impl StateSnapshot {
     }
 }
 
-pub(in crate::state) const fn is_too_old(rows: &Rows, kept_at_us: u64, retention: Retention) -> bool {
+pub(super) const fn is_too_old(rows: &Rows, kept_at_us: u64, retention: Retention) -> bool {
     rows.log_time_us().saturating_sub(kept_at_us) >= retention.keep_us
 }
 

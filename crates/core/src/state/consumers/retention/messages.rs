@@ -44,7 +44,7 @@ pub(in crate::state) struct StoredMessages {
 }
 
 impl StoredMessages {
-    pub(in crate::state) const fn of(position: &StatePosition) -> Self {
+    pub(in crate::state::consumers) const fn of(position: &StatePosition) -> Self {
         Self {
             message_count: position.message_count,
             message_bytes: position.message_bytes,
@@ -130,7 +130,7 @@ impl Consumers {
     }
 
     /// Stores a new change if a session needs it, or a group (`is_shared`), unless the topic's record already contains it.
-    pub(in crate::state) fn keep(&mut self, rows: &mut Rows, change: &Change, is_shared: bool) {
+    pub(in crate::state::consumers) fn keep(&mut self, rows: &mut Rows, change: &Change, is_shared: bool) {
         // A record contains its message until it is superseded.
         if matches!(change.kind, ChangeKind::Put { .. }) {
             return;

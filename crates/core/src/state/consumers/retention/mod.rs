@@ -9,11 +9,9 @@ mod positions;
 mod shares;
 mod trim;
 
-pub(in crate::state) use self::appended::Appended;
-pub(in crate::state) use self::backlog::entries_of;
-pub(super) use self::backlog::{Allowance, has_entry};
+pub(super) use self::appended::Appended;
+pub(in crate::state) use self::backlog::{Allowance, entries_of, has_entry};
 pub use self::interest::BacklogSize;
 pub(in crate::state) use self::interest::{BacklogIndex, Interest, Wants};
-pub(in crate::state) use self::messages::StoredMessages;
-pub(super) use self::messages::marks;
+pub(super) use self::messages::{StoredMessages, marks};
 pub use self::trim::Retention;

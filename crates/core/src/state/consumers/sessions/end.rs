@@ -130,7 +130,7 @@ impl Writer<'_> {
 
     /// Takes messages from a session, as if they were acknowledged, and ends its connection. `is_taken` gets the position of each,
     /// and the text of its group.
-    pub(in crate::state) fn take_from_session(
+    pub(in crate::state::consumers) fn take_from_session(
         &mut self,
         client_id: &Bytes,
         is_taken: impl Fn(MessagePosition, Option<&Bytes>) -> bool,

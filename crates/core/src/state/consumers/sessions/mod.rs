@@ -47,5 +47,5 @@ mod table;
 mod will;
 
 pub(in crate::state) use self::kept::Kept;
-pub(in crate::state) use self::presence::read_presence;
-pub(in crate::state) use self::table::Sessions;
+pub(super) use self::presence::read_presence;
+pub(super) use self::table::Sessions;

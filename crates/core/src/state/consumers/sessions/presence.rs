@@ -66,7 +66,7 @@ impl Attendance<'_> {
 }
 
 /// Reads the row when a state is opened.
-pub(in crate::state) fn read_presence(snapshot: &dyn StoreSnapshot) -> Result<PresenceRow, OpenError> {
+pub(in crate::state::consumers) fn read_presence(snapshot: &dyn StoreSnapshot) -> Result<PresenceRow, OpenError> {
     let row = snapshot.get(PRESENCE_KEY)?;
     Ok(row.as_ref().map(PresenceRow::parse).transpose()?.unwrap_or_default())
 }

@@ -20,7 +20,7 @@ use crate::tally::{Fate, Tally};
 
 impl Consumers {
     /// Adds `gap` to that of a session.
-    pub(in crate::state) fn session_missed(&mut self, client_id: &Bytes, gap: Gap) {
+    pub(in crate::state::consumers) fn session_missed(&mut self, client_id: &Bytes, gap: Gap) {
         self.touch_session(client_id);
         if let Some(session) = self.sessions.get_mut(client_id) {
             session.gap = Some(gap.with(session.gap));

@@ -131,7 +131,12 @@ impl Consumers {
 
     /// Assigns a message of a shared subscription to the session. The group has already recorded this and holds the
     /// message for the session.
-    pub(in crate::state) fn session_assigned(&mut self, client_id: &Bytes, message: (MessagePosition, Bytes), qos: u8) {
+    pub(in crate::state::consumers) fn session_assigned(
+        &mut self,
+        client_id: &Bytes,
+        message: (MessagePosition, Bytes),
+        qos: u8,
+    ) {
         self.touch_session(client_id);
         if let Some(session) = self.sessions.get_mut(client_id) {
             session.assigned.insert(message, qos);
@@ -147,7 +152,7 @@ impl Consumers {
     }
 
     /// Writes the rows of the sessions changed by this log entry.
-    pub(in crate::state) fn settle_sessions(&mut self, rows: &mut Rows) {
+    pub(in crate::state::consumers) fn settle_sessions(&mut self, rows: &mut Rows) {
         while let Some((client_id, old)) = self.scratch.touched_sessions.pop_first() {
             let new = self.sessions.get(&client_id).map(|session| session.encode());
             if old != new {

@@ -68,7 +68,7 @@ impl Consumers {
     }
 
     /// Changes the session of a client. The caller has checked the fence of its connection.
-    pub(in crate::state) fn change_session(
+    pub(in crate::state::consumers) fn change_session(
         &mut self,
         rows: &mut Rows,
         client_id: &Bytes,
