@@ -232,6 +232,9 @@ pub const PLACES_PRESENCE: FeatureLevel = FeatureLevel(6);
 /// A large history stores its versions in partitions.
 pub const PARTITIONS_HISTORIES: FeatureLevel = FeatureLevel(6);
 
+/// The report of a sink names its messages, and apply counts those among them that retention has dropped as rescued.
+pub const RESCUES_FOR_SINKS: FeatureLevel = FeatureLevel(7);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {

@@ -144,7 +144,8 @@ impl Tally {
         }
     }
 
-    /// The same without the rescued messages among those that retention has dropped.
+    /// These counts without the rescued messages among those that retention has dropped. A session with `deliver=latest` can rescue a
+    /// superseded value, which never counts as dropped.
     #[must_use]
     pub fn corrected(mut self) -> Self {
         let rescued = std::mem::take(&mut self.0[Fate::Rescued.index()]);

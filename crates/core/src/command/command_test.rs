@@ -243,6 +243,7 @@ fn operations() -> Vec<Operation> {
             ChangeSink {
                 sends_late: true,
                 seen_lost: Some(3),
+                passed: vec![crate::position::MessagePosition::first_of(5)],
                 ..ChangeSink::new(job, hold)
             }
             .into(),
@@ -611,7 +612,7 @@ fn commands_round_trip() {
         (batch.id(), batch.deadline_us(), batch.count()),
         (ID, 99, commands().len())
     );
-    assert_eq!(batch.validate(), Ok(crate::feature::RETRIES_LETTERS));
+    assert_eq!(batch.validate(), Ok(crate::feature::RESCUES_FOR_SINKS));
     assert_eq!(decoded(&bytes), Ok(commands()));
 }
 

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //! ChangeSink  job | count u16 | filter* | position | flags u8, unless they are 0 | u64 if bit 1 | give up if bit 2
+//!             | count u16 and position* if bit 3
 //! ```
 
 use super::body::Body;
 use super::{ChangeJob, GiveUp};
-use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, FeatureLevel, Need, RETRIES_LETTERS};
+use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, FeatureLevel, Need, RESCUES_FOR_SINKS, RETRIES_LETTERS};
 use crate::position::MessagePosition;
 use crate::topic::TopicFilter;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
@@ -14,6 +15,7 @@ use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
 const SENDS_LATE: u8 = 0b001;
 const SEEN_LOST: u8 = 0b010;
 const GIVE_UP: u8 = 0b100;
+const PASSED: u8 = 0b1000;
 
 /// Some filters of a sink, with a position.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -52,11 +54,12 @@ pub struct ChangeSink {
     pub hold: SinkHold,
     /// A `Put` sets whether the sink gets late writes.
     pub sends_late: bool,
-    /// A `Report` is accepted only if retention has dropped exactly this many messages of the sink. Otherwise it may have dropped
-    /// some that were sent, which the report would count a second time.
+    /// A `Report` of version 0.5 is accepted only if retention has dropped exactly this many messages of the sink.
     pub seen_lost: Option<u64>,
     /// A `Report` writes this dead letter in the same step.
     pub give_up: Option<GiveUp>,
+    /// The messages that a `Report` counts, at most 65,535. Apply takes them out of the count of those that retention has dropped.
+    pub passed: Vec<MessagePosition>,
 }
 
 impl ChangeSink {
@@ -69,6 +72,7 @@ impl ChangeSink {
             sends_late: false,
             seen_lost: None,
             give_up: None,
+            passed: Vec::new(),
         }
     }
 }
@@ -80,26 +84,36 @@ impl Body for ChangeSink {
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         let flags = flag(self.sends_late, SENDS_LATE)
             | flag(self.seen_lost.is_some(), SEEN_LOST)
-            | flag(self.give_up.is_some(), GIVE_UP);
+            | flag(self.give_up.is_some(), GIVE_UP)
+            | flag(!self.passed.is_empty(), PASSED);
         out.extend(Some(flags).filter(|flags| *flags != 0));
         out.extend(self.seen_lost.into_iter().flat_map(u64::to_be_bytes));
         self.give_up.iter().for_each(|give_up| give_up.encode(out));
+        if !self.passed.is_empty() {
+            put_count(out, self.passed.len());
+            self.passed.iter().for_each(|position| put_position(out, *position));
+        }
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let mut change = Self::new(ChangeJob::decode(reader)?, SinkHold::read(reader)?);
         if !reader.is_at_end() {
-            let flags = Some(reader.flags(SENDS_LATE | SEEN_LOST | GIVE_UP)?).filter(|flags| *flags != 0);
+            let flags = Some(reader.flags(SENDS_LATE | SEEN_LOST | GIVE_UP | PASSED)?).filter(|flags| *flags != 0);
             let flags = flags.ok_or(DecodeError::Flags(0))?;
             change.sends_late = flags & SENDS_LATE != 0;
             change.seen_lost = (flags & SEEN_LOST != 0).then(|| reader.u64()).transpose()?;
             change.give_up = (flags & GIVE_UP != 0).then(|| GiveUp::decode(reader)).transpose()?;
+            if flags & PASSED != 0 {
+                let passed = Some(reader.list(FieldReader::position)?).filter(|passed| !passed.is_empty());
+                change.passed = passed.ok_or(DecodeError::Flags(flags))?;
+            }
         }
         reader.finish().map(|()| change)
     }
 
     fn held_bytes(&self) -> usize {
         self.job.bytes()
+            + size_of_val(&self.passed[..])
             + self
                 .hold
                 .filters
@@ -117,7 +131,10 @@ impl Body for ChangeSink {
             .give_up
             .as_ref()
             .map(|_| Need::of(RETRIES_LETTERS, "a dead letter of a sink"));
-        letter.or(self.sends_late.then_some(Need::of(ADDRESSES_SINKS, "send_late")))
+        let passed = (!self.passed.is_empty()).then_some(Need::of(RESCUES_FOR_SINKS, "the passed messages of a sink"));
+        passed
+            .or(letter)
+            .or(self.sends_late.then_some(Need::of(ADDRESSES_SINKS, "send_late")))
     }
 
     fn optional_level(&self) -> Option<FeatureLevel> {

@@ -112,6 +112,7 @@ impl SinkRunner<'_> {
 
     /// Returns whether more items are ready.
     async fn round(&mut self) -> Result<bool> {
+        self.store_full_report().await;
         // A runner begins with all that its predecessors have seen.
         let snapshot = match self.target {
             Some(_) => Some(self.job.node.snapshot()).filter(|snapshot| self.job.is_valid_in(snapshot)),
@@ -201,6 +202,12 @@ impl SinkRunner<'_> {
     async fn store_report(&mut self) {
         while !self.reporter.store().await {
             sleep(REPORT_INTERVAL).await;
+        }
+    }
+
+    async fn store_full_report(&mut self) {
+        if self.reporter.is_full() {
+            self.store_report().await;
         }
     }
 
@@ -343,6 +350,7 @@ impl SinkRunner<'_> {
             if is_last {
                 return Ok(());
             }
+            self.store_full_report().await;
             tokio::task::yield_now().await;
         }
     }

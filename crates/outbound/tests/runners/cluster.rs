@@ -69,10 +69,16 @@ pub struct Node {
     pub dials: Mutex<Vec<Instant>>,
     /// The number of commands that the node has proposed.
     pub write_count: Mutex<usize>,
+    /// Whether retention drops all messages between the proposal and the commit of each command.
+    pub trims_before_commit: Mutex<bool>,
 }
 
 impl Cluster {
     pub fn new() -> Arc<Self> {
+        Self::at(FeatureLevel::KNOWN)
+    }
+
+    pub fn at(level: FeatureLevel) -> Arc<Self> {
         // All tasks then run on this thread, whose clock is paused.
         simulation::begin(0, Duration::ZERO);
         let cluster = Self {
@@ -82,7 +88,7 @@ impl Cluster {
             database: Database::default(),
             written: Mutex::default(),
         };
-        cluster.apply(&Item::RaiseLevel(FeatureLevel::KNOWN));
+        cluster.apply(&Item::RaiseLevel(level));
         cluster.apply(&Item::OpenOrigin { node_id: 1, nonce: 1 });
         Arc::new(cluster)
     }
@@ -99,6 +105,7 @@ impl Cluster {
             is_cut_off: Mutex::default(),
             dials: Mutex::default(),
             write_count: Mutex::default(),
+            trims_before_commit: Mutex::default(),
         });
         let database = self.database.clone();
         tokio::spawn(run_jobs(JobParts {
@@ -133,6 +140,15 @@ impl Cluster {
             index: state.applied().map_or(0, |applied| applied.index + 1),
         };
         state.apply(id, &entry.finish(self.now_us())).unwrap()
+    }
+
+    /// Drops all waiting messages.
+    pub fn trim(&self) {
+        self.apply(&Item::Trim {
+            limit: u32::MAX,
+            keep_bytes: 0,
+            keep_us: u64::MAX,
+        });
     }
 
     pub fn write(&self, operation: impl Into<Operation>) -> Outcome {
@@ -338,6 +354,9 @@ impl LocalNode for Node {
 
     fn write(&self, operation: Operation) -> BoxFuture<'_, Reply> {
         *self.write_count.lock() += 1;
+        if *self.trims_before_commit.lock() {
+            self.cluster.trim();
+        }
         ready(match *self.is_cut_off.lock() {
             true => Err(ProposeError::Unavailable("no quorum".to_owned())),
             false => Ok(self.cluster.write(operation)),

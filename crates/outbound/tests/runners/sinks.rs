@@ -6,8 +6,9 @@ use axum::extract::Request;
 use axum::response::Response;
 use banyan_api::job::JobState;
 use banyan_core::command::JobChange;
+use banyan_core::feature::COUNTS_MESSAGES;
 use banyan_core::keyspace::job::SinkQueue;
-use banyan_core::tally::Fate;
+use banyan_core::tally::{DropCause, Fate};
 use banyan_mqtt::packet::ConnAck;
 use banyan_mqtt::{Packet, QoS, ReasonCode};
 use banyan_service::jobs::{JobKind, encode};
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::broker::{self, FakeBroker, ack};
-use crate::cluster::{Cluster, NAME, put};
+use crate::cluster::{Cluster, NAME, Node, put};
 use crate::http::{self, json_of, response, retry_after};
 use crate::{A_WHILE, STEP, gaps_s, until};
 
@@ -119,12 +120,29 @@ fn add_named(cluster: &Cluster, name: &str, mut settings: Value) {
 }
 
 fn sink_with(settings: Value) -> (Arc<Cluster>, Hook) {
-    let (cluster, hook) = (Cluster::new(), Hook::default());
-    let served = hook.clone();
-    http::serve(&cluster, move |request| served.clone().take(request));
-    add(&cluster, settings);
-    cluster.start(1);
+    let cluster = Cluster::new();
+    let (_, hook) = start_sink(&cluster, settings);
     (cluster, hook)
+}
+
+fn start_sink(cluster: &Arc<Cluster>, settings: Value) -> (Arc<Node>, Hook) {
+    let hook = Hook::default();
+    let served = hook.clone();
+    http::serve(cluster, move |request| served.clone().take(request));
+    add(cluster, settings);
+    (cluster.start(1), hook)
+}
+
+/// Waits until the sink has reported `count` delivered messages. Returns the numbers of dropped ones, and of rescued ones among these.
+async fn dropped_and_rescued(cluster: &Cluster, count: u64) -> (u64, u64) {
+    let report = cluster
+        .await_report::<SinkKind>(|report| report.passed.delivered == count)
+        .await;
+    let tally = cluster.row::<SinkKind>().input.tally;
+    (
+        tally.of(Fate::Dropped(DropCause::Retention)),
+        tally.of(Fate::Rescued) + report.passed.rescued,
+    )
 }
 
 fn publish(cluster: &Cluster, payloads: &[impl AsRef<str>]) {
@@ -166,6 +184,54 @@ async fn a_batch_has_at_most_500_items_and_the_report_releases_them() {
         .await;
     assert_eq!(report.progress.oldest_at, None);
     assert!(cluster.row::<SinkKind>().input.cursor.revision >= last_revision);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sent_message_that_retention_drops_during_its_report_counts_once() {
+    let cluster = Cluster::new();
+    let (node, hook) = start_sink(&cluster, json!({}));
+    publish(&cluster, &numbers(0..3));
+    // The messages reach the webhook before the next command of the node.
+    let sending = Arc::clone(&node);
+    hook.answer(move |_| {
+        *sending.trims_before_commit.lock() = true;
+        Some(response(200, ""))
+    });
+    assert_eq!(dropped_and_rescued(&cluster, 3).await, (3, 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_retention_drops_during_its_request_counts_once_at_each_level() {
+    for level in [COUNTS_MESSAGES, COUNTS_MESSAGES.next()] {
+        let cluster = Cluster::at(level);
+        let (_, hook) = start_sink(&cluster, json!({}));
+        publish(&cluster, &numbers(0..3));
+        let trimmed = Arc::clone(&cluster);
+        hook.answer(move |_| {
+            trimmed.trim();
+            Some(response(200, ""))
+        });
+        assert_eq!(dropped_and_rescued(&cluster, 3).await, (3, 3), "at level {level}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sink_that_cannot_report_waits_after_a_bounded_number_of_messages() {
+    let cluster = Cluster::new();
+    let (node, hook) = start_sink(&cluster, json!({}));
+    publish(&cluster, &numbers(0..9_000));
+    let sending = Arc::clone(&node);
+    hook.answer(move |items| {
+        if items[0]["payload"] == "0" {
+            sending.cut_off();
+        }
+        Some(response(200, ""))
+    });
+    hook.received_through("8499").await;
+    sleep(A_WHILE).await;
+    assert_eq!(hook.sizes(), [500; 17]);
+    node.rejoin();
+    assert_eq!(dropped_and_rescued(&cluster, 9_000).await, (0, 0));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,16 +1,17 @@
 //! Stores the progress of a sink of this node, which releases the messages that it has sent.
 //!
-//! Retention may drop a message after the sink has read it, and apply then counts it as lost. So the reporter remembers the messages that
-//! the stored cursor has not passed, and counts those among them that were dropped as *rescued*.
+//! Retention may drop a message after the sink has read it, and apply then counts it as lost. So a report names the messages that
+//! it counts, as the progress of a session does, and apply counts those among them that were dropped as *rescued*.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use banyan_core::command::{GiveUp, JobChange, Operation};
+use banyan_core::feature::RESCUES_FOR_SINKS;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_core::store::StoreError;
-use banyan_core::tally::{DropCause, Fate};
 use banyan_runtime::blocking;
 use parking_lot::Mutex;
 
@@ -18,8 +19,8 @@ use super::{SinkDefinition, SinkKind, SinkReport};
 use crate::jobs::{Assignment, JobKind, encode};
 use crate::local_node::NodeHandle;
 
-/// Attempts to store a report between two steps of retention.
-const CHECKED_ATTEMPTS: usize = 8;
+/// The number of passed messages at which the sink waits for its report. With those of one more batch, they fit into one command.
+const PASSED_MAX: usize = 8_192;
 
 /// The report of one running sink.
 pub struct Reporter {
@@ -27,23 +28,15 @@ pub struct Reporter {
     name: String,
     sink: Sink,
     current: Mutex<Current>,
-    /// Held while a report is proposed, so that no older one follows it.
-    stored: tokio::sync::Mutex<Stored>,
+    /// The last report that was stored. Held while a report is proposed, so that no older one follows it.
+    stored: tokio::sync::Mutex<Option<SinkReport>>,
 }
 
 #[derive(Clone)]
 struct Current {
     report: SinkReport,
-    /// The messages that the report has passed since the last [`Reporter::store`].
+    /// The messages that the report has passed, and the stored one has not.
     passed: Vec<MessagePosition>,
-}
-
-#[derive(Default)]
-struct Stored {
-    report: Option<SinkReport>,
-    /// The passed messages after the stored cursor, all of which still waited when retention had dropped `lost_count`.
-    unreleased: Vec<MessagePosition>,
-    lost_count: u64,
 }
 
 impl Reporter {
@@ -89,93 +82,64 @@ impl Reporter {
         }
     }
 
-    async fn propose(&self, stored: &mut Stored, give_up: Option<GiveUp>) -> bool {
-        for _ in 0..CHECKED_ATTEMPTS {
-            if let Some(is_stored) = self.propose_once(stored, give_up.clone(), true).await {
-                return is_stored;
-            }
-        }
-        // Retention drops messages during each commit. Those of the next one may count as delivered and as dropped.
-        self.propose_once(stored, give_up, false).await == Some(true)
+    /// Whether the report must be stored before the sink passes further messages.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.current.lock().passed.len() >= PASSED_MAX
     }
 
-    /// Returns whether the report is stored; `None` if it `is_checked`, and retention has dropped further messages before its commit.
-    async fn propose_once(&self, stored: &mut Stored, give_up: Option<GiveUp>, is_checked: bool) -> Option<bool> {
-        let (mut report, passed) = {
-            let current = &mut *self.current.lock();
-            (current.report.clone(), std::mem::take(&mut current.passed))
-        };
-        let checked_count = stored.unreleased.len();
-        stored.unreleased.extend(passed);
-        let Ok(rescued) = self.take_rescued(stored, checked_count) else {
-            return Some(false);
-        };
-        report.passed.rescued += rescued;
-        self.with(|report| report.passed.rescued += rescued);
-        if give_up.is_none() && stored.report.as_ref() == Some(&report) {
-            return Some(true);
+    async fn propose(&self, stored: &mut Option<SinkReport>, give_up: Option<GiveUp>) -> bool {
+        let level = self.node.feature_level();
+        if level < RESCUES_FOR_SINKS && self.count_rescued().is_err() {
+            return false;
         }
-        let mut change = SinkKind::command(
-            &self.name,
-            &self.sink,
-            JobChange::Report(self.node.id(), encode(&report)),
-        );
+        let Current { report, passed } = self.current.lock().clone();
+        if give_up.is_none() && stored.as_ref() == Some(&report) {
+            return true;
+        }
+        let job = JobChange::Report(self.node.id(), encode(&report));
+        let mut change = SinkKind::command(&self.name, &self.sink, job);
         change.give_up = give_up;
         if !self.sink.input.filters.is_empty() {
-            change.hold.cursor = report.offset.cursor(self.node.feature_level());
+            change.hold.cursor = report.offset.cursor(level);
         }
-        change.seen_lost = (is_checked && !stored.unreleased.is_empty()).then_some(stored.lost_count);
-        let seen_lost = change.seen_lost;
+        if level >= RESCUES_FOR_SINKS {
+            change.passed = passed;
+        }
         let reply = self.node.write(Operation::from(change)).await;
-        stored.report = matches!(reply, Ok(Outcome::Synced)).then_some(report);
-        let is_outdated =
-            stored.report.is_none() && seen_lost.is_some_and(|seen| self.lost_count().is_some_and(|now| now != seen));
-        (!is_outdated).then_some(stored.report.is_some())
+        if matches!(reply, Ok(Outcome::Synced)) {
+            let read = report.offset.read.position();
+            self.current.lock().passed.retain(|position| *position > read);
+        }
+        *stored = matches!(reply, Ok(Outcome::Synced)).then_some(report);
+        stored.is_some()
     }
 
-    fn lost_count(&self) -> Option<u64> {
-        let definitions = self.node.definitions();
-        Some(
-            definitions
-                .sinks
-                .get(&self.name)?
-                .input
-                .tally
-                .of(Fate::Dropped(DropCause::Retention)),
-        )
-    }
-
-    /// Removes the messages that the stored cursor has passed, and those that retention has dropped. Returns the number of the latter.
-    /// The first `checked_count` still waited at the last call.
-    fn take_rescued(&self, stored: &mut Stored, mut checked_count: usize) -> Result<u64, StoreError> {
-        if stored.unreleased.is_empty() {
-            return Ok(0);
-        }
-        let snapshot = self.node.snapshot();
-        let Some(queue) = snapshot.sinks().get(&self.name).map(|sink| &sink.input) else {
-            return Ok(0);
-        };
-        let lost_count = queue.tally.of(Fate::Dropped(DropCause::Retention));
-        if lost_count != stored.lost_count {
-            checked_count = 0;
-        }
-        let (mut waiting, mut rescued) = (Vec::new(), 0);
-        for (index, position) in stored
-            .unreleased
+    /// Counts the passed messages that retention has dropped, at a feature level at which apply does not. A message that is dropped
+    /// between this check and the commit of the report is counted twice.
+    fn count_rescued(&self) -> Result<(), StoreError> {
+        let passed = self.current.lock().passed.clone();
+        let snapshot = (!passed.is_empty()).then(|| self.node.snapshot());
+        let Some((snapshot, sink)) = snapshot
             .iter()
-            .enumerate()
-            .filter(|(_, position)| **position > queue.cursor)
+            .find_map(|state| Some((state, state.sinks().get(&self.name)?)))
+        else {
+            return Ok(());
+        };
+        let (queue, mut rescued) = (&sink.input, BTreeSet::new());
+        for position in passed
+            .into_iter()
+            .filter(|at| queue.cursor < *at && *at <= queue.lost_through)
         {
-            let is_safe = index < checked_count || *position > queue.lost_through;
-            match is_safe
-                || blocking::read(snapshot.may_block(), || {
-                    snapshot.waits_for_sink(&self.name, queue, *position)
-                })? {
-                true => waiting.push(*position),
-                false => rescued += 1,
+            if !blocking::read(snapshot.may_block(), || {
+                snapshot.waits_for_sink(&self.name, queue, position)
+            })? {
+                rescued.insert(position);
             }
         }
-        (stored.unreleased, stored.lost_count) = (waiting, lost_count);
-        Ok(rescued)
+        let current = &mut *self.current.lock();
+        current.passed.retain(|position| !rescued.contains(position));
+        current.report.passed.rescued += rescued.len() as u64;
+        Ok(())
     }
 }

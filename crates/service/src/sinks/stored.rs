@@ -86,7 +86,8 @@ pub struct Passed {
     pub expired: u64,
     /// Messages that were skipped at a feature level without dead letters.
     pub refused: u64,
-    /// Messages that apply has counted as dropped by retention, although the node had read them before.
+    /// Messages that apply has counted as dropped by retention, although the node had read them before. From feature level 7 on,
+    /// apply counts these.
     pub rescued: u64,
 }
 

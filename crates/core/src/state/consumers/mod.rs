@@ -26,7 +26,7 @@ pub(super) use self::sessions::Kept;
 use self::sessions::{Sessions, read_presence};
 pub use self::shedding::Holding;
 pub use self::sinks::Sinks;
-use self::sinks::has_entry_for;
+use self::sinks::backlogs_at;
 use super::jobs::read_jobs;
 use super::rows::{ROW_WORK, Rows};
 use super::{ApplyError, Assigned, Change, OpenError};

@@ -3,18 +3,18 @@
 use bytes::Bytes;
 
 use super::Consumers;
-use super::retention::{Interest, Wants, has_entry};
+use super::retention::{Interest, Wants, is_waiting};
 use crate::command::{ChangeSink, JobChange, SinkHold};
 use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES};
+use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
-use crate::keyspace::message::message_key;
 use crate::keyspace::sync::{Row, Table};
 use crate::limits::{SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use crate::position::MessagePosition;
 use crate::state::jobs::{changed_job, restored};
-use crate::state::rows::{ROW_WORK, Rows};
+use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::write::Writer;
-use crate::state::{Applied, ApplyError, Change, ChangeKind, Jobs, Outcome, StateSnapshot, SyncRefusal};
+use crate::state::{Applied, ApplyError, Jobs, Outcome, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
 use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
 use crate::topic::{TopicFilter, TopicName};
@@ -55,6 +55,29 @@ impl Consumers {
         let sinks = self.sinks.iter();
         let waiting = sinks.filter(|(_, sink)| sink.input.cursor < position && sink.input.matches(topic, position));
         waiting.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The number of `passed` messages up to `cursor` that retention has counted as lost for the sink `name`. An earlier report has
+    /// counted those before the cursor of `queue`.
+    fn count_rescued_of_sink(
+        &mut self,
+        rows: &mut Rows,
+        name: &str,
+        queue: &SinkQueue,
+        cursor: MessagePosition,
+        passed: &[MessagePosition],
+    ) -> Result<u64, ApplyError> {
+        let (last, mut count) = (cursor.min(queue.lost_through), 0);
+        for &position in passed
+            .iter()
+            .filter(|position| queue.cursor < **position && **position <= last)
+        {
+            self.write_appended(rows);
+            rows.add_work(backlogs_at(name, queue, position).count() * SMALL_WORK);
+            let backlogs = backlogs_at(name, queue, position);
+            count += u64::from(!rows.read_positions(|reader| is_waiting(reader, backlogs, position))?);
+        }
+        Ok(count)
     }
 
     /// Counts messages that the sink `name` will not send.
@@ -123,7 +146,12 @@ impl Writer<'_> {
                 if change.seen_lost.is_some_and(|seen| seen != lost_count) {
                     return Ok(SyncRefusal::Conflict.into());
                 }
-                queue.cursor = queue.cursor.max(change.hold.cursor.min(end));
+                let cursor = queue.cursor.max(change.hold.cursor.min(end));
+                let rescued_count =
+                    self.consumers
+                        .count_rescued_of_sink(self.rows, &name, &queue, cursor, &change.passed)?;
+                queue.tally.add(Fate::Rescued, rescued_count);
+                queue.cursor = cursor;
                 queue.former.retain(|former| former.cursor > queue.cursor);
             }
             JobChange::Delete | JobChange::Assign(_) => {}
@@ -194,22 +222,16 @@ impl StateSnapshot {
     /// # Errors
     /// The store cannot be read.
     pub fn waits_for_sink(&self, name: &str, queue: &SinkQueue, position: MessagePosition) -> Result<bool, StoreError> {
-        if has_entry_for(name, queue, position, |key| self.store.get(key))? {
-            return Ok(true);
-        }
-        // A record has no entry until it is superseded.
-        let is_record = |change: Change| matches!(change.kind, ChangeKind::Put { .. });
-        Ok(self.store.get(&message_key(position))?.is_none() && self.message_at(position)?.is_some_and(is_record))
+        self.positions(|reader| is_waiting(reader, backlogs_at(name, queue, position), position))
     }
 }
 
-/// Whether a backlog of the sink `name` has an entry for the message at `position`. `get` reads a row.
-pub(super) fn has_entry_for(
+/// The backlogs in which the message at `position` can wait for the sink `name`.
+pub(super) fn backlogs_at(
     name: &str,
     queue: &SinkQueue,
     position: MessagePosition,
-    get: impl Fn(&[u8]) -> Result<Option<Bytes>, StoreError>,
-) -> Result<bool, StoreError> {
+) -> impl Iterator<Item = BacklogName> {
     let filters = queue.filters_at(position).iter().cloned().chain(own_backlog(name));
-    has_entry(filters.map(Some).chain([None]), position, get)
+    filters.map(Some).chain([None])
 }

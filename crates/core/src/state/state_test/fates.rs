@@ -329,6 +329,34 @@ fn a_report_waits_until_its_node_has_seen_all_losses() {
 }
 
 #[test]
+fn a_report_rescues_the_messages_that_retention_has_dropped_once() {
+    let mut h = Harness::new();
+    h.set_sink("s", &["a/#"], false);
+    let mut position_of = |operation: Operation| h.run_changes(operation).1[0].position();
+    let [event_1, value, superseded, event_2] = [
+        event("a/e"),
+        put("a/v", "1").into(),
+        put("a/w", "1").into(),
+        event("a/e"),
+    ]
+    .map(&mut position_of);
+    let successor = position_of(put("a/w", "2").into());
+    h.trim_to(0);
+    let waiting = h.run_changes(event("a/e")).1[0].position();
+    assert_eq!(h.of_sink("s").of(LOST), 3);
+
+    let passed = vec![event_1, value, superseded, event_2, successor, waiting];
+    // Each report counts only the messages between the former cursor and its own.
+    for (cursor, lost_count) in [(value, 2), (value, 2), (waiting, 0), (waiting, 0)] {
+        h.report("s", |report| {
+            (report.hold.cursor, report.passed) = (cursor, passed.clone())
+        });
+        assert_eq!(h.of_sink("s").of(Fate::Rescued), 3 - lost_count);
+        assert_eq!(h.of_sink("s").corrected().of(LOST), lost_count);
+    }
+}
+
+#[test]
 fn a_dead_letter_returns_unchanged_to_its_consumer_alone() {
     let mut h = Harness::new();
     h.set_sink("s", &["#"], false);

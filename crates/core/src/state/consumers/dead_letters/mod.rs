@@ -166,7 +166,7 @@ impl Writer<'_> {
             return Ok(());
         }
         let Some(change) = change else {
-            // Retention has dropped it meanwhile, and the report has taken it out of that count.
+            // Retention has dropped it meanwhile, and the report has counted it as rescued.
             self.consumers.count_for_sink(
                 self.rows,
                 name,

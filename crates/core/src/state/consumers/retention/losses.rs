@@ -9,6 +9,7 @@ use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
 
+use super::backlog::has_entry;
 use super::interest::BacklogIndex;
 use super::messages::message_of;
 use crate::gap::Gap;
@@ -16,13 +17,14 @@ use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::group::POLICY_PREFIX;
 use crate::keyspace::job::own_backlog;
 use crate::keyspace::loss::{LOSS_PREFIX, Loss, loss_key};
+use crate::keyspace::message::message_key;
 use crate::keyspace::{Audience, Message, MessageContent};
 use crate::position::MessagePosition;
-use crate::state::consumers::{Consumers, has_entry_for};
+use crate::state::consumers::{Consumers, backlogs_at};
 use crate::state::rows::{ROW_WORK, Rows};
-use crate::state::snapshot::change_of;
-use crate::state::{ApplyError, ChangeKind, OpenError};
-use crate::store::{Direction, StoreSnapshot};
+use crate::state::snapshot::{PositionReader, change_of};
+use crate::state::{ApplyError, Change, ChangeKind, OpenError};
+use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::tally::{ConsumerKind, DropCause, Fate};
 use crate::topic::{TopicFilter, TopicName};
 
@@ -80,7 +82,7 @@ impl Consumers {
             };
             if has_waited
                 && !change.is_letter_of_sink(sink_name)
-                && !has_entry_for(sink_name, queue, position, |key| rows.get(key))?
+                && !has_entry(backlogs_at(sink_name, queue, position), position, |key| rows.get(key))?
             {
                 add(losses.sinks.entry(sink_name.clone()).or_default());
             }
@@ -270,4 +272,17 @@ impl Consumers {
         }
         Ok(())
     }
+}
+
+/// Whether the message at `position` still waits for a consumer with the backlogs `names`. If not, retention has counted it as dropped. A
+/// node that has sent such a message nevertheless names its position, and it then counts as [rescued](Fate::Rescued).
+pub(in crate::state::consumers) fn is_waiting(
+    reader: &PositionReader<'_>,
+    names: impl IntoIterator<Item = BacklogName>,
+    position: MessagePosition,
+) -> Result<bool, StoreError> {
+    // A record has no entry until it is superseded.
+    let is_record = |change: Change| matches!(change.kind, ChangeKind::Put { .. });
+    Ok(has_entry(names, position, reader.get)?
+        || (reader.get)(&message_key(position))?.is_none() && reader.message_at(position)?.is_some_and(is_record))
 }

@@ -10,8 +10,9 @@ mod shares;
 mod trim;
 
 pub(super) use self::appended::Appended;
-pub(in crate::state) use self::backlog::{Allowance, entries_of, has_entry};
+pub(in crate::state) use self::backlog::{Allowance, entries_of};
 pub use self::interest::BacklogSize;
 pub(in crate::state) use self::interest::{BacklogIndex, Interest, Wants};
+pub(super) use self::losses::is_waiting;
 pub(super) use self::messages::{StoredMessages, marks};
 pub use self::trim::Retention;

@@ -6,13 +6,12 @@ use bytes::Bytes;
 use super::holders::{hold_cursor, holder, waits_for};
 use super::replace::for_each_difference;
 use crate::command::{Progress, Undelivered};
-use crate::keyspace::message::message_key;
 use crate::keyspace::{Session, SubscriptionRow};
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
-use crate::state::consumers::retention::{BacklogIndex, Wants, has_entry};
+use crate::state::consumers::retention::{BacklogIndex, Wants, is_waiting};
 use crate::state::rows::{Rows, SMALL_WORK};
-use crate::state::{ApplyError, ChangeKind, StateSnapshot};
+use crate::state::{ApplyError, StateSnapshot};
 use crate::tally::{DropCause, Fate, Tally};
 use crate::topic::TopicFilter;
 
@@ -151,13 +150,7 @@ impl Consumers {
             }
             read_count += holders.len();
             let names = holders.iter().map(|(filter, ..)| Some((*filter).clone())).chain([None]);
-            // A record has no entry until it is superseded.
-            let waits = has_entry(names, position, |key| rows.get(key))?
-                || rows.get(&message_key(position))?.is_none()
-                    && rows
-                        .read_positions(|reader| reader.message_at(position))?
-                        .is_some_and(|change| matches!(change.kind, ChangeKind::Put { .. }));
-            count += u64::from(!waits);
+            count += u64::from(!rows.read_positions(|reader| is_waiting(reader, names, position))?);
         }
         rows.add_work((holders.len() + read_count) * SMALL_WORK);
         Ok(count)
