@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::{SyncRefusal, SyncState};
+use crate::counter;
 use crate::keyspace::sync::{Blob, blob_key, due_key, piece_key};
 use crate::limits::BLOB_PIECE_BYTES;
 use crate::state::rows::Rows;
@@ -42,7 +43,7 @@ impl SyncState {
         for attachment in &content.attachments {
             let old = rows.load::<Blob>(&blob_key(&attachment.blob))?;
             let new = old.map(|old| Blob {
-                references: old.references.saturating_add_signed(difference),
+                references: counter::add_signed(old.references, difference),
                 touched_at_us: rows.log_time_us(),
                 ..old
             });

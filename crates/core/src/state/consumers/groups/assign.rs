@@ -24,6 +24,7 @@ use bytes::Bytes;
 use super::group::Group;
 use super::receiver::receiver;
 use super::retries::Blame;
+use crate::counter;
 use crate::feature::{COUNTS_MESSAGES, HAS_GROUP_WINDOWS, SCOPES_POLICIES, SERVES_GROUPS_ALIKE};
 use crate::keyspace::FormatError;
 use crate::keyspace::group::RevisionGap;
@@ -53,6 +54,9 @@ pub(in crate::state::consumers) struct GroupMarks {
     pub(super) idle: BTreeSet<Bytes>,
     /// Groups that the current command has changed, so that a member may have room.
     pub(super) touched: BTreeSet<Bytes>,
+    /// With debug assertions: the groups whose count of unread messages must be exact, because they have fallen behind since the state
+    /// was opened, at a feature level that counts. Other groups may have waiting messages of a lower level.
+    counted: BTreeSet<Bytes>,
     /// Groups whose rows may have changed in the current entry.
     pub(in crate::state::consumers) changed: BTreeSet<Bytes>,
 }
@@ -204,6 +208,9 @@ impl Consumers {
         let waits = change.qos() > 0 && (must_wait || group.is_patient());
         if waits && group.cursor.is_none() {
             self.set_group_cursor(text, Some(change.position().previous()));
+            if cfg!(debug_assertions) && rows.counts_messages() {
+                self.group_marks.counted.insert(text.clone());
+            }
         }
         if waits && !must_wait {
             self.await_owner(text, &change.topic);
@@ -379,7 +386,11 @@ impl Consumers {
     /// Records that `count` messages after the cursor of the group with `text` wait no longer.
     pub(in crate::state::consumers) fn count_read(&mut self, text: &Bytes, count: u64) {
         if let Some(group) = self.groups.get_mut(text) {
-            group.book.unread_count = group.book.unread_count.saturating_sub(count);
+            let unread_count = group.book.unread_count;
+            group.book.unread_count = match self.group_marks.counted.contains(text) {
+                true => counter::subtract(unread_count, count),
+                false => unread_count.saturating_sub(count),
+            };
         }
     }
 
@@ -459,6 +470,12 @@ impl Consumers {
         let Some(group) = self.groups.get_mut(text) else {
             return;
         };
+        if cursor.is_none() && self.group_marks.counted.remove(text) {
+            debug_assert_eq!(
+                group.book.unread_count, 0,
+                "a group has caught up with messages that it counts as unread"
+            );
+        }
         let former = group.set_cursor(cursor);
         if let Some(cursor) = cursor {
             self.interest
@@ -487,6 +504,7 @@ impl Consumers {
     pub(super) fn end_group(&mut self, rows: &mut Rows, text: &Bytes) -> Result<(), ApplyError> {
         let waiting_count = self.groups.get(text).map_or(0, Group::waiting_count);
         self.count_for_group(rows, text, Fate::Dropped(DropCause::Ended), waiting_count);
+        self.group_marks.counted.remove(text);
         self.set_idle(text, None);
         self.set_group_cursor(text, None);
         if let Some(group) = self.groups.get(text).cloned() {

@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cause::Cause;
 use crate::command::{Condition, Delete, Presence, Put, SetPresence, is_of_library};
+use crate::counter;
 use crate::feature::{FeatureLevel, HAS_CAUSES, PLACES_PRESENCE};
 use crate::keyspace::presence::{PRESENCE_KEY, Place, PresenceRow, encode_count, parse_count};
 use crate::limits::SESSION_CHUNK_MAX;
@@ -291,15 +292,11 @@ fn place_of(rows: &Rows, client_id: &[u8]) -> Result<Option<Place>, ApplyError> 
 }
 
 /// Changes the number of clients with the topic of `place`, and returns the new one.
-fn count_at(rows: &mut Rows, place: &Place, change: i32) -> Result<u32, ApplyError> {
+fn count_at(rows: &mut Rows, place: &Place, change: i64) -> Result<u32, ApplyError> {
     let key = Place::count_key(&place.topic);
     let row = rows.get(&key)?;
-    let count = row
-        .as_ref()
-        .map(parse_count)
-        .transpose()?
-        .unwrap_or(0)
-        .saturating_add_signed(change);
+    let former = row.as_ref().map(parse_count).transpose()?.unwrap_or(0);
+    let count = counter::add_signed(former.into(), change) as u32;
     rows.replace_row(key, row, encode_count(count));
     Ok(count)
 }

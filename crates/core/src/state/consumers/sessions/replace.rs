@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::holders::hold_cursor;
+use crate::counter;
 use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
@@ -94,7 +95,7 @@ impl Consumers {
         for message in returned {
             let (position, text) = &message;
             if let Some(count) = unreturned.get_mut(text) {
-                *count = count.saturating_sub(1);
+                *count = counter::subtract(*count, 1);
             }
             self.group_return(rows, text, client_id, *position, failing.contains(&message))?;
         }

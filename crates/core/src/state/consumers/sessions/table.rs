@@ -120,7 +120,10 @@ impl Sessions {
         if let Some(user) = old {
             match self.by_user.get_mut(&user) {
                 Some(count) if *count > 1 => *count -= 1,
-                _ => drop(self.by_user.remove(&user)),
+                count => {
+                    debug_assert!(count.is_some(), "a session of a user without sessions has ended");
+                    self.by_user.remove(&user);
+                }
             }
         }
         if let Some(user) = new {
