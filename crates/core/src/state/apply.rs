@@ -115,8 +115,8 @@ impl State {
                     self.consumers.assign(&mut self.rows, limit, &mut applied.assigned)?;
                 }
                 Item::DropReceipts { limit } => self.receipts.drop_receipts(&mut self.rows, limit)?,
-                Item::TendDatabases => self.sync.tend_databases(&mut writer!(self), &mut applied)?,
-                Item::TrimHistories => self.histories.trim_histories(&mut self.rows)?,
+                Item::TendDatabases => self.sync.tend(&mut writer!(self), &mut applied)?,
+                Item::TrimHistories => self.histories.trim(&mut self.rows)?,
                 Item::SweepPresence => writer!(self).sweep_presence(&mut applied)?,
                 Item::IndexNames => self.topics.index_names(&mut self.rows)?,
                 Item::CountQuotas => self.subtrees.count_quotas(&mut self.rows)?,
@@ -136,8 +136,8 @@ impl State {
             self.consumers.serve_groups(&mut self.rows, &mut applied.assigned)?;
         }
         applied.fates = self.consumers.end_entry(&mut self.rows)?;
-        self.histories.settle_histories(&mut self.rows)?;
-        self.subtrees.settle_subtrees(&mut self.rows)?;
+        self.histories.end_entry(&mut self.rows)?;
+        self.subtrees.end_entry(&mut self.rows)?;
         self.topics.end_entry();
         invariants::assert_entry(&before, &self.position(), &applied);
         Ok(applied)
@@ -235,12 +235,12 @@ impl State {
         let Some(key) = key else {
             return self.apply_operation(sender, operation, batch, applied);
         };
-        let receipt = match self.receipts.look_up_receipt(&mut self.rows, &key)? {
+        let receipt = match self.receipts.look_up(&mut self.rows, &key)? {
             ControlFlow::Break(outcome) => return Ok(outcome),
             ControlFlow::Continue(receipt) => receipt,
         };
         let outcome = self.apply_operation(sender, operation, batch, applied)?;
-        self.receipts.store_receipt(&mut self.rows, &key, receipt, &outcome)?;
+        self.receipts.store(&mut self.rows, &key, receipt, &outcome)?;
         Ok(outcome)
     }
 

@@ -27,7 +27,7 @@ pub const fn founding_id(index: u64) -> AppliedId {
 /// The position of a new cluster that begins at the [founding log id](founding_id) `applied` with the rows of the state at
 /// `former`.
 ///
-/// Its feature level is at least the one that its first entry requires. A program that does not support that level
+/// The feature level is at least the one that its first entry requires. A program that does not support that level
 /// refuses to open the state; otherwise it would continue with the revisions of the former cluster.
 #[must_use]
 pub fn founding_position(applied: AppliedId, former: &StatePosition) -> StatePosition {

@@ -1,6 +1,6 @@
 //! The invariants that every applied entry must keep.
 //!
-//! They are checked in all builds, before an outcome or a change leaves the state: a node that stops does less harm than one that hands
+//! The invariants are checked in all builds, before an outcome or a change leaves the state: a node that stops does less harm than one that hands
 //! its subscribers a wrong order. The cost follows the size of the entry, not that of the state.
 
 use super::{Applied, Change};

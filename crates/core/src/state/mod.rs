@@ -5,61 +5,26 @@
 //! produce the same rows, outcomes, changes and [`Digest`] on every node, independent of its checkpoints.
 //!
 //! ```text
-//! Entry ──► apply ──┬─► rows: one topic row and its index rows per change          rows.rs
-//!                   ├─► Applied.batches, Applied.origins: answers for waiters      outcome.rs
-//!                   ├─► Applied.changes: in order, for subscribers                 outcome.rs
-//!                   └─► Applied.closed, Applied.assigned: actions for the nodes    outcome.rs
+//! Entry ──► apply ──┬─► rows: one topic row and its index rows per change
+//!                   ├─► Applied.batches, Applied.origins: answers for waiters
+//!                   ├─► Applied.changes: in order, for subscribers
+//!                   └─► Applied.closed, Applied.assigned: actions for the nodes
 //! ```
 //!
-//! | file | concept |
+//! The state consists of parts. Each field of [`State`] is one, and has a module of its own, outside which its fields cannot be changed. A
+//! function takes the parts that it needs, so its signature shows what it can change. The other modules work on several parts:
+//!
+//! | module | concept |
 //! |---|---|
-//! | `apply` | entries and batches: log time, origin streams, deadlines, senders |
-//! | `scratch` | the values that last for one entry |
-//! | `invariants` | the assertions after each entry |
+//! | `apply` | entries and batches: passes each operation to its part |
+//! | `write` | the operations that change topics, and with them histories, quotas and consumers |
 //! | `outcome` | the results, for the senders of commands, for subscribers and for nodes |
-//! | `write` | puts, deletes and events |
-//! | `delete_filter`, `matches` | deletes by filter; the topics of a filter in a command |
-//! | `work`, `interruptions` | the bound on the work of an entry; its effect in simulations |
-//! | `transaction` | tests, and several reads and writes at one revision |
-//! | `receipt` | the stored outcomes of commands with an idempotency key |
-//! | `definitions` | members, users, views and the other definitions, as one value |
-//! | `definition_table` | the definitions of one simple kind, and their rows |
-//! | `keeps` | rules that turn messages into values |
-//! | `quotas` | bounds on the values of a subtree |
-//! | `shedding` | drops messages that stay unacknowledged |
-//! | `defaults` | expiry for a subtree |
-//! | `catalog` | the definitions of views |
-//! | `sync` | databases, and the revisions of their documents; jobs and sinks |
-//! | `history` | earlier values, and the state at an earlier revision |
-//! | `winner` | the newest timestamp wins: the exact rule |
-//! | `time_reset` | setting log time back, and its effect on stored times |
-//! | `expire` | the leader's housekeeping: expired values and old tombstones |
-//! | `rows` | a topic's row with its indexes, counts and digest |
-//! | `names` | the index of names |
-//! | `topic_cache` | the size of the cache that saves writes a read, and loading it |
-//! | `lookups` | reading the topics of an entry before it is applied |
-//! | `session` | the connections, subscriptions and cursors of sessions; wills and presence |
-//! | `messages` | storing messages until all sessions have received them |
-//! | `backlog`, `trim` | dropping them, filter by filter; at lower feature levels, oldest first |
-//! | `losses` | finding the sinks, groups and sessions that lose a message |
-//! | `appended` | new entries of backlogs, until they are written together |
-//! | `waiting`, `by_topic` | reading stored messages: of all topics by position, and of a few filters |
-//! | `change_scan` | the choice between those two, and skipping with a watch, for every reader |
-//! | `interest`, `positions` | filters and cursors of all waiting sessions, summarised |
-//! | `group`, `group_rows` | the members of a shared subscription, and its rows |
-//! | `shared`, `receiver` | assigning messages to members |
-//! | `policies`, `group_policy`, `group_order` | the policy that applies to a group, and its changes; the owners of keys |
-//! | `idle_groups` | groups that outlive their members |
-//! | `fates` | counting the messages that are delivered, given up or dropped |
-//! | `retries`, `dead_letters`, `letter_format` | messages that members or the targets of sinks fail on |
-//! | `recent` | the indexes by position, until the next checkpoint |
-//! | `security` | users, roles and tokens |
-//! | `origin` | incarnations and sequences of origins |
-//! | `digest` | the order-independent digest |
+//! | `invariants` | the assertions after each entry |
 //! | `checkpoint` | open, freeze, thaw |
 //! | `snapshot` | queries on a frozen state |
-//! | `image` | a frozen state as rows, without derived ones: backups |
+//! | `definitions`, `definition_table` | all definitions as one value; the table of a simple kind |
 //! | `founding` | starting a cluster with the state of another one |
+//! | `time_reset` | setting log time back, and its effect on stored times |
 //! | `alter` | planted bugs in entries |
 //!
 //! # Rules of `apply`
@@ -177,16 +142,26 @@ pub use crate::keyspace::{InFlight, LiveConnection, Session, SubscriptionRow};
 pub struct State {
     /// The rows, with the position of the log that they reflect.
     rows: rows::Rows,
-    jobs: jobs::JobState,
-    consumers: consumers::Consumers,
-    subtrees: subtrees::Subtrees,
-    histories: history::HistoryState,
-    sync: sync::SyncState,
+    /// The counts, indexes and caches of values and tombstones.
     topics: topics::Topics,
-    cluster: cluster::Cluster,
-    receipts: receipt::Receipts,
-    views: views::Views,
+    /// Defaults, quotas and keep rules.
+    subtrees: subtrees::Subtrees,
+    /// The earlier values of topics.
+    histories: history::HistoryState,
+    /// Sessions, groups and sinks, and the messages that wait for them.
+    consumers: consumers::Consumers,
+    /// Users, roles, tokens and issuers.
     access: access::Access,
+    /// The stored outcomes of commands with an idempotency key.
+    receipts: receipt::Receipts,
+    /// The definitions of views.
+    views: views::Views,
+    /// Databases, and the revisions of their documents.
+    sync: sync::SyncState,
+    /// Sync jobs and sources.
+    jobs: jobs::JobState,
+    /// The desired members, and the stream of batches from each node.
+    cluster: cluster::Cluster,
 }
 
 impl State {

@@ -34,7 +34,7 @@ pub enum Outcome {
     },
     /// An identical write or delete, including the timestamp, was applied before and is still the latest.
     Unchanged {
-        /// Its revision.
+        /// The revision of the earlier write or delete.
         revision: u64,
     },
     /// A write or delete with a greater timestamp was applied before. This is a success for the client, because the
@@ -105,7 +105,7 @@ pub enum Outcome {
     TooMany(DefinitionKind),
     /// The first messages of an [`Import`](crate::command::Import) have taken effect.
     Imported {
-        /// Their number.
+        /// The number of these messages.
         count: usize,
     },
     /// The write would exceed a quota. Nothing has changed.
@@ -164,7 +164,7 @@ pub enum Outcome {
     NotOwner,
     /// The user has as many other sessions as its roles permit; the client is not connected.
     TooManySessions {
-        /// That number.
+        /// The number of sessions that the roles permit.
         limit: u64,
     },
     /// Rights were taken away after the command was authorized; it changed nothing, and its origin authorizes it again.
@@ -327,7 +327,7 @@ pub struct Closed {
     pub node_id: u64,
     /// The fence of the connection.
     pub fence: u64,
-    /// Its client.
+    /// The client of the connection.
     pub client_id: Bytes,
     /// The reason.
     pub reason: CloseReason,
@@ -342,7 +342,7 @@ pub enum CloseReason {
     Kicked,
     /// An operator made a dead letter of a message that the client had.
     Skipped,
-    /// It has lost the messages that it did not acknowledge.
+    /// The session has lost the messages that it did not acknowledge.
     Shed,
     /// The node, or this incarnation of it, was declared lost.
     NodeLost,
@@ -372,7 +372,7 @@ pub struct Assigned {
 }
 
 impl Assignment {
-    /// The same at the feature `level`, below which a member cannot report a failure.
+    /// This assignment at the feature `level`, below which a member cannot report a failure.
     #[must_use]
     pub fn at(self, level: FeatureLevel) -> Self {
         Self {

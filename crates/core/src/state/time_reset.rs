@@ -2,7 +2,7 @@
 //!
 //! | stored time | afterwards |
 //! |---|---|
-//! | timestamp of a value or deletion | loses against every write, while it is [implausible](State::plausible_timestamp_us) |
+//! | timestamp of a value or deletion | loses against every write, while it is [implausible](Rows::plausible_timestamp_us) |
 //! | expiry of a value, session or token; delay of a will; age of a stored message | stays, so nothing ends early |
 //! | age of a tombstone or receipt | is its distance from log time, so it does not hold up later ones |
 //! | commit time of a change in a history | is at most the time of the reset |

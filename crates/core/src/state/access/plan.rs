@@ -19,7 +19,7 @@ const EXPIRED_TOKENS_KEPT_US: u64 = 24 * 3600 * 1_000_000;
 const EXPIRED_TOKENS_CHUNK: usize = 1_000;
 
 /// The rows that a change writes, and what it does to existing credentials.
-pub(super) struct Planned {
+pub(super) struct SecurityPlan {
     pub(super) rows: Vec<SecurityRow>,
     /// Whether it takes rights away.
     pub(super) revokes: bool,
@@ -27,7 +27,7 @@ pub(super) struct Planned {
     pub(super) is_new: bool,
 }
 
-impl From<SecurityRow> for Planned {
+impl From<SecurityRow> for SecurityPlan {
     fn from(row: SecurityRow) -> Self {
         Self {
             rows: vec![row],
@@ -37,7 +37,7 @@ impl From<SecurityRow> for Planned {
     }
 }
 
-impl Planned {
+impl SecurityPlan {
     fn revoking(self, revokes: bool) -> Self {
         Self { revokes, ..self }
     }
@@ -77,7 +77,7 @@ impl Directory {
         revision: u64,
         now_us: u64,
         level: FeatureLevel,
-    ) -> Result<Option<Planned>, SecurityRefusal> {
+    ) -> Result<Option<SecurityPlan>, SecurityRefusal> {
         if !change.is_within_limits() {
             return Err(SecurityRefusal::TooLong);
         }
@@ -101,7 +101,7 @@ impl Directory {
                     revision,
                     ..User::clone(former)
                 };
-                Planned::from(SecurityRow::User(Arc::clone(name), Some(Arc::new(user))))
+                SecurityPlan::from(SecurityRow::User(Arc::clone(name), Some(Arc::new(user))))
             }
             SecurityChange::DeleteUser(name) => {
                 if self.user(name).is_none() {
@@ -109,7 +109,7 @@ impl Directory {
                 }
                 let tokens = self.tokens().iter().filter(|(_, token)| token.user == *name);
                 let tokens = tokens.map(|(id, _)| SecurityRow::Token(Arc::clone(id), None));
-                Planned {
+                SecurityPlan {
                     rows: std::iter::once(SecurityRow::User(Arc::clone(name), None))
                         .chain(tokens)
                         .collect(),
@@ -164,7 +164,7 @@ impl Directory {
                     ..token.clone()
                 };
                 let rows = expired.into_iter().map(|id| SecurityRow::Token(id, None));
-                Planned {
+                SecurityPlan {
                     rows: rows
                         .chain([SecurityRow::Token(Arc::clone(id), Some(Arc::new(token)))])
                         .collect(),
@@ -181,7 +181,7 @@ impl Directory {
                     .iter()
                     .filter(|(_, token)| token.parent.as_ref() == Some(id));
                 let rows = made.map(|(id, _)| SecurityRow::Token(Arc::clone(id), None));
-                Planned {
+                SecurityPlan {
                     rows: rows.chain([SecurityRow::Token(Arc::clone(id), None)]).collect(),
                     revokes: true,
                     is_new: false,
@@ -197,7 +197,7 @@ impl Directory {
                 if self.issuer(name).is_none() {
                     return Ok(None);
                 }
-                Planned::from(SecurityRow::Issuer(Arc::clone(name), None)).revoking(true)
+                SecurityPlan::from(SecurityRow::Issuer(Arc::clone(name), None)).revoking(true)
             }
             SecurityChange::UseTokens(_) | SecurityChange::SetKeys { .. } | SecurityChange::Rehash(_) => {
                 return Ok(None);
@@ -210,7 +210,7 @@ impl Directory {
     }
 
     /// If `planned` ends a password or the logins with a certificate, it takes rights away, and the sign-in tokens end too.
-    fn end_logins(&self, mut planned: Planned) -> Planned {
+    fn end_logins(&self, mut planned: SecurityPlan) -> SecurityPlan {
         if let [SecurityRow::User(name, Some(user))] = &planned.rows[..]
             && self.user(name).is_some_and(|former| user.ends_logins_of(former))
         {
@@ -253,7 +253,7 @@ impl Directory {
         user: &User,
         keeps_password: bool,
         revision: u64,
-    ) -> Result<Planned, SecurityRefusal> {
+    ) -> Result<SecurityPlan, SecurityRefusal> {
         let former = self.user(name);
         if !user.roles.iter().all(|role| self.role(role).is_some()) {
             return Err(SecurityRefusal::UnknownRole);
@@ -289,7 +289,7 @@ impl Directory {
                 || former.tenant != user.tenant
         });
         let row = SecurityRow::User(Arc::clone(name), Some(Arc::new(user)));
-        Ok(Planned::from(row).revoking(revokes).creating(former.is_none()))
+        Ok(SecurityPlan::from(row).revoking(revokes).creating(former.is_none()))
     }
 
     fn plan_issuer(
@@ -298,7 +298,7 @@ impl Directory {
         issuer: &Issuer,
         clears_denied: bool,
         revision: u64,
-    ) -> Result<Planned, SecurityRefusal> {
+    ) -> Result<SecurityPlan, SecurityRefusal> {
         let former = self.issuer(name);
         let mut roles = issuer.roles.union(&issuer.claim_roles);
         if !roles.all(|role| self.role(role).is_some()) {
@@ -328,7 +328,7 @@ impl Directory {
         let row = SecurityRow::Issuer(Arc::clone(name), Some(Arc::new(issuer)));
         // Changes are rare, and most take something away: an old key, or all tokens from before.
         let is_new = former.is_none();
-        Ok(Planned::from(row).revoking(!is_new).creating(is_new))
+        Ok(SecurityPlan::from(row).revoking(!is_new).creating(is_new))
     }
 
     fn plan_role(
@@ -337,7 +337,7 @@ impl Directory {
         rules: &[Rule],
         limits: Option<Limits>,
         revision: u64,
-    ) -> Result<Planned, SecurityRefusal> {
+    ) -> Result<SecurityPlan, SecurityRefusal> {
         let former = self.role(name);
         if **name == *ADMIN {
             return Err(SecurityRefusal::FixedRole);
@@ -361,7 +361,7 @@ impl Directory {
             revision,
         };
         let row = SecurityRow::Role(Arc::clone(name), Some(Arc::new(role)));
-        Ok(Planned::from(row).revoking(revokes).creating(former.is_none()))
+        Ok(SecurityPlan::from(row).revoking(revokes).creating(former.is_none()))
     }
 }
 

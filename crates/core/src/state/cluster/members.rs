@@ -38,7 +38,7 @@ pub enum EnterRefusal {
     /// The token does not exist, or has expired and was deleted.
     #[error("the join token is unknown or has expired; create a new one with `banyanctl member add`")]
     Unknown,
-    /// It has expired.
+    /// The token has expired.
     #[error("the join token has expired; create a new one with `banyanctl member add`")]
     Expired,
     /// Another node has used it.

@@ -20,9 +20,9 @@ use crate::store::{Direction, StoreSnapshot};
 pub(super) struct Cluster {
     /// The desired members of the cluster, and the join tokens.
     members: Arc<Members>,
-    /// The incarnation and sequence of each origin, by node id. Only [`State::freeze`] writes their rows.
+    /// The incarnation and sequence of each origin, by node id. Only a checkpoint writes their rows.
     origins: Arc<BTreeMap<u64, OriginRow>>,
-    /// Raft's membership, in the encoding of its adapter. Only [`State::freeze`] writes its row.
+    /// Raft's membership, in the encoding of its adapter. Only a checkpoint writes its row.
     membership: Option<Bytes>,
     /// The origins that have changed since the last checkpoint began.
     changed_origins: BTreeSet<u64>,

@@ -1,4 +1,20 @@
 //! The consumers of messages: sessions, groups and sinks, and the messages that wait for them.
+//!
+//! They are one part of the state, because a change of one changes the others: a session that ends returns messages to its groups, and
+//! retention counts losses for all three. A method of [`Consumers`] changes only consumers and their rows. Wills, presence and dead letters also
+//! write topics, so their code takes a [`Writer`](super::write::Writer).
+//!
+//! | module | concept |
+//! |---|---|
+//! | `sessions` | connections, subscriptions and cursors; wills and presence |
+//! | `groups` | shared subscriptions |
+//! | `sinks` | the queues of sinks |
+//! | `retention` | storing messages until their consumers have received them, and dropping them |
+//! | `legacy` | retention by the rules of lower feature levels |
+//! | `fates` | counting the messages that are delivered, given up or dropped |
+//! | `dead_letters` | messages that members or the targets of sinks fail on |
+//! | `shedding` | dropping messages that stay unacknowledged |
+//! | `scratch` | the values that last for one entry |
 
 mod dead_letters;
 mod fates;
@@ -22,7 +38,7 @@ use self::retention::{Appended, Interest, StoredMessages};
 pub(super) use self::retention::{BacklogIndex, entries_of};
 pub use self::retention::{BacklogSize, Retention};
 use self::scratch::EntryScratch;
-pub(super) use self::sessions::Kept;
+pub(super) use self::sessions::SessionForm;
 use self::sessions::{Sessions, read_presence};
 pub use self::shedding::Holding;
 pub use self::sinks::Sinks;
@@ -139,7 +155,7 @@ impl Consumers {
                 rows.add_work(ROW_WORK);
                 is_shared |= self.offer(rows, &text, change, assigned)?;
             }
-            self.keep(rows, change, is_shared);
+            self.store_if_awaited(rows, change, is_shared);
         }
         Ok(())
     }

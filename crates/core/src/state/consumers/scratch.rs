@@ -1,6 +1,6 @@
-//! The values that apply needs only during one log entry.
+//! The values that the consumers need only during one log entry.
 //!
-//! They decide outcomes, but are in no checkpoint. A value that outlived its entry would therefore make a restarted
+//! These values decide outcomes, but are in no checkpoint. A value that outlived its entry would therefore make a restarted
 //! node differ from the others.
 
 use std::collections::BTreeMap;
@@ -12,14 +12,14 @@ use crate::state::Fates;
 /// The counts and unwritten rows of the current entry. Each entry begins with the default.
 #[derive(Default)]
 pub(super) struct EntryScratch {
-    /// Waiting messages that it has read for groups, counted against
+    /// Waiting messages that the entry has read for groups, counted against
     /// [`ENTRY_SERVE_ROWS_MAX`](crate::limits::ENTRY_SERVE_ROWS_MAX).
     pub(super) served_rows: usize,
-    /// The fates that it has decided.
+    /// The fates that the entry has decided.
     pub(super) fates: Fates,
     /// Whether the session that ends now is displaced by that of another user.
     pub(super) is_displacing: bool,
-    /// The previous rows of the sessions that it has changed, by client identifier.
+    /// The previous rows of the sessions that the entry has changed, by client identifier.
     pub(super) touched_sessions: BTreeMap<Bytes, Option<Bytes>>,
 }
 

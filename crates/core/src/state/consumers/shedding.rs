@@ -24,7 +24,7 @@ const LOST: Fate = Fate::Dropped(DropCause::Retention);
 pub struct Holding {
     /// The command that drops them.
     pub holder: Shed,
-    /// Its [party](Credential::party).
+    /// The consumer's [party](Credential::party).
     pub party: Option<u64>,
     /// The messages.
     pub positions: Vec<MessagePosition>,

@@ -1,4 +1,4 @@
-//! Stores sinks. Each is a [holder](super::retention::interest) of its filters, so its messages wait like those of a session.
+//! Stores sinks. Each is a [holder](super::retention) of its filters, so its messages wait like those of a session.
 
 use bytes::Bytes;
 

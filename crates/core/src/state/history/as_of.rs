@@ -1,6 +1,6 @@
 //! The topics at an earlier revision, as a store on which lists, searches and rights work unchanged.
 //!
-//! It has a row for each topic with a record or versions: the current record if that is old enough, else the version that held. If there
+//! That store has a row for each topic with a record or versions: the current record if that is old enough, else the version that held. If there
 //! is none, the row is empty. So a scan bounds its work as usual, however many topics did not exist yet.
 
 use std::iter::Peekable;

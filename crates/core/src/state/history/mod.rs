@@ -13,10 +13,8 @@
 //! |---|---|
 //! | this one | definitions |
 //! | `record` | changes and late values |
-//! | `author` | their users |
 //! | `trim` | dropping them |
 //! | `partition` | the versions of large histories |
-//! | `revert` | writing earlier values |
 //! | `versions` | reading versions wherever they are stored |
 //! | `past` | the visible versions, and journals |
 //! | `as_of`, `gap_memo` | the topics at an earlier revision |
@@ -81,7 +79,7 @@ pub enum HistoryRefusal {
     /// Another history has some of its topics.
     #[error("another history has some of these topics; let one of the two skip them")]
     Overlaps,
-    /// It would have topics whose changes it has not kept.
+    /// The history would have topics whose changes it has not kept.
     #[error("only the bounds of a history can change, and it can skip more; for other topics, create another history")]
     OtherTopics,
     /// A limit is reached.
@@ -103,7 +101,7 @@ impl Histories {
         Ok(Self(Arc::new(histories?)))
     }
 
-    /// Those that are not deleted.
+    /// The histories that are not deleted.
     pub fn iter(&self) -> impl Iterator<Item = &History> {
         self.0.iter().filter(|history| !history.is_deleted)
     }
@@ -232,7 +230,7 @@ impl HistoryState {
     }
 
     /// Ends an entry: writes the rows of the histories that it has changed.
-    pub(super) fn settle_histories(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+    pub(super) fn end_entry(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         self.write_journals(rows);
         if Arc::ptr_eq(&self.current.0, &self.stored.0) {
             return Ok(());
@@ -278,7 +276,7 @@ fn new_history(name: &str, definition: HistoryDefinition, revision: u64, now_us:
 }
 
 impl StateSnapshot {
-    /// The same state for a backup that leaves the histories out: its image and its digest lack their rows.
+    /// This state for a backup that leaves the histories out: its image and its digest lack their rows.
     #[must_use]
     pub fn without_histories(mut self) -> Self {
         let sum = &mut self.position.session_digest;

@@ -23,9 +23,9 @@ pub struct Past {
 /// The moment after which all changes are kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Horizon {
-    /// Its revision.
+    /// The revision of that moment.
     pub revision: u64,
-    /// Its log time, microseconds since the Unix epoch.
+    /// The log time of that moment, microseconds since the Unix epoch.
     pub time_us: u64,
 }
 
@@ -134,7 +134,7 @@ impl Past {
     /// Checks that all changes after `position` are kept.
     ///
     /// # Errors
-    /// They are not, or the state has not reached it.
+    /// Some changes were trimmed, or the state has not reached `position`.
     pub fn check(&self, position: MessagePosition) -> Result<(), HistoryError> {
         let (horizon, revision) = (self.horizon(), position.revision);
         let mut gaps = self.histories.iter().flat_map(|history| &history.gaps);

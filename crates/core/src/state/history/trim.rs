@@ -20,7 +20,7 @@ const OVERFLOW_DIVISOR: u64 = 32;
 const READ_CHANGES: usize = 256;
 
 /// A stored page of a journal.
-struct Page {
+struct JournalPage {
     key: Bytes,
     /// See [`page_hash`].
     hash: u128,
@@ -89,7 +89,7 @@ impl Histories {
 }
 
 impl HistoryState {
-    pub(in crate::state) fn trim_histories(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+    pub(in crate::state) fn trim(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         self.write_journals(rows);
         let now_us = rows.log_time_us();
         let has_work = |history: &&History| history.is_unswept() || history.exceeded(now_us).is_some();
@@ -157,7 +157,7 @@ impl HistoryState {
         at: usize,
         after: MessagePosition,
         left: &mut usize,
-    ) -> Result<Vec<Page>, ApplyError> {
+    ) -> Result<Vec<JournalPage>, ApplyError> {
         let (lower, upper) = journal_range(self.current.0[at].id, after);
         let store = rows.layer().settled_snapshot();
         let mut range = store.range(&lower, Some(&upper), Direction::Ascending);
@@ -168,7 +168,7 @@ impl HistoryState {
             let changes = parse_page(&key, &value)?;
             count += changes.len();
             let hash = page_hash(&key, &value, &changes);
-            pages.push(Page { key, hash, changes });
+            pages.push(JournalPage { key, hash, changes });
         }
         *left = left.saturating_sub(count.max(1));
         Ok(pages)
@@ -179,7 +179,7 @@ impl HistoryState {
         &mut self,
         rows: &mut Rows,
         at: usize,
-        mut page: Page,
+        mut page: JournalPage,
         mut must_go: impl FnMut(&mut History, &JournalChange) -> bool,
     ) -> usize {
         let (history, count) = (&mut self.current.change()[at], page.changes.len());

@@ -54,8 +54,8 @@ const LARGE_BYTES: usize = 256;
 
 impl Receipts {
     /// Breaks with the outcome if `key` has a receipt already, or there is no room for one. Otherwise the command must be applied, and
-    /// the value goes to [`store_receipt`](Self::store_receipt).
-    pub(super) fn look_up_receipt(
+    /// the value goes to [`store`](Self::store).
+    pub(super) fn look_up(
         &self,
         rows: &mut Rows,
         key: &RequestKey,
@@ -71,7 +71,7 @@ impl Receipts {
     }
 
     /// Stores the receipt for `key`, unless `outcome` leaves the request undecided.
-    pub(super) fn store_receipt(
+    pub(super) fn store(
         &mut self,
         rows: &mut Rows,
         key: &RequestKey,

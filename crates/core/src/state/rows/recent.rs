@@ -34,14 +34,14 @@ pub(in crate::state) struct PositionRow {
 const ROW_BYTES: usize = std::mem::size_of::<PositionRow>() + 16;
 
 /// Rows in the order of their positions. Cheap to clone.
-type Rows = Vector<PositionRow>;
+type PositionRows = Vector<PositionRow>;
 
 /// Rows of one index since a freeze, and earlier rows that they made stale.
 #[derive(Debug, Clone, Default)]
 struct Index {
-    active: Rows,
+    active: PositionRows,
     /// Rows since the previous freeze; empty if nothing is frozen.
-    frozen: Rows,
+    frozen: PositionRows,
     /// Stale positions up to the last freeze.
     stale: Vec<MessagePosition>,
 }
@@ -79,7 +79,7 @@ pub(in crate::state) struct StalePositions {
     changes: Vec<MessagePosition>,
     tombstones: Vec<MessagePosition>,
     /// Kept so that they are freed with the checkpoint, on its thread, and not by [`RecentPositions::thaw`].
-    _frozen_rows: [Rows; 2],
+    _frozen_rows: [PositionRows; 2],
 }
 
 impl RecentPositions {
@@ -152,16 +152,16 @@ impl RecentPositions {
 
     /// Ends the checkpoint.
     pub(super) fn thaw(&mut self) {
-        self.changes.frozen = Rows::new();
-        self.tombstones.frozen = Rows::new();
+        self.changes.frozen = PositionRows::new();
+        self.tombstones.frozen = PositionRows::new();
     }
 }
 
 /// Rows that are not in the store, ordered by position, all greater than those of the store. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(in crate::state) struct RecentRows {
-    frozen: Rows,
-    active: Rows,
+    frozen: PositionRows,
+    active: PositionRows,
 }
 
 impl RecentRows {
@@ -191,7 +191,7 @@ impl StalePositions {
     /// Passes the changes in `layer` to `take` together with those of both indexes that belong to them, all in key order.
     ///
     /// # Errors
-    /// That of `take`, or the layer contains a malformed record or tombstone.
+    /// `take` has failed, or the layer contains a malformed record or tombstone.
     pub(in crate::state) fn for_each_with(
         &self,
         layer: &FrozenLayer,

@@ -36,7 +36,7 @@ impl TopicKey {
 #[derive(Debug, Clone, Copy)]
 pub(in crate::state) struct StoredRecord {
     pub(in crate::state) head: RecordHead,
-    /// Its share of the digest, in two halves: a u128 would be aligned with padding.
+    /// The record's share of the digest, in two halves: a u128 would be aligned with padding.
     row_hash: [u64; 2],
 }
 

@@ -1,7 +1,7 @@
 //! Reads the messages of a few filters by topic, at a cost that does not depend on the traffic of other topics.
 //!
 //! The latest change of each topic is its record or tombstone, and all other messages of a filter are in its
-//! [backlog](crate::state::consumers::retention::backlog). Filters with many topics are left to the [read by position](super::waiting).
+//! backlog. Filters with many topics are left to the [read by position](super::waiting).
 //! A [`ChangeScan`](crate::state::ChangeScan) chooses between the two.
 
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@
 //! | Origin, Security, Defaults, Catalog, Topic, Tombstone, Session, Subscription, Will, Group, Message, Receipt, Sync, Presence | yes | the digest includes them |
 //! | History, Partition | unless it is [left out](StateSnapshot::without_histories) | the digest includes it |
 //! | Change, Expiry, TombstoneAge | no | [`push_indexed`] creates them from topics and tombstones |
-//! | Name | no | the new cluster [builds it](crate::state::topics::names) while it serves |
+//! | Name | no | the new cluster [builds it](crate::state::topics) while it serves |
 //! | Member | yes, but not in a new data directory | the digest includes it; the desired membership belongs to one cluster |
 //! | Secret | no | a backup must not give access to other servers; the digest leaves it out |
 //! | Meta | no | the position is stored separately; the membership belongs to one cluster |

@@ -1,4 +1,10 @@
 //! Queries on a snapshot of the state.
+//!
+//! | file | concept |
+//! |---|---|
+//! | `waiting`, `by_topic` | reading stored messages: of all topics by position, and of a few filters |
+//! | `change_scan` | the choice between those two, and skipping with a watch, for every reader |
+//! | `image` | the state as rows, without derived ones: backups |
 
 mod by_topic;
 mod change_scan;
@@ -21,7 +27,7 @@ pub use self::change_scan::{ByTopic, ChangeScan, Upcoming};
 pub use self::image::{ImageError, ImageSum, push_indexed};
 pub use self::waiting::{MatchingChanges, Waiting, WaitingRow};
 pub(super) use self::waiting::{PositionReader, change_of, damaged};
-use super::consumers::{BacklogIndex, Groups, Kept};
+use super::consumers::{BacklogIndex, Groups, SessionForm};
 use super::rows::{RecentRows, RowSum};
 use super::{Definitions, Digest, Session, State};
 use crate::keyspace::meta::StatePosition;
@@ -42,7 +48,7 @@ const QUICK_REVISIONS: u64 = 8_192;
 /// The state after one log entry; later entries do not change it. Cheap to create and to clone; it retains memory and
 /// disk space until dropped.
 ///
-/// It dereferences to its [`StatePosition`], which has the revision, log time, counts and digests.
+/// A snapshot dereferences to its [`StatePosition`], which has the revision, log time, counts and digests.
 #[derive(Clone)]
 pub struct StateSnapshot {
     /// Number and size of the receipts.
@@ -62,7 +68,7 @@ pub struct StateSnapshot {
     /// Raft's membership, in the encoding of its adapter.
     pub(super) membership: Option<Bytes>,
     /// The sessions, by client identifier.
-    pub(super) sessions: OrdMap<TreeKey, Kept>,
+    pub(super) sessions: OrdMap<TreeKey, SessionForm>,
     /// The number of sessions of each user, by [`Credential::user_key`].
     pub(super) sessions_by_user: OrdMap<u128, u64>,
     /// The groups of shared subscriptions.
@@ -122,11 +128,11 @@ impl State {
 }
 
 /// Kinds of rows in the digest of topics, in addition to origins.
-const OF_TOPICS: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
+const IN_TOPICS_DIGEST: [KeyKind; 2] = [KeyKind::Topic, KeyKind::Tombstone];
 
 /// Kinds of rows in the digest of sessions, which also covers the desired members, accounts, defaults, quotas, keep rules, views, receipts,
 /// databases, presence and histories.
-const OF_SESSIONS: [KeyKind; 16] = [
+const IN_SESSION_DIGEST: [KeyKind; 16] = [
     KeyKind::Member,
     KeyKind::Security,
     KeyKind::Defaults,
@@ -299,7 +305,7 @@ impl StateSnapshot {
     /// The store cannot be read.
     pub fn full_digest(&self) -> Result<Digest, StoreError> {
         let mut sum = self.full_topics_digest()?.as_u128();
-        self.add_rows(&mut sum, &OF_SESSIONS)?;
+        self.add_rows(&mut sum, &IN_SESSION_DIGEST)?;
         Ok(Digest::new(sum))
     }
 
@@ -312,7 +318,7 @@ impl StateSnapshot {
         for (node_id, row) in &*self.origins {
             sum.replace_row(&origin_key(*node_id), None, Some(&row.encode()));
         }
-        self.add_rows(&mut sum, &OF_TOPICS)?;
+        self.add_rows(&mut sum, &IN_TOPICS_DIGEST)?;
         Ok(Digest::new(sum))
     }
 

@@ -33,7 +33,7 @@ pub struct Keeps {
 }
 
 /// The result of a rule for one message.
-type Kept<T = ()> = Result<T, Unkept>;
+type KeepResult<T = ()> = Result<T, Unkept>;
 
 impl Keeps {
     /// Reads the rows when a state is opened.
@@ -98,7 +98,7 @@ impl Subtrees {
         topics: &Topics,
         rule: &KeepRule,
         event: Event,
-    ) -> Result<(Operation, Kept), ApplyError> {
+    ) -> Result<(Operation, KeepResult), ApplyError> {
         Ok(match self.payload_to_keep(rows, topics, rule, &event)? {
             Ok(payload) => (kept_form(rule, Event { payload, ..event }, None), Ok(())),
             Err(cause) => (
@@ -119,7 +119,7 @@ impl Subtrees {
         topics: &Topics,
         rule: &KeepRule,
         message: &Event,
-    ) -> Result<Kept<Bytes>, ApplyError> {
+    ) -> Result<KeepResult<Bytes>, ApplyError> {
         let payload = match rule.form {
             KeptAs::Event => return Ok(Ok(message.payload.clone())),
             _ if message.payload.is_empty() => Err(Unkept::Empty),
@@ -139,7 +139,7 @@ impl Subtrees {
         Ok(payload)
     }
 
-    fn count_kept(&mut self, name: &str, kept: Kept, topic: &TopicName) {
+    fn count_kept(&mut self, name: &str, kept: KeepResult, topic: &TopicName) {
         let Some(KeepRow { counts, .. }) = self.keeps.table.get_mut(name) else {
             return;
         };
@@ -231,7 +231,7 @@ impl Writer<'_> {
         (message, timestamp_us): &(Event, Option<u64>),
         subject: &Subject,
         applied: &mut Applied,
-    ) -> Result<Kept, ApplyError> {
+    ) -> Result<KeepResult, ApplyError> {
         self.rows.add_work(ROW_WORK + message.payload.len());
         let Some(topic) = to.fill(&message.topic, subject) else {
             return Ok(Err(Unkept::NoTopic));
@@ -269,7 +269,7 @@ fn original_of(operation: &Operation) -> Option<(Event, Option<u64>)> {
 }
 
 /// A value that is missing, or is no JSON object, counts as an empty object (RFC 7396).
-fn merged(rows: &mut Rows, topics: &Topics, message: &Event) -> Result<Kept<Bytes>, ApplyError> {
+fn merged(rows: &mut Rows, topics: &Topics, message: &Event) -> Result<KeepResult<Bytes>, ApplyError> {
     let key = TopicKey::of(&message.topic);
     let record = match topics.current(rows, &key)? {
         _ if message.payload.len() > MERGED_BYTES_MAX => return Ok(Err(Unkept::TooLarge)),

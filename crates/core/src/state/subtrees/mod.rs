@@ -46,7 +46,7 @@ impl Subtrees {
 
 impl Subtrees {
     /// Writes the rows of the definitions that the current entry has changed.
-    pub(super) fn settle_subtrees(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+    pub(super) fn end_entry(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         self.defaults.write_rows(rows)?;
         self.quotas.write_rows(rows)?;
         self.keeps.table.write_rows(rows)

@@ -1,4 +1,4 @@
-//! A document while a command changes it. [`State::save`] derives all other rows from the difference: contents, references to blobs,
+//! A document while a command changes it. [`SyncState::save`] derives all other rows from the difference: contents, references to blobs,
 //! indexes and totals.
 
 use std::collections::{BTreeMap, BTreeSet};

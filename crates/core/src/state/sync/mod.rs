@@ -10,7 +10,6 @@
 //! | `revise` | from the topic to the document |
 //! | `write` | from the document to the topic: edits, merges, resolutions |
 //! | `blobs`, `locals` | bytes of attachments; `_local` documents |
-//! | `jobs`, `sinks`, `sources` | links with other servers |
 //! | `tend` | the leader's housekeeping |
 //! | `queries` | reading from a snapshot |
 

@@ -73,11 +73,7 @@ impl SyncState {
 }
 
 impl SyncState {
-    pub(in crate::state) fn tend_databases(
-        &mut self,
-        writer: &mut Writer<'_>,
-        applied: &mut Applied,
-    ) -> Result<(), ApplyError> {
+    pub(in crate::state) fn tend(&mut self, writer: &mut Writer<'_>, applied: &mut Applied) -> Result<(), ApplyError> {
         if let Some(due) = self.due_rows(writer.rows, writer.rows.log_time_us())? {
             visit_rows(writer.rows, due, |rows, key, _| {
                 let key = key_of_due(&key)?;
@@ -185,7 +181,7 @@ fn topics_of(name: &TopicName) -> Option<TopicFilter> {
     TopicFilter::parse(&format!("{name}/+/#")).ok()
 }
 
-/// As [`sweep_topics`](sweep_topics), below its feature level: each step searches from the first topic.
+/// As [`SyncState::sweep_topics`], below its feature level: each step searches from the first topic.
 fn delete_topics(writer: &mut Writer<'_>, database: &Database, applied: &mut Applied) -> Result<bool, ApplyError> {
     let Some(filter) = topics_of(&database.name) else {
         return Ok(true);

@@ -1,4 +1,13 @@
-//! The values and tombstones of topics, with their indexes and caches.
+//! The values and tombstones of topics, with their indexes and caches. Clients change them through [`super::write`].
+//!
+//! | file | concept |
+//! |---|---|
+//! | `records` | reading and replacing the row of a topic |
+//! | `winner` | the newest timestamp wins: the exact rule |
+//! | `expire` | the leader's housekeeping: expired values and old tombstones |
+//! | `names`, `matches` | the index of names; the topics of a filter in a command |
+//! | `cache`, `lookups` | the cache that saves writes a read; reading the topics of an entry before it is applied |
+//! | `large_values` | the topics whose values are expensive to replace |
 
 mod cache;
 mod expire;
@@ -30,7 +39,7 @@ use crate::keyspace::TopicRecord;
 use crate::keyspace::meta::StatePosition;
 use crate::store::{Notes, StoreSnapshot};
 
-/// What the state keeps of the topics beside their rows.
+/// The counts, indexes and caches of the topics.
 pub(super) struct Topics {
     /// The number of topics that hold a value.
     topic_count: u64,
@@ -38,7 +47,7 @@ pub(super) struct Topics {
     tombstone_count: u64,
     /// The retention of tombstones. It must be the same on every node.
     tombstone_bounds: TombstoneBounds,
-    /// The lowest keys that the indexes by expiry, by age and by due time may have.
+    /// The lowest keys that the indexes by expiry and by age may have.
     fronts: Fronts,
     /// The first key whose name may be missing from the index of names. Its row is written with each change.
     unindexed: Option<Bytes>,

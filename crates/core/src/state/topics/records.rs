@@ -36,9 +36,9 @@ pub(super) fn for_each_key(batch: &Batch, mut visit: impl FnMut(&[u8], u64)) {
 pub(in crate::state) enum Current {
     /// Neither value nor tombstone.
     Missing,
-    /// It was deleted.
+    /// The topic was deleted.
     Tombstone(Tombstone),
-    /// It holds a value.
+    /// The topic holds a value.
     Record(StoredRecord),
 }
 

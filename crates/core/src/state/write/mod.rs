@@ -1,4 +1,16 @@
 //! The operations that change topics.
+//!
+//! One write changes several parts of the state, which a [`Writer`] borrows together. Every new value passes
+//! [`store_record`](Writer::store_record), and every deletion [`bury`](Writer::bury). So the change always enters the history of its topic,
+//! counts in the quotas above it, and leaves the superseded value stored if a consumer waits for that.
+//!
+//! | file | concept |
+//! |---|---|
+//! | `put` | puts, deletes and events |
+//! | `delete_filter` | deletes by filter |
+//! | `transaction` | tests, and several reads and writes at one revision |
+//! | `revert` | writing the earlier values of a history |
+//! | `author` | the user of a change |
 
 mod author;
 mod delete_filter;
@@ -124,7 +136,7 @@ impl Writer<'_> {
         self.subtrees.use_quotas(topic, &key, current, Some(&new.head));
         if let Some(old) = current.record() {
             self.consumers
-                .keep_superseded(self.rows, self.topics, topic, &key, &old.head)?;
+                .store_superseded(self.rows, self.topics, topic, &key, &old.head)?;
         }
         self.topics
             .put_record(self.rows, topic, key, current, (new, record), has_history);
@@ -142,7 +154,7 @@ impl Writer<'_> {
         self.subtrees.use_quotas(topic, key, current, None);
         if let Some(old) = current.record() {
             self.consumers
-                .keep_superseded(self.rows, self.topics, topic, key, &old.head)?;
+                .store_superseded(self.rows, self.topics, topic, key, &old.head)?;
         }
         self.topics.put_tombstone(self.rows, topic, key, current, tombstone);
         Ok(())

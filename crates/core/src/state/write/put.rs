@@ -23,7 +23,7 @@ const MICROSECONDS_PER_SECOND: u64 = 1_000_000;
 pub(in crate::state) enum MissingExpiry {
     /// The default of its subtree, if there is one.
     Default,
-    /// That of the value that it replaces.
+    /// The expiry of the value that it replaces.
     Stays,
     /// This time, or none.
     At(Option<u64>),

@@ -13,13 +13,13 @@ use crate::state::{ApplyError, Change, Outcome};
 pub struct Reverted {
     /// The revision of its changes; without any, the current one.
     pub revision: u64,
-    /// They have their earlier value.
+    /// Topics that have their earlier value again.
     pub written: u32,
-    /// They had none, and are deleted.
+    /// Topics that had no value, and are deleted.
     pub deleted: u32,
-    /// They have changed since, and stay.
+    /// Topics that have changed since, and stay.
     pub kept: u32,
-    /// Their earlier value has expired since the node has read it. Those that hold another value also count as deleted.
+    /// Topics whose earlier value has expired since the node has read it. Those that hold another value also count as deleted.
     pub expired: u32,
 }
 

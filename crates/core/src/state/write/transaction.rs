@@ -27,7 +27,7 @@ pub struct Transacted {
     pub succeeded: bool,
     /// The revision of its changes; without any, that of the state that it has read.
     pub revision: u64,
-    /// One for each step of the branch.
+    /// One result for each step of the branch.
     pub results: Vec<StepResult>,
 }
 

@@ -44,7 +44,7 @@ fn is_name_of_letters(name: &str) -> bool {
 }
 
 /// A dead letter that is about to be written.
-pub(super) struct Draft<'a> {
+pub(super) struct LetterDraft<'a> {
     pub(super) owner: &'a LetterOwner,
     pub(super) change: &'a Change,
     pub(super) failure: &'a Failure,
@@ -57,7 +57,7 @@ pub(super) struct Draft<'a> {
 
 /// The message in a dead letter.
 pub(super) struct Opened {
-    /// It has the time of the original message, and no audience yet.
+    /// The message, with its original time and without an audience.
     pub(super) message: Message,
     pub(super) is_late: bool,
     /// The filter of its group, if the letter names one.
@@ -103,7 +103,7 @@ impl Change {
         self.letter_writer(SHARED_PREFIX) == Some(Qualified::of(name))
     }
 
-    /// The same for a sink. A client may have chosen its publisher, so the topic must fit too.
+    /// Whether the change writes a dead letter of the sink `name`. A client may have chosen its publisher, so the topic must fit too.
     #[must_use]
     pub fn is_letter_of_sink(&self, name: &str) -> bool {
         self.letter_writer(SINK_PREFIX) == Some(Qualified::of(name))
@@ -125,7 +125,7 @@ impl Change {
     }
 }
 
-impl Draft<'_> {
+impl LetterDraft<'_> {
     /// The write of the letter to `topic`; `None` if not even its own properties fit.
     pub(super) fn put(&self, topic: TopicName) -> Option<Put> {
         let (change, mut expired_at_us) = (self.change, None);

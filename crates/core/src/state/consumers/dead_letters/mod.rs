@@ -6,7 +6,7 @@ mod readers;
 
 use bytes::Bytes;
 
-use self::format::{Draft, Opened};
+use self::format::{LetterDraft, Opened};
 use super::Consumers;
 use crate::command::{Condition, Delete, GiveUp, Put, RetryLetters};
 use crate::dead_letter::{Failure, LetterCause, LetterOwner};
@@ -128,7 +128,7 @@ impl Writer<'_> {
             topic = TopicName::parse(&format!("{subtree}/{position}-{number}")).ok();
         }
         let owner = &LetterOwner::Group(name.to_owned());
-        let draft = Draft {
+        let draft = LetterDraft {
             owner,
             change: &change,
             failure,
@@ -181,7 +181,7 @@ impl Writer<'_> {
             .map(Message::parse)
             .transpose()?
             .and_then(|message| message.audience);
-        let draft = Draft {
+        let draft = LetterDraft {
             owner: &LetterOwner::Sink(name.to_owned()),
             change: &change,
             failure: &failure,

@@ -14,7 +14,7 @@
 //! - A message that is returned repeatedly is [sent alone, and pauses](super::retries).
 //! - Messages that a member receives with QoS 0 are not tracked. If no member is connected, they are dropped.
 //!
-//! Code that changes a session calls this module to update its groups. Only [`State::assign_to`] changes sessions from
+//! Code that changes a session calls this module to update its groups. Only [`Consumers::assign_to`] changes sessions from
 //! here. Rows of groups are written once per entry, however many messages it contains ([`super::rows`]).
 
 use std::collections::BTreeSet;

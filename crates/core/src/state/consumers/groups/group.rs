@@ -62,7 +62,7 @@ pub struct Group {
     pub(in crate::state::consumers) returned: OrdSet<MessagePosition>,
     /// The unfinished messages of which a delivery has failed, wherever they are.
     pub(super) retries: OrdMap<MessagePosition, Retry>,
-    /// Those among them that pause, by the end of the pause.
+    /// The messages among `retries` that pause, by the end of the pause.
     pub(in crate::state::consumers) paused: OrdSet<(u64, MessagePosition)>,
     /// The policy that applies to it.
     pub(super) policy: Option<Arc<GroupPolicy>>,
@@ -70,7 +70,7 @@ pub struct Group {
     pub(super) is_handing_over: bool,
     /// The owner of the next message, which had no room for it.
     pub(super) awaited: Option<Bytes>,
-    /// Its counts.
+    /// The counts of the group.
     pub(in crate::state::consumers) book: GroupBook,
 }
 

@@ -1,4 +1,13 @@
 //! Groups of shared subscriptions.
+//!
+//! | file | concept |
+//! |---|---|
+//! | `group`, `rows` | the members of a group, and its rows |
+//! | `assign`, `receiver` | assigning messages to members |
+//! | `policies`, `set_policy` | the policy that applies to a group, and its changes |
+//! | `order` | the owners of keys |
+//! | `retries` | messages that members fail to acknowledge |
+//! | `idle` | groups that outlive their members |
 
 mod assign;
 mod group;

@@ -26,9 +26,9 @@ use crate::state::{Applied, ApplyError, Assignment, Group, Session, State, State
 /// The evidence that a message has caused a failed delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Blame {
-    /// Its member was lost, and may have had others.
+    /// The member with the message was lost, and may have had others.
     Suspected,
-    /// Its member has reported the failure.
+    /// The member with the message has reported the failure.
     Certain,
 }
 
@@ -39,7 +39,7 @@ pub struct Unacknowledged {
     pub position: MessagePosition,
     /// The client that has it now.
     pub holder: Option<Bytes>,
-    /// Its failed deliveries.
+    /// The failed deliveries of the message.
     pub retry: Retry,
 }
 

@@ -7,7 +7,7 @@ use crate::keyspace::loss::LOSS_PREFIX;
 use crate::keyspace::{FormatError, KeyKind};
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
-use crate::state::consumers::sessions::Kept;
+use crate::state::consumers::sessions::SessionForm;
 use crate::state::rows::Rows;
 use crate::state::{ApplyError, OpenError, Session};
 use crate::store::Direction;
@@ -62,7 +62,7 @@ impl Consumers {
         let sessions = self.sessions.by_client();
         for kept in sessions.values() {
             // Members of groups are never packed.
-            let Kept::Open(session) = kept else { continue };
+            let SessionForm::Open(session) = kept else { continue };
             for row in session.subscriptions.values() {
                 if let SubscriptionFilter::Shared(filter) = &row.subscription.filter {
                     self.group_join(rows, filter, session, row.subscription.options.qos);
@@ -125,7 +125,7 @@ impl Session {
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 
-    /// Its window while it is connected.
+    /// The window of the session while it is connected.
     pub(in crate::state::consumers) fn open_window(&self) -> Option<u16> {
         self.connection.map(|_| self.window)
     }

@@ -21,7 +21,7 @@ use crate::state::rows::Rows;
 use crate::state::{ApplyError, Retention};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 
-/// Rows that [`State::trim_due`] examines: more than one, because a recently superseded old record is stored as a young
+/// Rows that [`Consumers::is_oldest_due`] examines: more than one, because a recently superseded old record is stored as a young
 /// row before older ones.
 const LOOK_AHEAD_ROWS: u32 = 16;
 

@@ -46,7 +46,7 @@ const RUN_BYTES_MAX: usize = 256 * 1024;
 const EXAMINED_PER_ENTRY: usize = 4;
 /// The most entries of a filter that are read to count the messages of a session that ends.
 const COUNTED_ENTRIES_MAX: usize = 4_096;
-/// The same for the common backlog, whose messages must be read too.
+/// The most entries that are read of the common backlog, whose messages must be read too.
 const COUNTED_COMMON_MAX: usize = 256;
 
 /// The work that is left to a `Trim`.

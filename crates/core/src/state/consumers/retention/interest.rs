@@ -4,7 +4,7 @@
 //! a position, after which it needs the filter's messages. The size of all this does not depend on the number of equal holders:
 //! 100,000 sessions with one filter and one cursor are one entry with a count.
 //!
-//! All of it is derived from the rows of sessions, groups, sinks and [backlogs](super::backlog) when a state is opened.
+//! This summary is derived from the rows of sessions, groups, sinks and [backlogs](super::backlog) when a state is opened.
 
 use std::collections::BTreeSet;
 
@@ -23,11 +23,11 @@ use crate::topic::{FilterTrie, TopicFilter, TopicName};
 /// The messages that a subscription requires while its session is disconnected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::state) enum Wants {
-    /// All of them.
+    /// All messages.
     Every,
     /// Events, and the latest change of each topic (`deliver=latest`): superseded changes are not needed.
     Latest,
-    /// All of them, for a group or a sink. Unlike sessions, these are found by topic when a message is dropped.
+    /// All messages, for a group or a sink. Unlike sessions, these are found by topic when a message is dropped.
     Queued,
 }
 
@@ -56,7 +56,7 @@ impl Contents {
 /// The holders of a filter, and the messages that they wait for.
 #[derive(Debug, Default)]
 pub(in crate::state) struct Backlog {
-    /// Its filter, if that has a wildcard. Otherwise the filter equals the one topic that it matches.
+    /// The filter of the backlog, if that has a wildcard. Otherwise the filter equals the one topic that it matches.
     wildcard_filter: Option<Box<TopicFilter>>,
     /// The holders that are sessions; for the common backlog, all.
     holders: Positions,
@@ -66,7 +66,7 @@ pub(in crate::state) struct Backlog {
     every_count: u32,
     /// The holders with [`Wants::Queued`], if there are any.
     queues: Option<Box<Positions>>,
-    /// Its entries that `contents` does not count yet.
+    /// The entries that `contents` does not count yet.
     pub(super) tail: Option<TailId>,
     /// `None` while it has no rows, like the backlogs of most devices.
     contents: Option<Box<Contents>>,
@@ -109,7 +109,7 @@ impl Backlog {
         self.holders.first_from(start).is_some_and(|first| first < end)
     }
 
-    /// Its filter, which matches `topic`.
+    /// The filter of the backlog, which matches `topic`.
     fn filter(&self, topic: &TopicName) -> TopicFilter {
         self.wildcard_filter
             .as_deref()
@@ -139,7 +139,7 @@ impl Backlog {
 pub(in crate::state) enum Marks {
     /// The value is not stored.
     Final,
-    /// It is stored, so that it is counted if retention drops it.
+    /// The value is stored, so that it is counted if retention drops it.
     Ignored,
 }
 
@@ -156,7 +156,7 @@ pub(in crate::state) enum Awaiting {
 pub struct BacklogSize {
     /// Size of its messages, bytes.
     pub bytes: u64,
-    /// Its filter; `None` for the common backlog of messages that match many filters.
+    /// The filter; `None` for the common backlog of messages that match many filters.
     pub name: BacklogName,
     /// Number of its messages.
     pub count: u64,
@@ -165,7 +165,7 @@ pub struct BacklogSize {
 /// The indexes of backlogs that snapshots share.
 #[derive(Debug, Clone, Default)]
 pub(in crate::state) struct BacklogIndex {
-    /// Those that have messages.
+    /// The backlogs that have messages.
     pub(in crate::state) by_size: OrdSet<BacklogSize>,
     /// See [`Contents::mark`].
     pub(in crate::state) marks: OrdMap<BacklogName, MessagePosition>,
@@ -178,7 +178,7 @@ pub(in crate::state) struct BacklogIndex {
 pub(in crate::state) struct Interest {
     /// The filters that have a holder or a row.
     filters: FilterTrie<(), Box<Backlog>>,
-    /// Its holders are the cursors of all sessions and groups that hold a filter.
+    /// The common backlog. Its holders are the cursors of all sessions and groups that hold a filter.
     common: Backlog,
     /// The backlogs with rows that no holder needs.
     surplus: BTreeSet<BacklogName>,

@@ -35,7 +35,7 @@ pub(super) struct Losses {
     sessions: BTreeMap<TopicFilter, Vec<(MessagePosition, Loss)>>,
     /// By the text of a group: the last message, and their number.
     groups: BTreeMap<Bytes, (MessagePosition, u64)>,
-    /// The same by the name of a sink.
+    /// By the name of a sink: the last message, and the number of messages.
     sinks: BTreeMap<String, (MessagePosition, u64)>,
 }
 

@@ -1,6 +1,6 @@
 //! Stores messages for sessions and groups that have not received them yet.
 //!
-//! A disconnected session is a cursor. Its messages are found by position ([`crate::state::snapshot::waiting`]). Each message is stored
+//! A disconnected session is a cursor. Its messages are found by position (`snapshot::waiting`). Each message is stored
 //! once, however many sessions wait for it:
 //!
 //! - An event or a delete of QoS 1 or 2 that matches a persistent session's subscription becomes a [`Message`] row when
@@ -130,7 +130,7 @@ impl Consumers {
     }
 
     /// Stores a new change if a session needs it, or a group (`is_shared`), unless the topic's record already contains it.
-    pub(in crate::state::consumers) fn keep(&mut self, rows: &mut Rows, change: &Change, is_shared: bool) {
+    pub(in crate::state::consumers) fn store_if_awaited(&mut self, rows: &mut Rows, change: &Change, is_shared: bool) {
         // A record contains its message until it is superseded.
         if matches!(change.kind, ChangeKind::Put { .. }) {
             return;
@@ -167,7 +167,7 @@ impl Consumers {
 
     /// The record of `topic`, which has `head`, is about to be superseded: moves its message into a row if a session
     /// may wait for it.
-    pub(in crate::state) fn keep_superseded(
+    pub(in crate::state) fn store_superseded(
         &mut self,
         rows: &mut Rows,
         topics: &Topics,
@@ -212,7 +212,7 @@ impl Consumers {
         Ok(())
     }
 
-    /// Whether [`keep_superseded`](Self::keep_superseded) would copy this record.
+    /// Whether [`store_superseded`](Self::store_superseded) would copy this record.
     pub(in crate::state) fn is_awaited(&self, rows: &Rows, topic: &TopicName, head: &RecordHead) -> bool {
         let is_wanted = || match head.qos {
             0 => self.audience_of_qos_0(rows, topic, head.position()).is_some(),

@@ -1,4 +1,12 @@
 //! The messages that are stored until their consumers have received them.
+//!
+//! | file | concept |
+//! |---|---|
+//! | `messages` | which messages are stored |
+//! | `interest`, `positions` | the filters and cursors of all waiting consumers, summarised |
+//! | `backlog`, `appended` | the stored messages of each filter; new entries, until they are written together |
+//! | `trim`, `shares` | dropping messages; the size of the backlogs of each user |
+//! | `losses` | finding the consumers that lose a message |
 
 mod appended;
 mod backlog;

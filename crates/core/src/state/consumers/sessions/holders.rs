@@ -1,4 +1,4 @@
-//! The subscriptions of a session as [holders](crate::state::consumers::retention::interest) of their filters.
+//! The subscriptions of a session as [holders](crate::state::consumers::retention) of their filters.
 
 use super::replace::for_each_difference;
 use crate::keyspace::{Session, SubscriptionRow};

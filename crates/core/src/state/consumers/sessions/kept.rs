@@ -14,13 +14,13 @@ const PARTS_MAX: usize = 16;
 
 /// A session in one of two forms.
 #[derive(Debug, Clone)]
-pub(in crate::state) enum Kept {
+pub(in crate::state) enum SessionForm {
     Open(Arc<Session>),
-    /// Its row, then those of its subscriptions. It has no connection and is in no group, so it is rarely needed.
+    /// The row of the session, then those of its subscriptions. The session has no connection and is in no group, so it is rarely needed.
     Packed(Arc<[u8]>),
 }
 
-impl Kept {
+impl SessionForm {
     pub(super) fn of(session: &Arc<Session>) -> Self {
         let is_shared = |row: &SubscriptionRow| matches!(row.subscription.filter, SubscriptionFilter::Shared(_));
         if session.connection.is_some()

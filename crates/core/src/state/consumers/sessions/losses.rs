@@ -1,4 +1,4 @@
-//! Counts the messages that a session loses: those that its filters have [lost](crate::state::consumers::retention::losses), and those that wait when it
+//! Counts the messages that a session loses: those that its filters have [lost](crate::state::consumers::retention), and those that wait when it
 //! unsubscribes or ends. A message counts once for each subscription that it matches.
 
 use bytes::Bytes;

@@ -46,6 +46,6 @@ mod subscribe;
 mod table;
 mod will;
 
-pub(in crate::state) use self::kept::Kept;
+pub(in crate::state) use self::kept::SessionForm;
 pub(super) use self::presence::read_presence;
 pub(super) use self::table::Sessions;

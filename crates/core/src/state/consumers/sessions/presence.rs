@@ -1,6 +1,6 @@
 //! Presence: a topic for each client that shows whether it is connected.
 //!
-//! It is written in the step that changes the connection, so it is never out of order. After a change of the setting, a *sweep* moves the
+//! The topic is written in the step that changes the connection, so it is never out of order. After a change of the setting, a *sweep* moves the
 //! values of the connected clients.
 //!
 //! With a template by user, a client keeps its [`Place`] until its connection ends, and a topic is online while any client has it.

@@ -1,6 +1,6 @@
 //! Replaces a session: its rows, the digest, and all derived data.
 //!
-//! Every change of a session goes through [`State::replace_session`], which processes only the differences. Derived
+//! Every change of a session goes through [`Consumers::replace_session`], which processes only the differences. Derived
 //! data is therefore correct after each change, and after opening a store, which adds each session without an old one.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hashbrown::HashTable;
 use imbl::OrdMap;
 
-use super::Kept;
+use super::SessionForm;
 use crate::keyspace::Session;
 use crate::security::Credential;
 use crate::store::{SearchKey, TreeKey};
@@ -16,7 +16,7 @@ use crate::store::{SearchKey, TreeKey};
 #[derive(Debug, Default)]
 pub(in crate::state) struct Sessions {
     /// By client identifier. Shared with snapshots.
-    by_client: OrdMap<TreeKey, Kept>,
+    by_client: OrdMap<TreeKey, SessionForm>,
     /// Fences of current connections, with their clients: looked up for every message.
     by_fence: HashTable<(u64, Bytes)>,
     /// Fences from which only the end of the connection is still accepted.
@@ -36,7 +36,7 @@ const fn hash(fence: u64) -> u64 {
 
 impl Sessions {
     /// All sessions, by client identifier. O(1).
-    pub(in crate::state) fn by_client(&self) -> OrdMap<TreeKey, Kept> {
+    pub(in crate::state) fn by_client(&self) -> OrdMap<TreeKey, SessionForm> {
         self.by_client.clone()
     }
 
@@ -53,12 +53,12 @@ impl Sessions {
     /// For changes that do not affect the indexes.
     pub(super) fn get_mut(&mut self, client_id: &Bytes) -> Option<&mut Session> {
         let kept = self.by_client.get_mut(&SearchKey::new(client_id))?;
-        if let Kept::Packed(_) = kept {
-            *kept = Kept::Open(kept.session(client_id));
+        if let SessionForm::Packed(_) = kept {
+            *kept = SessionForm::Open(kept.session(client_id));
         }
         match kept {
-            Kept::Open(session) => Some(Arc::make_mut(session)),
-            Kept::Packed(_) => unreachable!("it was just unpacked"),
+            SessionForm::Open(session) => Some(Arc::make_mut(session)),
+            SessionForm::Packed(_) => unreachable!("it was just unpacked"),
         }
     }
 
@@ -101,11 +101,11 @@ impl Sessions {
         self.replace_user(old, new.map(Arc::as_ref));
         match (old, new) {
             (Some(_), Some(new)) if let Some(kept) = self.by_client.get_mut(&SearchKey::new(&new.client_id)) => {
-                *kept = Kept::of(new);
+                *kept = SessionForm::of(new);
             }
             (_, Some(new)) => drop(
                 self.by_client
-                    .insert(TreeKey::new(new.client_id.clone()), Kept::of(new)),
+                    .insert(TreeKey::new(new.client_id.clone()), SessionForm::of(new)),
             ),
             (Some(old), None) => drop(self.by_client.remove(&SearchKey::new(&old.client_id))),
             (None, None) => {}

@@ -126,7 +126,7 @@ pub(super) fn will(rows: &Rows, client_id: &[u8]) -> Result<Will, ApplyError> {
     Ok(parse_will(&will_row(rows, client_id)?)?)
 }
 
-/// As [`will`](will), and removes it.
+/// As [`will`], and removes it.
 pub(super) fn take_will(rows: &mut Rows, client_id: &[u8]) -> Result<Will, ApplyError> {
     let row = will_row(rows, client_id)?;
     let will = parse_will(&row)?;
