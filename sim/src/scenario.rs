@@ -321,6 +321,7 @@ fn links(plan: &mut Plan) {
     plan.clients = ClientSet::Mesh(MeshPlan {
         topology: Topology::Links,
         restored: None,
+        fills_disks: plan.classes.contains(&Class::WriteError),
     });
 }
 

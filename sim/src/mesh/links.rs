@@ -160,7 +160,10 @@ async fn report(mut client: Client<'_>, sent: &RefCell<Sent>) {
 
 /// Returns the topic under which the message is kept, and its payload.
 fn publish(client: &mut Client<'_>, connection: &mut MqttClient, qos: QoS) -> (String, String) {
-    let kind = ["value", "event", "twin"][client.rng.random_range(0..3)];
+    // A message that bypasses the log overtakes the backlog of a link. The other cluster would keep it as the newest value, and
+    // then discard the earlier values as late.
+    let first = usize::from(qos == QoS::AtMostOnce && client.mesh.plan.fills_disks);
+    let kind = ["value", "event", "twin"][client.rng.random_range(first..3)];
     let (kept, payload) = (format!("tele/{}/{kind}", client.name), client.next_body().to_string());
     let topic = if kind == "twin" {
         format!("raw/{}", client.name)

@@ -72,6 +72,8 @@ pub struct MeshPlan {
     pub topology: Topology,
     /// The cluster that is replaced by its backup during the faults.
     pub restored: Option<usize>,
+    /// In the scenario `links`, whether disks may become full.
+    pub fills_disks: bool,
 }
 
 impl MeshPlan {
@@ -85,6 +87,7 @@ impl MeshPlan {
                 _ => Topology::Triangle,
             },
             restored: (seed % 5 == 1).then(|| stream(seed, "mesh").random_range(0..CLUSTERS)),
+            fills_disks: false,
         }
     }
 
