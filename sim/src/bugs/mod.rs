@@ -169,8 +169,7 @@ pub const BUGS: &[PlantedBug] = &[
         id: "P01",
         planted_in: &[PlantedIn::Simulator(Part::Answers)],
         what: "writes are acknowledged before they are committed",
-        // The batch may have gone back to its origin, because it was judged by older rules.
-        invariants: &["I-12", "I-52"],
+        invariants: &["I-12"],
         budget: 50,
         needs: &[],
     },
