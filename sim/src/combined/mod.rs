@@ -1,4 +1,4 @@
-//! The scenario `combined`: each seed chooses among all [features](features), which work on the same topics and users.
+//! The scenario `combined`: each seed chooses among all features, which work on the same topics and users.
 //!
 //! The customers `a` and `b` each own a subtree, and share the subtree `common`. Topics are `ROOT/DEVICE/LEAF`. Each payload is a JSON
 //! object whose member `n` is unique in the run.

@@ -74,7 +74,7 @@
 //! | I-84 | a resumed feed ends with the database's leaves; no checkpoint survives a restore | the mesh |
 //! | I-85 | links fall silent, and carry a revision once | the mesh |
 //! | I-90 | a kept message reaches sessions, and is the value of its topic | the mesh |
-//! | I-91 | clusters with MQTT links have the same messages, each once and in order | the mesh |
+//! | I-91 | clusters with MQTT links have the same messages, each once and in order | the mesh; for a source, the scenario `combined` |
 //! | I-92 | a quota counts the stored values, and refuses exactly the writes that would exceed it | the scenario [`combined`](crate::combined) |
 //! | I-93 | sessions, groups and dead letters of one tenant never reach another | the scenario `combined` |
 //! | membership | nodes at the same log index have the same membership | every moment |
