@@ -43,6 +43,12 @@ struct Sent {
     of_qos_0: BTreeSet<String>,
 }
 
+/// The differences that full disks may cause. The sink of a site may also repeat a batch of which the centre has refused a message.
+struct Excuses {
+    /// The payloads of the messages of QoS 0. Such a message bypasses the log: it reaches a connected link, and no absent session.
+    of_qos_0: BTreeSet<String>,
+}
+
 pub(super) async fn run(mesh: &Mesh) -> Result<(), Violation> {
     join_all(mesh.clients("operator").map(set_up)).await;
     join_all(
@@ -56,19 +62,17 @@ pub(super) async fn run(mesh: &Mesh) -> Result<(), Violation> {
     let sent = RefCell::default();
     let devices = join_all(mesh.clients("device").map(|client| report(client, &sent)));
     mesh.stop.run_until_cancelled(devices).await;
-    let Sent {
-        acknowledged,
-        mut of_qos_0,
-    } = sent.into_inner();
-    // With full disks, a message of QoS 0 bypasses the log: it reaches a connected link, and no absent session.
-    of_qos_0.retain(|_| mesh.had_full_disk.get());
+    let Sent { acknowledged, of_qos_0 } = sent.into_inner();
+    let excuses = mesh.had_full_disk.get().then_some(Excuses { of_qos_0 });
 
     let mut auditors = join_all(mesh.clients("auditor").map(Auditor::new)).await;
     let until = Instant::now() + CATCH_UP;
     loop {
         let counts = join_all(auditors.iter_mut().map(Auditor::read)).await;
         let is_silent = counts.iter().all(|count| *count == 0);
-        let is_equal = |site: &Auditor<'_>| difference(&site.got, &auditors[CENTRE].got, &of_qos_0).is_none();
+        let is_equal = |site: &Auditor<'_>| {
+            difference(site.client.cluster, &site.got, &auditors[CENTRE].got, excuses.as_ref()).is_none()
+        };
         if Instant::now() >= until || (is_silent && auditors.iter().all(is_equal)) {
             break;
         }
@@ -78,7 +82,7 @@ pub(super) async fn run(mesh: &Mesh) -> Result<(), Violation> {
     }
     let (centre, sites) = auditors.split_first_mut().expect("there are clusters");
     for site in sites {
-        site.check_link(&centre.got, &of_qos_0).await?;
+        site.check_link(&centre.got, excuses.as_ref()).await?;
     }
     Ok(())
 }
@@ -258,10 +262,10 @@ impl<'a> Auditor<'a> {
     }
 
     /// I-91: the site has the messages of the centre, each once and in their order.
-    async fn check_link(&mut self, centre: &Messages, may_be_lost: &BTreeSet<String>) -> Result<(), Violation> {
+    async fn check_link(&mut self, centre: &Messages, excuses: Option<&Excuses>) -> Result<(), Violation> {
         let source = self.client.retry("GET", "/v1/sources/in", &Value::Null).await;
         let sink = self.client.retry("GET", "/v1/sinks/out", &Value::Null).await;
-        if let Some(difference) = difference(&self.got, centre, may_be_lost) {
+        if let Some(difference) = difference(self.client.cluster, &self.got, centre, excuses) {
             let message = format!("cluster {}: {difference}; {source} {sink}", self.client.cluster);
             return Err(violation("I-91", message));
         }
@@ -282,20 +286,53 @@ impl<'a> Auditor<'a> {
     }
 }
 
-/// Describes the first difference between the messages of a site and of the centre. Either may lack those in `may_be_lost`.
-fn difference(site: &Messages, centre: &Messages, may_be_lost: &BTreeSet<String>) -> Option<String> {
+/// Describes the first difference between the messages of the site `cluster` and those of the centre.
+fn difference(cluster: usize, site: &Messages, centre: &Messages, excuses: Option<&Excuses>) -> Option<String> {
     centre.keys().chain(site.keys()).find_map(|topic| {
-        let [here, there] = [site, centre].map(|got| got.get(topic).map_or(&[][..], Vec::as_slice));
-        let [here, there] = [(here, there), (there, here)].map(|(own, other)| {
-            Vec::from_iter(
-                own.iter()
-                    .filter(|payload| !may_be_lost.contains(*payload) || other.contains(payload)),
-            )
-        });
+        let [mut here, mut there] = [site, centre].map(|got| got.get(topic).cloned().unwrap_or_default());
+        if let Some(Excuses { of_qos_0 }) = excuses {
+            here.retain(|payload| !of_qos_0.contains(payload) || there.contains(payload));
+            there.retain(|payload| !of_qos_0.contains(payload) || here.contains(payload));
+            if topic.starts_with(&format!("tele/device{cluster}/")) {
+                // Each message must still arrive after the one before it.
+                let mut due = here.iter().peekable();
+                there.retain(|payload| due.next_if_eq(&payload).is_some() || !here.contains(payload));
+            }
+        }
         let at = (0..here.len().max(there.len())).find(|at| here.get(*at) != there.get(*at))?;
-        let (here, there) = (here.get(at), there.get(at));
+        let [here, there] = [here, there].map(|payloads| String::from_iter(payloads.into_iter().skip(at).take(5)));
         Some(format!(
-            "message {at} of {topic} is {here:?} here and {there:?} in the centre"
+            "from message {at} on, {topic} has [{here}] here and [{there}] in the centre"
         ))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_disks_excuse_only_lost_qos_0_and_the_repetitions_of_a_sink() {
+        let excuses = Excuses {
+            of_qos_0: ["0".to_owned()].into(),
+        };
+        let differs = |cluster, lists: [&str; 2], excuses| {
+            let [site, centre] = lists.map(|list| {
+                [(
+                    "tele/device1/event".to_owned(),
+                    list.chars().map(String::from).collect(),
+                )]
+                .into()
+            });
+            difference(cluster, &site, &centre, excuses).is_some()
+        };
+        for lists in [["102", "12"], ["12", "102"], ["123", "12123"]] {
+            assert!(!differs(1, lists, Some(&excuses)), "{lists:?}");
+            assert!(differs(1, lists, None), "{lists:?}");
+        }
+        for lists in [["123", "13"], ["13", "123"], ["12", "21"], ["112", "12"]] {
+            assert!(differs(1, lists, Some(&excuses)), "{lists:?}");
+        }
+        assert!(differs(2, ["12", "112"], Some(&excuses)), "a source repeats nothing");
+    }
 }
