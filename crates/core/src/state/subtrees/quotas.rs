@@ -223,7 +223,7 @@ impl Subtrees {
                     .map(NonZeroU64::get)
                     .filter(|limit| added > 0 && used.saturating_add_signed(added) > *limit)
             };
-            let of_topics = exceeded(row.quota.topics, row.topics, topic_count).map(|limit| (limit, "topic_count"));
+            let of_topics = exceeded(row.quota.topics, row.topics, topic_count).map(|limit| (limit, "topics"));
             let (limit, unit) = of_topics.or_else(|| Some((exceeded(row.quota.bytes, row.bytes, bytes)?, "bytes")))?;
             Some(OverQuota {
                 root: root.to_owned(),
