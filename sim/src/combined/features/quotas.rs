@@ -73,6 +73,19 @@ impl Feature for Quotas {
                         format!("{} on {} is refused without need: {over}", message.body, message.topic),
                     ));
                 }
+                let unit = ["bytes", "topics"].iter().position(|unit| *unit == over.unit);
+                let mut quotas = entry
+                    .effects
+                    .revisions
+                    .clone()
+                    .flat_map(|at| journal.quotas_at(&message.topic, at));
+                if !quotas.any(|(root, limits)| root == over.root && unit.map(|unit| limits[unit]) == Some(over.limit))
+                {
+                    return Err((
+                        ID,
+                        format!("a refusal on {} names none of its quotas: {over}", message.topic),
+                    ));
+                }
                 world.count(REFUSALS, 1);
             }
         }
