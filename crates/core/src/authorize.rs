@@ -26,11 +26,11 @@ pub enum Denied {
 
 /// What a permitted writer may learn from the answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sight {
+pub enum Visibility {
     /// Everything.
     Full,
     /// It may not read the topic: the answer must not depend on its value.
-    Blind,
+    WriteOnly,
 }
 
 impl Action {
@@ -50,7 +50,7 @@ impl Rights {
     ///
     /// # Errors
     /// The right that is missing.
-    pub fn authorize(&self, operation: &Operation, user: Option<&str>) -> Result<Sight, Denied> {
+    pub fn authorize(&self, operation: &Operation, user: Option<&str>) -> Result<Visibility, Denied> {
         match operation {
             Operation::Put(put) => self.authorize_write(Action::Put, &put.topic, put.condition),
             Operation::Delete(delete) => self.authorize_write(Action::Delete, &delete.topic, delete.condition),
@@ -63,15 +63,15 @@ impl Rights {
                 // The answer to CONNECT says nothing about the topic of the will.
                 Some(will) => self
                     .authorize_write(Action::of_will(will), &will.topic, Condition::None)
-                    .map(|_| Sight::Full),
-                None => Ok(Sight::Full),
+                    .map(|_| Visibility::Full),
+                None => Ok(Visibility::Full),
             },
             Operation::Subscribe(subscribe) => {
                 let shared = subscribe.subscriptions.iter().map(|subscription| &subscription.filter);
                 for filter in shared {
                     self.authorize_shared(filter)?;
                 }
-                Ok(Sight::Full)
+                Ok(Visibility::Full)
             }
             Operation::Transaction(transaction) => self.authorize_transaction(transaction),
             Operation::SetDefaults(_)
@@ -94,18 +94,18 @@ impl Rights {
                 LetterOwner::Group(_) => ClusterRight::Operate,
             }),
             Operation::Security(change) => match change.is_about(user) {
-                true => Ok(Sight::Full),
+                true => Ok(Visibility::Full),
                 false => self.require(ClusterRight::Admin),
             },
-            Operation::Blind(operation) => self.authorize(operation, user),
-            Operation::Attributed(_) if planted(Bug::UnauthorizedCopy) => Ok(Sight::Full),
+            Operation::WriteOnly(operation) => self.authorize(operation, user),
+            Operation::Attributed(_) if planted(Bug::UnauthorizedCopy) => Ok(Visibility::Full),
             Operation::Attributed(attributed) => self.authorize(&attributed.message, user),
             Operation::Disconnect(_)
             | Operation::Unsubscribe(_)
             | Operation::Redirect(_)
             | Operation::Release(_)
             | Operation::Progress(_)
-            | Operation::CaughtUp(_) => Ok(Sight::Full),
+            | Operation::CaughtUp(_) => Ok(Visibility::Full),
         }
     }
 
@@ -141,26 +141,26 @@ impl Rights {
 
     /// # Errors
     /// The client does not have `right`.
-    pub fn require(&self, right: ClusterRight) -> Result<Sight, Denied> {
+    pub fn require(&self, right: ClusterRight) -> Result<Visibility, Denied> {
         match self.include(right) {
-            true => Ok(Sight::Full),
+            true => Ok(Visibility::Full),
             false => Err(Denied::Cluster(right)),
         }
     }
 
     /// Authorizes every part of both branches, so that a refusal does not depend on the state.
-    fn authorize_transaction(&self, transaction: &Transaction) -> Result<Sight, Denied> {
+    fn authorize_transaction(&self, transaction: &Transaction) -> Result<Visibility, Denied> {
         let read = |topic: &TopicName| match self.permit(Action::Read, topic) {
             true => Ok(()),
             false => Err(denied(Action::Read, topic)),
         };
         transaction.tests.iter().try_for_each(|test| read(&test.topic))?;
-        let mut sight = Sight::Full;
+        let mut visibility = Visibility::Full;
         for step in transaction.steps() {
             match step {
                 Step::Write(write) => {
-                    if self.authorize(write, None)? == Sight::Blind {
-                        sight = Sight::Blind;
+                    if self.authorize(write, None)? == Visibility::WriteOnly {
+                        visibility = Visibility::WriteOnly;
                     }
                 }
                 Step::Get(topic) => read(topic)?,
@@ -178,23 +178,23 @@ impl Rights {
                 }
             }
         }
-        Ok(sight)
+        Ok(visibility)
     }
 
     /// An edit needs the right to read too, since its outcome depends on the stored revisions.
-    fn authorize_sync(&self, ChangeSync { topic, change }: &ChangeSync) -> Result<Sight, Denied> {
+    fn authorize_sync(&self, ChangeSync { topic, change }: &ChangeSync) -> Result<Visibility, Denied> {
         let authorize = |action| self.authorize_write(action, topic, Condition::Present);
         match change {
             SyncChange::PutDatabase { .. }
             | SyncChange::DropDatabase { .. }
             | SyncChange::Revise { .. }
             | SyncChange::Job(_) => self.require(ClusterRight::Admin),
-            SyncChange::PutLocal { .. } => self.authorize_some_write(topic).map(|()| Sight::Full),
+            SyncChange::PutLocal { .. } => self.authorize_some_write(topic).map(|()| Visibility::Full),
             SyncChange::Write { write, .. } if !matches!(write, DocumentWrite::Resolve { .. }) => {
                 for revision in write.revs() {
                     authorize(if revision.is_live { Action::Put } else { Action::Delete })?;
                 }
-                Ok(Sight::Full)
+                Ok(Visibility::Full)
             }
             SyncChange::Write { .. } | SyncChange::PutPiece { .. } => authorize(Action::Put),
         }
@@ -210,12 +210,12 @@ impl Rights {
         }
     }
 
-    fn authorize_all(&self, actions: &[Action], filter: &TopicFilter) -> Result<Sight, Denied> {
+    fn authorize_all(&self, actions: &[Action], filter: &TopicFilter) -> Result<Visibility, Denied> {
         let lacking = actions.iter().find(|action| !self.permit_all(**action, filter));
-        lacking.map_or(Ok(Sight::Full), |action| Err(denied(*action, filter)))
+        lacking.map_or(Ok(Visibility::Full), |action| Err(denied(*action, filter)))
     }
 
-    fn authorize_write(&self, action: Action, topic: &TopicName, condition: Condition) -> Result<Sight, Denied> {
+    fn authorize_write(&self, action: Action, topic: &TopicName, condition: Condition) -> Result<Visibility, Denied> {
         let permitted: Actions = self.actions(topic);
         let may_read = permitted.contains(Action::Read);
         if !permitted.contains(action) {
@@ -223,9 +223,9 @@ impl Rights {
         } else if condition != Condition::None && !may_read {
             Err(denied(Action::Read, topic))
         } else if may_read || action == Action::Event {
-            Ok(Sight::Full)
+            Ok(Visibility::Full)
         } else {
-            Ok(Sight::Blind)
+            Ok(Visibility::WriteOnly)
         }
     }
 }

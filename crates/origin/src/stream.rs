@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::authorize::Sight;
+use banyan_core::authorize::Visibility;
 use banyan_core::command::{Batch, BatchBuilder, BatchId, Operation};
 use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
 use banyan_core::planted::{Bug, planted};
@@ -186,11 +186,11 @@ impl Stream {
             let mut waiter = Waiter::new(&command.operation, completion, received);
             match access
                 .as_ref()
-                .map_or(Ok(Sight::Full), |access| access.authorize(&command.operation))
+                .map_or(Ok(Visibility::Full), |access| access.authorize(&command.operation))
             {
-                Ok(Sight::Full) => {}
-                Ok(Sight::Blind) if planted(Bug::P53) => {}
-                Ok(Sight::Blind) => command.operation = Operation::Blind(Box::new(command.operation)),
+                Ok(Visibility::Full) => {}
+                Ok(Visibility::WriteOnly) if planted(Bug::P53) => {}
+                Ok(Visibility::WriteOnly) => command.operation = Operation::WriteOnly(Box::new(command.operation)),
                 Err(refused) => {
                     waiter.give_up(ProposeError::Refused(refused), &self.counts);
                     continue;
@@ -241,7 +241,7 @@ impl Stream {
         let batch = Batch::parse(returned.batch).expect("this node has sealed it");
         let mut waiters = returned.waiters.into_iter();
         for mut command in batch.commands().flatten().skip(first) {
-            if let Operation::Blind(operation) = command.operation {
+            if let Operation::WriteOnly(operation) = command.operation {
                 command.operation = *operation;
             }
             // Without a waiter the client was notified that the outcome is unknown. The deadline has passed, so the command

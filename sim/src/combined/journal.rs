@@ -218,7 +218,7 @@ impl Journal {
 /// The operation of a client, without the wrappers that its node has added.
 pub(super) fn unwrapped(operation: &Operation) -> &Operation {
     match operation {
-        Operation::Blind(within) => unwrapped(within),
+        Operation::WriteOnly(within) => unwrapped(within),
         Operation::Attributed(attributed) => unwrapped(&attributed.message),
         other => other,
     }

@@ -374,7 +374,7 @@ impl Replay {
                 let what = What::Event { serial, retain: false };
                 (self.event(index, &event.topic, what), None)
             }
-            Operation::Blind(operation) => {
+            Operation::WriteOnly(operation) => {
                 let (outcome, timestamp_us) = self.operation(index, *operation);
                 // A gap in the revisions would show whether the state has changed.
                 if matches!(
@@ -712,7 +712,7 @@ fn describe(operation: &Operation) -> Option<(String, Request)> {
                 Request::Event { topic, serial },
             )
         }
-        Operation::Blind(operation) => return describe(operation),
+        Operation::WriteOnly(operation) => return describe(operation),
         _ => return None,
     })
 }

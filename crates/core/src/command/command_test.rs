@@ -191,8 +191,8 @@ fn operations() -> Vec<Operation> {
         fences: vec![1, u64::MAX],
     }));
     operations.push(Operation::Kick(Kick::of(client_id)));
-    operations.push(Operation::Blind(Box::new(Operation::Put(put()))));
-    operations.push(Operation::Blind(Box::new(transaction().into())));
+    operations.push(Operation::WriteOnly(Box::new(Operation::Put(put()))));
+    operations.push(Operation::WriteOnly(Box::new(transaction().into())));
     operations.push(Operation::DeleteFilter(DeleteFilter {
         filter: TopicFilter::parse("a/#").unwrap(),
         limit: 1,

@@ -12,8 +12,8 @@ use crate::feature::{
 };
 use crate::wire::{DecodeError, FieldReader};
 
-/// The number of [`Operation::Blind`], which precedes the number of the operation within.
-pub(super) const BLIND: u8 = 14;
+/// The number of [`Operation::WriteOnly`], which precedes the number of the operation within.
+pub(super) const WRITE_ONLY: u8 = 14;
 /// The number of a [`DeleteFilter`] with `unchanged_since`.
 pub(super) const DELETE_UNCHANGED: u8 = 15;
 
@@ -46,7 +46,7 @@ macro_rules! operations {
             /// A [`Put`](Self::Put) or [`Delete`](Self::Delete) of a client that may not read the topic. It always takes a
             /// revision, and its outcome does not depend on the value. In a [`Transaction`](Self::Transaction), this applies to
             /// every put and delete.
-            Blind(Box<Self>),
+            WriteOnly(Box<Self>),
         }
 
         /// An [`Operation`] without its fields. The discriminant is its number in the log.
@@ -78,7 +78,7 @@ macro_rules! operations {
                 match self { $(Self::$kind => $need,)+ }
             }
 
-            /// The kind with `number` in the log; `None` for [`BLIND`] and for unknown numbers.
+            /// The kind with `number` in the log; `None` for [`WRITE_ONLY`] and for unknown numbers.
             pub(super) const fn of_number(number: u8) -> Option<Self> {
                 match number {
                     $($number => Some(Self::$kind),)+
@@ -93,26 +93,26 @@ macro_rules! operations {
         }
 
         impl Operation {
-            /// Its kind; for [`Blind`](Self::Blind), that of the operation within.
+            /// Its kind; for [`WriteOnly`](Self::WriteOnly), that of the operation within.
             #[must_use]
             pub fn kind(&self) -> OperationKind {
                 match self {
                     $(Self::$kind(_) => OperationKind::$kind,)+
-                    Self::Blind(operation) => operation.kind(),
+                    Self::WriteOnly(operation) => operation.kind(),
                 }
             }
 
             pub(super) fn body(&self) -> &dyn Body {
                 match self {
                     $(Self::$kind(body) => body as &operations!(@fields $body $($boxed)?),)+
-                    Self::Blind(operation) => operation.body(),
+                    Self::WriteOnly(operation) => operation.body(),
                 }
             }
 
             pub(super) fn body_mut(&mut self) -> &mut dyn Body {
                 match self {
                     $(Self::$kind(body) => body as &mut operations!(@fields $body $($boxed)?),)+
-                    Self::Blind(operation) => operation.body_mut(),
+                    Self::WriteOnly(operation) => operation.body_mut(),
                 }
             }
         }
@@ -124,7 +124,7 @@ macro_rules! operations {
         })+
 
         // The numbers from 0x20 to 0x23 begin the prefixes of a command.
-        const _: () = assert!($(!matches!($number, BLIND | DELETE_UNCHANGED | 0x20..=0x23))&&+);
+        const _: () = assert!($(!matches!($number, WRITE_ONLY | DELETE_UNCHANGED | 0x20..=0x23))&&+);
     };
     (@fields Box $fields:ident) => { $fields };
     (@fields $fields:ident) => { $fields };

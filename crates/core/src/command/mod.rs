@@ -17,11 +17,11 @@
 //! Batch      version u8 | node_id u64 | incarnation u64 | sequence u64 | deadline_us u64 | count u32 | command*
 //!            | rules u64 in version 2; 0 in version 1
 //! command    length u32 | (key | party?)? | sender? | kind u8 | body
-//!                                                        kind: see `kinds.rs`; 14 Blind, 15 DeleteUnchanged. Bodies that are
+//!                                                        kind: see `kinds.rs`; 14 WriteOnly, 15 DeleteUnchanged. Bodies that are
 //!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`, `sink.rs`, `letters.rs`,
 //!                                                        `quota.rs`, `keep.rs`, `source.rs`
 //! key        0x21 u8 | id u128 | request u128
-//!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also Blind
+//!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also WriteOnly
 //! party      0x23 u8 | party u64
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
 //!
@@ -57,7 +57,7 @@
 //! replayed   count u16 | (filter | kind of replay u8 | replay)*
 //! CaughtUp   position | count u16 | fence u64 *
 //! Kick       client_id
-//! Blind      kind u8 | body of a Put, Delete, Transaction or Attributed
+//! WriteOnly      kind u8 | body of a Put, Delete, Transaction or Attributed
 //! Transaction  count u16 | test* | then: count u16 | step* | otherwise: count u16 | step*
 //! test       topic | kind u8 | body                      1 revision u64, 2 present, 3 timestamp before u64, 4 after u64,
 //!                                                        5 payload, 6 JSON: length u32 | bytes

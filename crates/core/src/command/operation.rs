@@ -2,7 +2,7 @@
 
 use super::body::{Body, PART_BYTES};
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
-use super::kinds::{BLIND, DELETE_UNCHANGED};
+use super::kinds::{DELETE_UNCHANGED, WRITE_ONLY};
 use super::{DeleteFilter, Operation, OperationKind, Step, SyncChange};
 use crate::feature::{FeatureLevel, HAS_SECURITY, Need};
 use crate::wire::{DecodeError, FieldReader};
@@ -14,8 +14,8 @@ impl Operation {
     /// The level below which this operation is refused, because [`lower_to`](Self::lower_to) cannot make it readable.
     #[must_use]
     pub fn need(&self) -> Need {
-        let blind = matches!(self, Self::Blind(_)).then_some(Need::of(HAS_SECURITY, "security"));
-        self.kind().need().and(self.body().need()).and(blind)
+        let write_only = matches!(self, Self::WriteOnly(_)).then_some(Need::of(HAS_SECURITY, "security"));
+        self.kind().need().and(self.body().need()).and(write_only)
     }
 
     /// The level at which every member can decode this operation, with its optional fields.
@@ -53,7 +53,7 @@ impl Operation {
             | Self::Sync(_)
             | Self::Revert(_) => self.body().held_bytes(),
             Self::DeleteFilter(delete) => delete.filter.as_str().len(),
-            Self::Blind(operation) => operation.written_bytes(),
+            Self::WriteOnly(operation) => operation.written_bytes(),
             Self::Transaction(transaction) => transaction.content_bytes(),
             _ => 0,
         }
@@ -66,7 +66,7 @@ impl Operation {
         let of_branch = |steps: &[Step]| steps.iter().filter(|step| !step.is_read()).count();
         let writes = match self {
             Self::Put(_) | Self::Delete(_) | Self::DeleteFilter(_) | Self::Event(_) | Self::Attributed(_) => 1,
-            Self::Blind(operation) => return operation.usage(),
+            Self::WriteOnly(operation) => return operation.usage(),
             Self::Connect(connect) if let Some(will) = &connect.will => return (1, will.content_bytes()),
             Self::Transaction(transaction) => match of_branch(&transaction.then).max(of_branch(&transaction.otherwise))
             {
@@ -86,7 +86,7 @@ impl Operation {
     /// Whether the encoded operation with `number` is a delete by filter, a transaction, a revert, an import, about documents, or has many filters.
     pub(super) fn may_take_long(number: u8, mut reader: FieldReader<'_>) -> bool {
         use OperationKind::{DeleteFilter, Import, Revert, Subscribe, Sync, Transaction, Unsubscribe};
-        let number = if number == BLIND { reader.u8() } else { Ok(number) };
+        let number = if number == WRITE_ONLY { reader.u8() } else { Ok(number) };
         match number.ok().and_then(OperationKind::of_number) {
             Some(DeleteFilter | Transaction | Sync | Revert | Import) => true,
             Some(Subscribe | Unsubscribe) => reader.rest().len() >= MANY_FILTERS_BYTES,
@@ -112,8 +112,8 @@ impl Operation {
     /// operation checks these.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Self::Blind(operation) => {
-                out.push(BLIND);
+            Self::WriteOnly(operation) => {
+                out.push(WRITE_ONLY);
                 return operation.encode(out);
             }
             Self::DeleteFilter(delete) if delete.unchanged_since.is_some() => out.push(DELETE_UNCHANGED),
@@ -126,8 +126,8 @@ impl Operation {
     pub(super) fn decode(number: u8, mut reader: FieldReader<'_>) -> Result<Self, DecodeError> {
         use OperationKind::{Attributed, Delete, Put, Transaction};
         match number {
-            BLIND => Self::decode_one_of(&[Put, Delete, Transaction, Attributed], &mut reader)
-                .map(|within| Self::Blind(Box::new(within))),
+            WRITE_ONLY => Self::decode_one_of(&[Put, Delete, Transaction, Attributed], &mut reader)
+                .map(|within| Self::WriteOnly(Box::new(within))),
             DELETE_UNCHANGED => {
                 let unchanged_since = Some(reader.u64()?);
                 let delete = DeleteFilter::decode(&mut reader)?;

@@ -221,7 +221,7 @@ impl Prefixes {
 
 fn is_single_message(operation: &Operation) -> bool {
     match operation {
-        Operation::Blind(operation) => is_single_message(operation),
+        Operation::WriteOnly(operation) => is_single_message(operation),
         other => matches!(
             other,
             Operation::Put(_) | Operation::Delete(_) | Operation::Event(_) | Operation::Attributed(_)
@@ -238,7 +238,7 @@ fn is_allowed(sender: Option<Sender>, operation: &Operation) -> bool {
     if matches!(fence, Some(0)) || matches!(packet_id, Some(0)) {
         return false;
     }
-    if let Operation::Blind(within) = operation {
+    if let Operation::WriteOnly(within) = operation {
         return matches!(
             **within,
             Operation::Put(_) | Operation::Delete(_) | Operation::Transaction(_) | Operation::Attributed(_)

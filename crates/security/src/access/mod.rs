@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use banyan_core::authorize::{Denied, Sight};
+use banyan_core::authorize::{Denied, Visibility};
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::keyspace::Scan;
 use banyan_core::party::{Party, PartyMember};
@@ -552,13 +552,13 @@ impl Access {
     ///
     /// # Errors
     /// It is refused.
-    pub fn authorize(&self, operation: &Operation) -> Result<Sight, Refused> {
+    pub fn authorize(&self, operation: &Operation) -> Result<Visibility, Refused> {
         if matches!(operation, Operation::Security(_)) {
             self.authorize_security(operation)?;
-            return Ok(Sight::Full);
+            return Ok(Visibility::Full);
         }
         // The user matters for changes of security alone.
-        self.decide(Sight::Full, |rights| rights.authorize(operation, None))
+        self.decide(Visibility::Full, |rights| rights.authorize(operation, None))
     }
 
     /// Once there is an administrator, the rules for changes of security apply in every mode: otherwise a client could

@@ -141,7 +141,7 @@ impl Feature for KeepRules {
 
 fn is_attributed(operation: &Operation) -> bool {
     match operation {
-        Operation::Blind(within) => is_attributed(within),
+        Operation::WriteOnly(within) => is_attributed(within),
         other => matches!(other, Operation::Attributed(_)),
     }
 }

@@ -83,7 +83,7 @@ impl Rows {
 
 fn changes_many(operation: &Operation) -> bool {
     match operation {
-        Operation::Blind(operation) => changes_many(operation),
+        Operation::WriteOnly(operation) => changes_many(operation),
         Operation::DeleteFilter(_)
         | Operation::Transaction(_)
         | Operation::Revert(_)

@@ -297,13 +297,13 @@ fn a_batch_authorized_by_older_rules_goes_back() {
 fn a_writer_who_may_not_read_learns_nothing() {
     let mut node = Harness::new();
     node.run(put_at("a", "1", 5));
-    let blind = |operation: Operation| Operation::Blind(Box::new(operation));
+    let write_only = |operation: Operation| Operation::WriteOnly(Box::new(operation));
     for operation in [
-        blind(put_at("a", "0", 4).into()),
-        blind(put_at("a", "1", 5).into()),
-        blind(delete("b").into()),
-        blind(put("b", "1").into()),
-        blind(delete("b").into()),
+        write_only(put_at("a", "0", 4).into()),
+        write_only(put_at("a", "1", 5).into()),
+        write_only(delete("b").into()),
+        write_only(put("b", "1").into()),
+        write_only(delete("b").into()),
     ] {
         let revision = node.state.revision() + 1;
         let outcomes = node.batch(std::slice::from_ref(&operation)).0;

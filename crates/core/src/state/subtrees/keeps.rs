@@ -163,8 +163,8 @@ impl Writer<'_> {
         if self.subtrees.keeps.rules.0.is_empty() {
             return self.write_within_quotas(operation, applied);
         }
-        let (is_blind, operation) = match operation {
-            Operation::Blind(within) => (true, *within),
+        let (is_write_only, operation) = match operation {
+            Operation::WriteOnly(within) => (true, *within),
             other => (false, other),
         };
         let (subject, operation) = match operation {
@@ -199,8 +199,8 @@ impl Writer<'_> {
             (_, other) => (other, Ok(())),
         };
         let first_change = applied.changes.len();
-        let outcome = match is_blind {
-            true => self.write_within_quotas(Operation::Blind(Box::new(operation)), applied)?,
+        let outcome = match is_write_only {
+            true => self.write_within_quotas(Operation::WriteOnly(Box::new(operation)), applied)?,
             false => self.write_within_quotas(operation, applied)?,
         };
         if applied.changes.len() == first_change {

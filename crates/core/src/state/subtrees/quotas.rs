@@ -62,7 +62,7 @@ impl<'a> Planned<'a> {
                     .map(|(topic, value)| Self::value(topic, &value.metadata, &value.payload))
                     .collect()
             }
-            Operation::Blind(operation) => Self::of(operation),
+            Operation::WriteOnly(operation) => Self::of(operation),
             Operation::Attributed(attributed) => Self::of(&attributed.message),
             _ => Vec::new(),
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::draft::open_draft;
 use super::revise::{Urgency, revise};
 use super::{SyncState, visit_rows};
-use crate::authorize::Sight;
+use crate::authorize::Visibility;
 use crate::command::{Condition, Delete, DeleteFilter};
 use crate::feature::BOUNDS_WORK;
 use crate::keyspace::sync::{Database, Document, Phase, Table, due_key, key_of_due};
@@ -157,7 +157,7 @@ impl SyncState {
                     qos: 2,
                     is_publish: false,
                 };
-                writer.write_at(revision, delete.into(), Sight::Full, applied)?;
+                writer.write_at(revision, delete.into(), Visibility::Full, applied)?;
             }
         }
         let is_done = database.phase == Phase::Dropping;

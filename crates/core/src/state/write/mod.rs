@@ -31,7 +31,7 @@ use super::rows::{Rows, StoredRecord, TopicKey};
 use super::subtrees::Subtrees;
 use super::topics::{Current, Topics};
 use super::{Applied, ApplyError, Outcome};
-use crate::authorize::Sight;
+use crate::authorize::Visibility;
 use crate::command::Operation;
 use crate::keyspace::history::Version;
 use crate::keyspace::{Tombstone, TopicRecord};
@@ -71,7 +71,7 @@ impl Writer<'_> {
     /// # Panics
     /// If the operation belongs to a session: decoding refuses such an operation without a sender.
     pub(super) fn write(&mut self, operation: Operation, applied: &mut Applied) -> Result<Outcome, ApplyError> {
-        self.write_at(self.rows.revision() + 1, operation, Sight::Full, applied)
+        self.write_at(self.rows.revision() + 1, operation, Visibility::Full, applied)
     }
 
     /// As [`write`](Self::write). Changes get `revision`: the next one, which earlier steps of a transaction may have taken.
@@ -79,7 +79,7 @@ impl Writer<'_> {
         &mut self,
         revision: u64,
         operation: Operation,
-        sight: Sight,
+        visibility: Visibility,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let from = applied.changes.len();
@@ -90,22 +90,26 @@ impl Writer<'_> {
             Operation::DeleteFilter(delete_filter) => self.delete_filter(&delete_filter, revision, changes)?,
             Operation::Revert(revert) => self.revert(revert, revision, changes)?,
             Operation::Event(event) => self.event(event, false, revision, changes),
-            Operation::Blind(operation) => return self.write_at(revision, *operation, Sight::Blind, applied),
-            Operation::Attributed(attributed) => return self.write_at(revision, attributed.message, sight, applied),
-            Operation::Transaction(transaction) => return self.transact(*transaction, sight, applied),
+            Operation::WriteOnly(operation) => {
+                return self.write_at(revision, *operation, Visibility::WriteOnly, applied);
+            }
+            Operation::Attributed(attributed) => {
+                return self.write_at(revision, attributed.message, visibility, applied);
+            }
+            Operation::Transaction(transaction) => return self.transact(*transaction, visibility, applied),
             other => unreachable!("decoded with a sender that it does not allow: {other:?}"),
         };
         self.consumers
             .published(self.rows, &applied.changes[from..], &mut applied.assigned)?;
-        Ok(match sight {
-            Sight::Full => outcome,
-            Sight::Blind => self.outcome_for_the_blind(outcome, revision),
+        Ok(match visibility {
+            Visibility::Full => outcome,
+            Visibility::WriteOnly => self.write_only_outcome(outcome, revision),
         })
     }
 
     /// The outcome for a client that may not read the topic: a revision, which is taken even if nothing has changed, since
     /// a gap would tell that something has.
-    fn outcome_for_the_blind(&mut self, outcome: Outcome, revision: u64) -> Outcome {
+    fn write_only_outcome(&mut self, outcome: Outcome, revision: u64) -> Outcome {
         match outcome {
             Outcome::Applied { .. }
             | Outcome::Deleted { .. }

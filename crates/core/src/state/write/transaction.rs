@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Writer;
 use super::put::MissingExpiry;
-use crate::authorize::Sight;
+use crate::authorize::Visibility;
 use crate::command::{Condition, Delete, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
 use crate::feature::{BOUNDS_WORK, DELETES_WHOLE};
 use crate::json::Json;
@@ -135,7 +135,7 @@ impl Writer<'_> {
     pub(super) fn transact(
         &mut self,
         transaction: Transaction,
-        sight: Sight,
+        visibility: Visibility,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         if self.rows.read_bytes() >= ENTRY_READ_BYTES_MAX {
@@ -190,7 +190,7 @@ impl Writer<'_> {
             return Ok(refusal);
         }
         self.rows.set_weighed(self.rows.level() >= DELETES_WHOLE);
-        let results = self.run_steps(steps, sight, applied)?;
+        let results = self.run_steps(steps, visibility, applied)?;
         self.rows.set_weighed(false);
         Ok(Outcome::Transacted(Box::new(Transacted {
             succeeded,
@@ -235,7 +235,7 @@ impl Writer<'_> {
     fn run_steps(
         &mut self,
         steps: Vec<ReadyStep>,
-        sight: Sight,
+        visibility: Visibility,
         applied: &mut Applied,
     ) -> Result<Vec<StepResult>, ApplyError> {
         let revision = self.rows.revision() + 1;
@@ -249,7 +249,7 @@ impl Writer<'_> {
                         let changed = (applied.changes.len() - first_change) as u32;
                         delete.limit = delete.limit.min(DELETE_FILTER_TOPICS_MAX.saturating_sub(changed));
                     }
-                    StepResult::Written(self.write_at(revision, write, sight, applied)?)
+                    StepResult::Written(self.write_at(revision, write, visibility, applied)?)
                 }
                 ReadyStep::Patched(put) => {
                     let from = applied.changes.len();

@@ -183,7 +183,7 @@ async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -
         forced.check(&requester, &put.clone().into())?;
     }
     Ok(described.answer(match described.write(http, put).await? {
-        Outcome::Published { revision } => blind_answer(revision),
+        Outcome::Published { revision } => write_only_answer(revision),
         Outcome::Applied {
             revision,
             created: true,
@@ -223,7 +223,7 @@ pub(crate) fn applied(status: StatusCode, revision: u64) -> Response {
 }
 
 /// The answer to a writer that may not read the topic: the same whatever it held.
-fn blind_answer(revision: u64) -> Response {
+fn write_only_answer(revision: u64) -> Response {
     Json(BlindAnswer { revision }).into_response()
 }
 
@@ -243,7 +243,7 @@ pub(crate) async fn delete(http: &Caller, topic: TopicName, request: &HeaderMap)
         is_publish: false,
     };
     let answer = match described.write(http, delete).await? {
-        Outcome::Published { revision } => return Ok(described.answer(blind_answer(revision))),
+        Outcome::Published { revision } => return Ok(described.answer(write_only_answer(revision))),
         Outcome::Deleted { revision } | Outcome::Unchanged { revision } => DeleteAnswer {
             revision: Some(revision),
             deleted: true,
