@@ -1,4 +1,4 @@
-//! The fates of the messages of a sink, a group or a persistent session, and their dead letters.
+//! The delivery outcomes of the messages of a sink, a group or a persistent session, and their dead letters.
 
 use std::collections::BTreeMap;
 

@@ -158,7 +158,7 @@ pub const HAS_SINKS: FeatureLevel = FeatureLevel(5);
 /// The tombstone and the stored message of an expiry contain the time at which the value expired.
 pub const MARKS_EXPIRIES: FeatureLevel = FeatureLevel(6);
 
-/// Sinks, groups and persistent sessions have a [tally](crate::tally), and a `Progress` names the messages that were not delivered.
+/// Sinks, groups and persistent sessions have [counters](crate::delivery_outcome), and a `Progress` names the messages that were not delivered.
 pub const COUNTS_MESSAGES: FeatureLevel = FeatureLevel(6);
 
 /// A member of a group may report a failed delivery, and return messages that it has not sent. Its orderly end is no failure.

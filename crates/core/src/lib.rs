@@ -31,7 +31,7 @@
 //! | [`timestamp`] | timestamps as decimal numbers |
 //! | [`position`] | the place of a message in the order of all changes |
 //! | [`gap`] | revisions whose messages a session has missed |
-//! | [`tally`] | the numbers of messages that were delivered, given up or dropped |
+//! | [`delivery_outcome`] | the numbers of messages that were delivered, given up or dropped |
 //! | [`dead_letter`] | the owners and causes of the messages which sinks and groups have given up |
 //! | [`cause`] | the causes for which a connection ends |
 //! | [`wire`] | the fields of commands and rows as bytes |
@@ -43,6 +43,7 @@ pub mod command;
 pub mod control;
 pub mod counter;
 pub mod dead_letter;
+pub mod delivery_outcome;
 pub mod feature;
 pub mod gap;
 pub mod json;
@@ -62,7 +63,6 @@ pub mod spelling;
 pub mod state;
 pub mod store;
 pub mod sync;
-pub mod tally;
 pub mod tenant;
 pub mod timestamp;
 pub mod topic;

@@ -2,8 +2,8 @@
 
 use banyan_broker::{Delivery, Marker, send_retained};
 use banyan_core::command::{Progress, Sent};
+use banyan_core::delivery_outcome::DropCause;
 use banyan_core::position::MessagePosition;
-use banyan_core::tally::DropCause;
 use banyan_core::topic::TopicName;
 use banyan_mqtt::connection::Connection;
 use banyan_mqtt::connection::deliver::{DeliverResult, OutgoingMessage};

@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use banyan_broker::{Delivery, Item, Message, Outbox, Workload};
 use banyan_core::command::{Progress, ReplayFrom, Verdict};
+use banyan_core::delivery_outcome::DropCause;
 use banyan_core::gap::Gap;
 use banyan_core::store::StoreError;
-use banyan_core::tally::DropCause;
 use banyan_core::topic::SubscriptionFilter;
 use banyan_mqtt::connection::deliver::DeliverResult;
 use banyan_mqtt::connection::effect::AckKind;

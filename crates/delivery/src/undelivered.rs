@@ -2,10 +2,10 @@
 //! to another member.
 
 use banyan_core::command::{Undelivered, Verdict, failure_text};
+use banyan_core::delivery_outcome::DropCause;
 use banyan_core::feature::HAS_VERDICTS;
 use banyan_core::limits::GROUP_WINDOW_MAX;
 use banyan_core::position::MessagePosition;
-use banyan_core::tally::DropCause;
 use banyan_mqtt::connection::Connection;
 use banyan_mqtt::connection::effect::AckKind;
 use banyan_mqtt::packet::QoS;

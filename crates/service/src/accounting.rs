@@ -1,4 +1,4 @@
-//! The fates of messages as operators see them: metrics, and the alarms about drops and dead letters.
+//! The delivery outcomes of messages as operators see them: metrics, and the alarms about drops and dead letters.
 //!
 //! Alarms and metrics contain no topics or filters, which their readers may have no right to see.
 
@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use banyan_alarms::AlarmKind;
 use banyan_core::dead_letter::LetterOwner;
+use banyan_core::delivery_outcome::{ConsumerKind, DeliveryOutcome, DropCause};
 use banyan_core::state::Dropped;
-use banyan_core::tally::{ConsumerKind, DropCause, Fate};
 use banyan_runtime::blocking;
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::counter;
@@ -69,7 +69,7 @@ pub(crate) async fn keep_watching(layers: Layers) {
             let (cause, at_us) = drops.last.as_ref()?;
             Some((format!("the sink {name} has lost messages (cause: {cause})"), *at_us))
         });
-        let last_drop = registry.fate_log().totals().last_drop;
+        let last_drop = registry.outcome_log().totals().last_drop;
         let all = of_sinks.chain(last_drop.map(|(dropped, at_us)| (describe(&dropped), at_us)));
         let recent = all.filter(|(_, at_us)| is_leader && now_us.abs_diff(*at_us) < ALARM_US);
         alarms.set(
@@ -98,13 +98,13 @@ pub(crate) async fn keep_watching(layers: Layers) {
 /// Adds the sums of all groups, and of all sessions.
 #[rustfmt::skip] // one line a row
 pub(crate) fn gather(layers: &Layers, families: &mut Families) {
-    let totals = layers.registry.fate_log().totals();
+    let totals = layers.registry.outcome_log().totals();
     families.add([counter("banyan_dead_letters", totals.letter_count, "Messages that groups and sinks have given up.")]);
     for kind in [ConsumerKind::Group, ConsumerKind::Session] {
-        let count = |fate| totals.tallies[kind as usize].of(fate);
-        let delivered = counter("banyan_consumer_delivered", count(Fate::Delivered), "Messages that groups or persistent sessions have acknowledged.");
+        let count = |outcome| totals.counters[kind as usize].of(outcome);
+        let delivered = counter("banyan_consumer_delivered", count(DeliveryOutcome::Delivered), "Messages that groups or persistent sessions have acknowledged.");
         let dropped = DropCause::ALL.map(|cause| {
-            counter("banyan_consumer_dropped", count(Fate::Dropped(cause)), "Messages that groups or persistent sessions will never get.").label("cause", cause.name())
+            counter("banyan_consumer_dropped", count(DeliveryOutcome::Dropped(cause)), "Messages that groups or persistent sessions will never get.").label("cause", cause.name())
         });
         families.add([delivered].into_iter().chain(dropped).map(|sample| sample.label("consumer", kind.name())));
     }

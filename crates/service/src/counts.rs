@@ -1,19 +1,19 @@
-//! The parts that sinks, groups and sessions share when they show the fates of their messages.
+//! The parts that sinks, groups and sessions share when they show the delivery outcomes of their messages.
 
 use banyan_api::counts::Counts;
-use banyan_core::tally::{Fate, Tally};
+use banyan_core::delivery_outcome::{DeliveryCounters, DeliveryOutcome};
 use banyan_core::tenant::Qualified;
 
 /// Characters of a name in an alarm.
 const NAME_CHARS_MAX: usize = 64;
 
-/// `tally` as the API shows it.
+/// `counters` as the API shows it.
 #[must_use]
-pub fn counts(tally: &Tally) -> Counts {
+pub fn counts(counters: &DeliveryCounters) -> Counts {
     Counts {
-        delivered: tally.of(Fate::Delivered),
-        dead_letters: tally.of(Fate::DeadLetter),
-        dropped: tally
+        delivered: counters.of(DeliveryOutcome::Delivered),
+        dead_letters: counters.of(DeliveryOutcome::DeadLetter),
+        dropped: counters
             .dropped()
             .map(|(cause, count)| (cause.name().to_owned(), count))
             .collect(),

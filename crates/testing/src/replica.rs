@@ -21,7 +21,7 @@ use banyan_core::feature::FeatureLevel;
 use banyan_core::metadata::Metadata;
 use banyan_core::security::{Bounds, Mode, Token, User};
 use banyan_core::state::{
-    Assigned, BatchOutcome, Closed, Fates, OriginOpened, Outcome, StateSnapshot, TombstoneBounds,
+    Assigned, BatchOutcome, Closed, DeliveryOutcomes, OriginOpened, Outcome, StateSnapshot, TombstoneBounds,
 };
 use banyan_core::store::{MemoryStore, Store};
 use banyan_core::topic::TopicName;
@@ -390,7 +390,7 @@ impl ApplyObserver for OriginObserver {
 
     fn on_dead_letter(&self, _: &TopicName) {}
 
-    fn on_fates(&self, _: &Fates, _: u64) {}
+    fn on_delivery_outcomes(&self, _: &DeliveryOutcomes, _: u64) {}
 
     fn on_installed(&self, snapshot: &StateSnapshot) {
         self.0.on_installed(snapshot);

@@ -94,7 +94,7 @@ pub trait ApplyObserver: Send + Sync {
     /// A group or a sink has given up a message, and has written it to `topic`.
     fn on_dead_letter(&self, topic: &TopicName);
     /// An entry with log time `log_time_us` has counted messages.
-    fn on_fates(&self, fates: &state::Fates, log_time_us: u64);
+    fn on_delivery_outcomes(&self, delivery_outcomes: &state::DeliveryOutcomes, log_time_us: u64);
     /// The state was replaced by a snapshot: this node did not observe the changes in between.
     fn on_installed(&self, snapshot: &StateSnapshot);
 }
@@ -433,8 +433,8 @@ impl SharedState {
                 .dead_letters
                 .iter()
                 .for_each(|topic| observer.on_dead_letter(topic));
-            if !applied.fates.is_empty() {
-                observer.on_fates(&applied.fates, position.log_time_us);
+            if !applied.delivery_outcomes.is_empty() {
+                observer.on_delivery_outcomes(&applied.delivery_outcomes, position.log_time_us);
             }
             applied
                 .batches

@@ -532,9 +532,12 @@ fn session_operations() -> Vec<Operation> {
         Operation::from(Progress {
             undelivered: vec![
                 Undelivered::InFlight(1, Verdict::Failed("no database".to_owned())),
-                Undelivered::InFlight(65_535, Verdict::Dropped(crate::tally::DropCause::TooLarge)),
+                Undelivered::InFlight(65_535, Verdict::Dropped(crate::delivery_outcome::DropCause::TooLarge)),
                 Undelivered::Assigned(position, Verdict::Unsent),
-                Undelivered::Passed(MessagePosition::first_of(3), crate::tally::DropCause::Expired),
+                Undelivered::Passed(
+                    MessagePosition::first_of(3),
+                    crate::delivery_outcome::DropCause::Expired,
+                ),
             ],
             reads: Some(7),
             window: None,

@@ -5,9 +5,9 @@
 //! verdict      1 | cause u8                             2 | text                    3
 //! ```
 
+use crate::delivery_outcome::DropCause;
 use crate::limits::FAILURE_TEXT_BYTES_MAX;
 use crate::position::MessagePosition;
-use crate::tally::DropCause;
 use crate::wire::{DecodeError, FieldReader, put_field, put_position};
 
 /// Messages that a connection has finished without delivering them.

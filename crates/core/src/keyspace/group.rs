@@ -19,7 +19,7 @@
 //! | | 1 | from version 3 on: 1 during a handover, otherwise 0 |
 //! | | 2 + n | from version 3 on: client identifier of the awaited member, may be empty |
 //! | | 8 + 8 + 8 | in version 4: the number of messages after the cursor; the log time at which the last member left, or 0; its party, or 0 |
-//! | | ≥ 2 | in version 4: the [`Tally`] |
+//! | | ≥ 2 | in version 4: the [`DeliveryCounters`] |
 //! | | | client identifier of the member that received the latest message, to the end, may be empty |
 
 use std::sync::Arc;
@@ -29,9 +29,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use super::record::{FormatError, read_versioned};
 use super::{DefinitionKind, DefinitionRow, KeyKind};
 use crate::command::GroupPolicy;
+use crate::delivery_outcome::DeliveryCounters;
 use crate::limits::{CLIENT_ID_BYTES_MAX, STORE_KEY_BYTES_MAX, TOPIC_BYTES_MAX};
 use crate::position::MessagePosition;
-use crate::tally::Tally;
 use crate::tenant::Qualified;
 use crate::wire::{DecodeError, FieldReader, put_numbers};
 
@@ -80,8 +80,8 @@ pub struct GroupRow {
 /// The counts of a group, and the start of its time without members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GroupBook {
-    /// The fates of its messages.
-    pub tally: Tally,
+    /// The delivery outcomes of its messages.
+    pub counters: DeliveryCounters,
     /// Number of its messages after the cursor, apart from those that a lower feature level has left there.
     pub unread_count: u64,
     /// While it has no members: the log time at which the last one left, microseconds.
@@ -101,7 +101,7 @@ impl GroupBook {
                 self.party.unwrap_or(0),
             ],
         );
-        self.tally.encode(&mut out);
+        self.counters.encode(&mut out);
         out
     }
 
@@ -113,7 +113,7 @@ impl GroupBook {
             unread_count: reader.u64()?,
             idle_since_us: Some(reader.u64()?).filter(|since_us| *since_us > 0),
             party: Some(reader.u64()?).filter(|party| *party > 0),
-            tally: Tally::decode(&mut reader)?,
+            counters: DeliveryCounters::decode(&mut reader)?,
         };
         bytes.advance(source.len() - reader.rest().len());
         Ok(book)

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | 1 | format version: 3 if it has counted a message, otherwise 2 if the will has a grace period, otherwise 1 |
 //! | 2 | from version 2 on: the grace period, seconds |
-//! | ≥ 10 | in version 3: the [`Tally`] |
+//! | ≥ 10 | in version 3: the [`DeliveryCounters`] |
 //! | 1 | flags: bit 0 connected, bit 1 has a will, bit 2 the will has a due time, bit 3 connected, but only the end of the connection is still accepted, bit 4 has a credential, bit 5 may read a part only, bit 6 has another window than at first, bit 7 has a gap |
 //! | 4 | session expiry interval, seconds |
 //! | ≥ 11 | if bit 4: the credential, as in [`security`](super::security) |
@@ -28,17 +28,17 @@ use bytes::Bytes;
 
 use super::record::FormatError;
 use super::{KeyKind, Subscriptions};
+use crate::delivery_outcome::DeliveryCounters;
 use crate::gap::Gap;
 use crate::limits::GROUP_WINDOW_MIN;
 use crate::position::MessagePosition;
 use crate::security::Credential;
-use crate::tally::Tally;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
 
 const VERSION: u8 = 1;
 /// The flags have no bit left.
 const VERSION_WITH_GRACE: u8 = 2;
-const VERSION_WITH_TALLY: u8 = 3;
+const VERSION_WITH_COUNTERS: u8 = 3;
 
 const CONNECTED: u8 = 0b001;
 const HAS_WILL: u8 = 0b010;
@@ -102,8 +102,8 @@ pub struct Session {
     pub window: u16,
     /// Messages that were dropped, until the client has acknowledged a notice of that.
     pub gap: Option<Gap>,
-    /// The fates of the messages of its own subscriptions, if it is persistent.
-    pub tally: Tally,
+    /// The delivery outcomes of the messages of its own subscriptions, if it is persistent.
+    pub counters: DeliveryCounters,
 }
 
 /// The current connection.
@@ -161,7 +161,7 @@ impl Session {
             assigned: BTreeMap::new(),
             window: GROUP_WINDOW_MIN,
             gap: None,
-            tally: Tally::default(),
+            counters: DeliveryCounters::default(),
         }
     }
 
@@ -242,10 +242,10 @@ impl Session {
             | flag(self.reads != 0, READS)
             | flag(self.window != GROUP_WINDOW_MIN, WINDOW)
             | flag(self.gap.is_some(), GAP);
-        if !self.tally.is_empty() {
-            out.push(VERSION_WITH_TALLY);
+        if !self.counters.is_empty() {
+            out.push(VERSION_WITH_COUNTERS);
             out.extend_from_slice(&self.will_grace_s.to_be_bytes());
-            self.tally.encode(&mut out);
+            self.counters.encode(&mut out);
         } else if self.will_grace_s == 0 {
             out.push(VERSION);
         } else {
@@ -306,23 +306,23 @@ impl Session {
         let (will_grace_s, start) = match bytes[..] {
             [VERSION, ..] => (0, 1),
             [VERSION_WITH_GRACE, high, low, ..] if [high, low] != [0, 0] => (u16::from_be_bytes([high, low]), 3),
-            [VERSION_WITH_TALLY, high, low, ..] => (u16::from_be_bytes([high, low]), 3),
+            [VERSION_WITH_COUNTERS, high, low, ..] => (u16::from_be_bytes([high, low]), 3),
             _ => return Err(FormatError::new("session", "has an unknown version")),
         };
         let mut reader = FieldReader::new(bytes, start..bytes.len());
-        let has_tally = bytes[0] == VERSION_WITH_TALLY;
-        Self::read(client_id, will_grace_s, has_tally, &mut reader)
+        let has_counters = bytes[0] == VERSION_WITH_COUNTERS;
+        Self::read(client_id, will_grace_s, has_counters, &mut reader)
             .map_err(|_| FormatError::new("session", "is malformed"))
     }
 
     fn read(
         client_id: Bytes,
         will_grace_s: u16,
-        has_tally: bool,
+        has_counters: bool,
         reader: &mut FieldReader<'_>,
     ) -> Result<Self, DecodeError> {
-        let tally = has_tally
-            .then(|| Tally::decode(reader))
+        let counters = has_counters
+            .then(|| DeliveryCounters::decode(reader))
             .transpose()?
             .unwrap_or_default();
         let flags = reader.flags(CONNECTED | HAS_WILL | WILL_DUE | LATE | CREDENTIAL | READS | WINDOW | GAP)?;
@@ -390,7 +390,7 @@ impl Session {
             assigned,
             window,
             gap,
-            tally,
+            counters,
             ..Self::new(client_id, cursor)
         })
     }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use super::rows::is_interruption_forced;
 use super::write::{Author, writer};
 use super::{
-    AppliedId, Assigned, BatchOutcome, Change, Closed, Disposition, Fates, OriginOpened, Outcome, Retention, State,
-    invariants,
+    AppliedId, Assigned, BatchOutcome, Change, Closed, DeliveryOutcomes, Disposition, OriginOpened, Outcome, Retention,
+    State, invariants,
 };
 use crate::command::{Batch, BatchId, Command, Entry, Item, Operation, Sender};
 use crate::feature::{FeatureLevel, UnknownLevel};
@@ -35,7 +35,7 @@ pub struct Applied {
     /// The topics of new dead letters, which are among the changes.
     pub dead_letters: Vec<TopicName>,
     /// The messages that were delivered, given up or dropped.
-    pub fates: Fates,
+    pub delivery_outcomes: DeliveryOutcomes,
 }
 
 /// A committed entry cannot be applied. The node must stop, because the entry is partly applied.
@@ -135,7 +135,7 @@ impl State {
             }
             self.consumers.serve_groups(&mut self.rows, &mut applied.assigned)?;
         }
-        applied.fates = self.consumers.end_entry(&mut self.rows)?;
+        applied.delivery_outcomes = self.consumers.end_entry(&mut self.rows)?;
         self.histories.end_entry(&mut self.rows)?;
         self.subtrees.end_entry(&mut self.rows)?;
         self.topics.end_entry();

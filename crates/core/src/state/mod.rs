@@ -111,7 +111,7 @@ pub use self::apply::{Applied, ApplyError};
 pub use self::checkpoint::{FrozenState, OpenError};
 pub use self::cluster::{Admission, EnterRefusal, Members};
 pub use self::consumers::{
-    BacklogSize, Displaced, Dropped, Fates, Group, Holding, Receiver, Retention, Sinks, Unacknowledged,
+    BacklogSize, DeliveryOutcomes, Displaced, Dropped, Group, Holding, Receiver, Retention, Sinks, Unacknowledged,
 };
 pub use self::definition_table::DefinitionTable;
 pub use self::definitions::Definitions;

@@ -8,13 +8,13 @@
 //! | [`registry`] | connections by fence: closes those ended by the state, reports those that ended here |
 //! | [`backlog`] | fills the outboxes of lagging connections |
 //! | [`housekeeping`] | advances the cursors of idle sessions |
-//! | [`fate_log`] | counts and logs dropped messages and dead letters |
+//! | [`outcome_log`] | counts and logs dropped messages and dead letters |
 //! | [`observer`] | effects of applied entries on this node |
 
 pub mod backlog;
-pub mod fate_log;
 pub mod housekeeping;
 pub mod observer;
+pub mod outcome_log;
 pub mod registry;
 
 pub use registry::{Connecting, LOST, Registry, TakeSnapshot};

@@ -33,11 +33,11 @@ impl ApplyObserver for Observer {
     }
 
     fn on_dead_letter(&self, topic: &TopicName) {
-        self.registry.fate_log().record_letter(topic);
+        self.registry.outcome_log().record_letter(topic);
     }
 
-    fn on_fates(&self, fates: &banyan_core::state::Fates, log_time_us: u64) {
-        self.registry.fate_log().record(fates, log_time_us);
+    fn on_delivery_outcomes(&self, delivery_outcomes: &banyan_core::state::DeliveryOutcomes, log_time_us: u64) {
+        self.registry.outcome_log().record(delivery_outcomes, log_time_us);
     }
 
     fn on_installed(&self, snapshot: &StateSnapshot) {

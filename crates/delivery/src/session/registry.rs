@@ -20,7 +20,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use super::fate_log::FateLog;
+use super::outcome_log::OutcomeLog;
 
 /// Largest number of disconnects in progress: about as many as fit into one or two batches.
 const UNDER_WAY_MAX: usize = 2_048;
@@ -52,7 +52,7 @@ struct Inner {
     /// Number of ended connections that are not yet recorded in the state.
     owed: watch::Sender<usize>,
     report_lost: OnceLock<ReportLost>,
-    fate_log: FateLog,
+    outcome_log: OutcomeLog,
 }
 
 /// Connections that ended here, including those that may never have been registered.
@@ -116,7 +116,7 @@ impl Registry {
             arrived: Notify::new(),
             owed: watch::Sender::new(0),
             report_lost: OnceLock::new(),
-            fate_log: FateLog::default(),
+            outcome_log: OutcomeLog::default(),
         }))
     }
 
@@ -206,10 +206,10 @@ impl Registry {
         }
     }
 
-    /// The fates of messages that this process has applied.
+    /// The delivery outcomes of messages that this process has applied.
     #[must_use]
-    pub fn fate_log(&self) -> &FateLog {
-        &self.0.fate_log
+    pub fn outcome_log(&self) -> &OutcomeLog {
+        &self.0.outcome_log
     }
 
     /// The state was replaced by a snapshot: finds connections that ended in between, and lets the others read the shared

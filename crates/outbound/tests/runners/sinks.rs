@@ -6,9 +6,9 @@ use axum::extract::Request;
 use axum::response::Response;
 use banyan_api::job::JobState;
 use banyan_core::command::JobChange;
+use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
 use banyan_core::feature::COUNTS_MESSAGES;
 use banyan_core::keyspace::job::SinkQueue;
-use banyan_core::tally::{DropCause, Fate};
 use banyan_mqtt::packet::ConnAck;
 use banyan_mqtt::{Packet, QoS, ReasonCode};
 use banyan_service::jobs::{JobKind, encode};
@@ -138,10 +138,10 @@ async fn dropped_and_rescued(cluster: &Cluster, count: u64) -> (u64, u64) {
     let report = cluster
         .await_report::<SinkKind>(|report| report.passed.delivered == count)
         .await;
-    let tally = cluster.row::<SinkKind>().input.tally;
+    let counters = cluster.row::<SinkKind>().input.counters;
     (
-        tally.of(Fate::Dropped(DropCause::Retention)),
-        tally.of(Fate::Rescued) + report.passed.rescued,
+        counters.of(DeliveryOutcome::Dropped(DropCause::Retention)),
+        counters.of(DeliveryOutcome::Rescued) + report.passed.rescued,
     )
 }
 
@@ -156,7 +156,7 @@ fn numbers(range: std::ops::Range<usize>) -> Vec<String> {
 }
 
 fn dead_letter_count(cluster: &Cluster) -> u64 {
-    cluster.row::<SinkKind>().input.tally.of(Fate::DeadLetter)
+    cluster.row::<SinkKind>().input.counters.of(DeliveryOutcome::DeadLetter)
 }
 
 /// Gives up the item at which the sink waits, as an operator does.

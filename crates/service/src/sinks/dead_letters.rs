@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_core::dead_letter::LetterOwner;
+use banyan_core::delivery_outcome::DeliveryOutcome;
 use banyan_core::keyspace::Selection;
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::{Direction, StoreError};
-use banyan_core::tally::Fate;
 use banyan_core::topic::{TopicFilter, TopicName};
 
 use super::SinkKind;
@@ -81,7 +81,7 @@ pub fn find(
 pub(crate) fn owners(snapshot: &StateSnapshot) -> Vec<LetterOwner> {
     let counted = snapshot
         .groups_after(None)
-        .filter(|group| group.tally().of(Fate::DeadLetter) > 0);
+        .filter(|group| group.counters().of(DeliveryOutcome::DeadLetter) > 0);
     let names = snapshot
         .group_policies()
         .map(|(scope, _)| scope.name)

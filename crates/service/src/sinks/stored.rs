@@ -2,8 +2,8 @@
 
 use banyan_api::counts::Counts;
 use banyan_api::sink::{self as api, SinkCredential, SinkGap, SinkProgress, SinkSettings};
+use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
 use banyan_core::keyspace::job::Sink;
-use banyan_core::tally::{DropCause, Fate};
 use serde::{Deserialize, Serialize};
 
 use super::batch_size::BatchSize;
@@ -115,20 +115,20 @@ impl SinkDefinition {
 impl SinkReport {
     fn counts(&self, sink: &Sink) -> Counts {
         let (
-            mut tally,
+            mut counters,
             Passed {
                 delivered,
                 expired,
                 refused,
                 rescued,
             },
-        ) = (sink.input.tally, self.passed);
-        tally.add(Fate::Delivered, delivered);
-        tally.add(Fate::Dropped(DropCause::Expired), expired);
-        tally.add(Fate::Dropped(DropCause::Refused), refused);
-        tally.add(Fate::Dropped(DropCause::Qos0), self.progress.qos0_dropped);
-        tally.add(Fate::Rescued, rescued);
-        counts(&tally.corrected())
+        ) = (sink.input.counters, self.passed);
+        counters.add(DeliveryOutcome::Delivered, delivered);
+        counters.add(DeliveryOutcome::Dropped(DropCause::Expired), expired);
+        counters.add(DeliveryOutcome::Dropped(DropCause::Refused), refused);
+        counters.add(DeliveryOutcome::Dropped(DropCause::Qos0), self.progress.qos0_dropped);
+        counters.add(DeliveryOutcome::Rescued, rescued);
+        counts(&counters.corrected())
     }
 }
 
@@ -156,7 +156,7 @@ pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
     (described, offset)
 }
 
-/// The fates of the messages of `sink`.
+/// The delivery outcomes of the messages of `sink`.
 pub(crate) fn counts_of(sink: &Sink) -> Counts {
     SinkKind::shown(sink).1.counts(sink)
 }

@@ -11,7 +11,7 @@
 //! | [`retained`] | retained messages of a session |
 //! | [`shared`] | shared subscriptions over three nodes |
 //! | [`policies`] | workers that crash and hang; the order of keys; dead letters |
-//! | [`accounting`] | the fates of messages: restarts, failed deliveries, retries and counts |
+//! | [`accounting`] | the delivery outcomes of messages: restarts, failed deliveries, retries and counts |
 //! | [`cursors`] | the cursor and time of each message |
 //! | [`clock_jumps`] | expiry after a jump of the clock |
 //! | [`slow`] | connected clients that fall behind |

@@ -2,15 +2,15 @@
 //!
 //! ```text
 //! queue  count u16 | filter* | cursor                 as long as all of the following is 0 or empty; otherwise:
-//!        0xFFFF | count u16 | filter* | cursor | count u16 | former* | sends late u8 | tally | lost through | addressed through
+//!        0xFFFF | count u16 | filter* | cursor | count u16 | former* | sends late u8 | counters | lost through | addressed through
 //! former count u16 | filter* | position
 //! ```
 
 use super::Job;
 use crate::command::SinkHold;
+use crate::delivery_outcome::DeliveryCounters;
 use crate::keyspace::sync::Row;
 use crate::position::MessagePosition;
-use crate::tally::Tally;
 use crate::topic::{TopicFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_count, put_position};
 
@@ -31,7 +31,7 @@ pub struct SinkQueue {
     /// Whether the sink gets the writes that lose by their timestamp.
     pub sends_late: bool,
     /// The counts of dead letters and dropped messages. The sink's node counts the delivered ones.
-    pub tally: Tally,
+    pub counters: DeliveryCounters,
     /// The last message of the sink that retention has dropped.
     pub lost_through: MessagePosition,
     /// The last message of the sink that is no change: a late write, or a dead letter that is sent again. No watch has their positions.
@@ -71,7 +71,7 @@ impl Row for SinkQueue {
     fn encode(&self, out: &mut Vec<u8>) {
         let is_extended = !self.former.is_empty()
             || self.sends_late
-            || !self.tally.is_empty()
+            || !self.counters.is_empty()
             || self.lost_through.max(self.addressed_through) > MessagePosition::default();
         if is_extended {
             out.extend(EXTENDED.to_be_bytes());
@@ -81,7 +81,7 @@ impl Row for SinkQueue {
             put_count(out, self.former.len());
             self.former.iter().for_each(|former| former.write(out));
             out.push(self.sends_late.into());
-            self.tally.encode(out);
+            self.counters.encode(out);
             put_position(out, self.lost_through);
             put_position(out, self.addressed_through);
         }
@@ -102,7 +102,7 @@ impl Row for SinkQueue {
             cursor,
             former: reader.list(SinkHold::read)?,
             sends_late: reader.flag()?,
-            tally: Tally::decode(reader)?,
+            counters: DeliveryCounters::decode(reader)?,
             lost_through: reader.position()?,
             addressed_through: reader.position()?,
         })

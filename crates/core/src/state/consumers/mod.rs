@@ -11,13 +11,13 @@
 //! | `sinks` | the queues of sinks |
 //! | `retention` | storing messages until their consumers have received them, and dropping them |
 //! | `legacy` | retention by the rules of lower feature levels |
-//! | `fates` | counting the messages that are delivered, given up or dropped |
+//! | `delivery_outcomes` | counting the messages that are delivered, given up or dropped |
 //! | `dead_letters` | messages that members or the targets of sinks fail on |
 //! | `shedding` | dropping messages that stay unacknowledged |
 //! | `scratch` | the values that last for one entry |
 
 mod dead_letters;
-mod fates;
+mod delivery_outcomes;
 mod groups;
 mod legacy;
 mod retention;
@@ -28,7 +28,7 @@ mod sinks;
 
 use std::sync::Arc;
 
-pub use self::fates::{Displaced, Dropped, Fates};
+pub use self::delivery_outcomes::{DeliveryOutcomes, Displaced, Dropped};
 use self::groups::GroupMarks;
 pub(super) use self::groups::Groups;
 pub use self::groups::{Group, Receiver, Unacknowledged};
@@ -165,10 +165,10 @@ impl Consumers {
         self.groups.matching(topic).len()
     }
 
-    /// Ends an entry: writes the rows of the groups and sessions that it has changed, and returns the fates that it has decided.
-    pub(super) fn end_entry(&mut self, rows: &mut Rows) -> Result<Fates, ApplyError> {
+    /// Ends an entry: writes the rows of the groups and sessions that it has changed, and returns the delivery outcomes that it has decided.
+    pub(super) fn end_entry(&mut self, rows: &mut Rows) -> Result<DeliveryOutcomes, ApplyError> {
         self.settle_groups(rows)?;
         self.settle_sessions(rows);
-        Ok(std::mem::take(&mut self.scratch.fates))
+        Ok(std::mem::take(&mut self.scratch.delivery_outcomes))
     }
 }

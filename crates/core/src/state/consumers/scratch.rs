@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::state::Fates;
+use crate::state::DeliveryOutcomes;
 
 /// The counts and unwritten rows of the current entry. Each entry begins with the default.
 #[derive(Default)]
@@ -15,8 +15,8 @@ pub(super) struct EntryScratch {
     /// Waiting messages that the entry has read for groups, counted against
     /// [`ENTRY_SERVE_ROWS_MAX`](crate::limits::ENTRY_SERVE_ROWS_MAX).
     pub(super) served_rows: usize,
-    /// The fates that the entry has decided.
-    pub(super) fates: Fates,
+    /// The delivery outcomes that the entry has decided.
+    pub(super) delivery_outcomes: DeliveryOutcomes,
     /// Whether the session that ends now is displaced by that of another user.
     pub(super) is_displacing: bool,
     /// The previous rows of the sessions that the entry has changed, by client identifier.

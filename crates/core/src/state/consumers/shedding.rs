@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::Consumers;
 use crate::command::Shed;
+use crate::delivery_outcome::{DeliveryCounters, DeliveryOutcome, DropCause};
 use crate::gap::Gap;
 use crate::keyspace::Message;
 use crate::keyspace::message::message_key;
@@ -15,9 +16,8 @@ use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError, CloseReason, Group, Outcome, Session, StateSnapshot};
 use crate::store::{StoreError, StoreSnapshot};
-use crate::tally::{DropCause, Fate, Tally};
 
-const LOST: Fate = Fate::Dropped(DropCause::Retention);
+const LOST: DeliveryOutcome = DeliveryOutcome::Dropped(DropCause::Retention);
 
 /// The unacknowledged messages of one consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,7 +96,7 @@ impl Writer<'_> {
         let Some(gap) = gap_of(session.holdings().map(|(position, _)| position)) else {
             return Ok(());
         };
-        let mut own = Tally::default();
+        let mut own = DeliveryCounters::default();
         let mut of_groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (position, text) in session.holdings() {
             self.rows.add_work(ROW_WORK);
@@ -112,7 +112,7 @@ impl Writer<'_> {
         self.consumers
             .change_session(self.rows, client_id, Outcome::SessionChanged, |session| {
                 session.gap = Some(gap.with(session.gap));
-                session.tally.add_all(&own);
+                session.counters.add_all(&own);
                 Ok(())
             })?;
         self.take_from_session(client_id, |_, _| true, CloseReason::Shed, applied)

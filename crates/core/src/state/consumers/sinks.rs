@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::Consumers;
 use super::retention::{Interest, Wants, is_waiting};
 use crate::command::{ChangeSink, JobChange, SinkHold};
+use crate::delivery_outcome::{ConsumerKind, DeliveryCounters, DeliveryOutcome, DropCause};
 use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES};
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
@@ -16,7 +17,6 @@ use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError, Jobs, Outcome, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
-use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
 use crate::topic::{TopicFilter, TopicName};
 
 /// All sinks, by name. Cheap to clone.
@@ -28,7 +28,7 @@ impl Consumers {
         for (name, sink) in self.sinks.clone() {
             let mut sink = restored(rows, sink);
             // The count of delivered messages is in the report.
-            sink.input.tally = Tally::default();
+            sink.input.counters = DeliveryCounters::default();
             self.store_sink(rows, name, Some(sink));
         }
     }
@@ -81,9 +81,9 @@ impl Consumers {
     }
 
     /// Counts messages that the sink `name` will not send.
-    pub(super) fn count_for_sink(&mut self, rows: &mut Rows, name: &str, fate: Fate, count: u64) {
-        self.report_fate(ConsumerKind::Sink, name.as_bytes(), fate, count);
-        self.annotate_sink(rows, name, |queue| queue.tally.add(fate, count));
+    pub(super) fn count_for_sink(&mut self, rows: &mut Rows, name: &str, outcome: DeliveryOutcome, count: u64) {
+        self.report_outcome(ConsumerKind::Sink, name.as_bytes(), outcome, count);
+        self.annotate_sink(rows, name, |queue| queue.counters.add(outcome, count));
     }
 
     /// Changes the queue of the sink `name`, apart from its filters and its cursor.
@@ -142,7 +142,7 @@ impl Writer<'_> {
                 queue.sends_late = change.sends_late;
             }
             JobChange::Report(..) => {
-                let lost_count = queue.tally.of(Fate::Dropped(DropCause::Retention));
+                let lost_count = queue.counters.of(DeliveryOutcome::Dropped(DropCause::Retention));
                 if change.seen_lost.is_some_and(|seen| seen != lost_count) {
                     return Ok(SyncRefusal::Conflict.into());
                 }
@@ -150,7 +150,7 @@ impl Writer<'_> {
                 let rescued_count =
                     self.consumers
                         .count_rescued_of_sink(self.rows, &name, &queue, cursor, &change.passed)?;
-                queue.tally.add(Fate::Rescued, rescued_count);
+                queue.counters.add(DeliveryOutcome::Rescued, rescued_count);
                 queue.cursor = cursor;
                 queue.former.retain(|former| former.cursor > queue.cursor);
             }

@@ -225,7 +225,7 @@ fn render(snapshot: &state::StateSnapshot, session: &state::Session, lag: Lag, f
         lag_is_partial: lag.is_partial,
         lag_s: lag.oldest_us / 1_000_000,
         in_flight: session.in_flight.len(),
-        counts: (session.expiry_s > 0).then(|| banyan_service::counts::counts(&snapshot.tally_of(session))),
+        counts: (session.expiry_s > 0).then(|| banyan_service::counts::counts(&snapshot.counters_of(session))),
         subscriptions: unstored,
     }
 }

@@ -143,7 +143,7 @@ impl Renderer {
             waiting_messages: lag.messages,
             waiting_is_partial: lag.is_partial,
             paused_messages: group.paused_count() as u64,
-            counts: counts(group.tally()),
+            counts: counts(group.counters()),
             ends_in_s: group
                 .ends_at_us()
                 .map(|at_us| at_us.saturating_sub(self.ages.now_us) / 1_000_000),

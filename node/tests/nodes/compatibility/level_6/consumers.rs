@@ -1,4 +1,4 @@
-//! Sessions and groups whose messages have met each fate.
+//! Sessions and groups whose messages have had each delivery outcome.
 
 use banyan_mqtt::packet::{Ack, Packet, Publish, QoS};
 use banyan_mqtt::reason::ReasonCode;

@@ -1,4 +1,4 @@
-//! Sinks whose messages have met each fate, and links to another broker. All are paused in the end, since their targets are gone.
+//! Sinks whose messages have had each delivery outcome, and links to another broker. All are paused in the end, since their targets are gone.
 
 use std::sync::mpsc;
 

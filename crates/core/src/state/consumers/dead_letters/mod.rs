@@ -10,6 +10,7 @@ use self::format::{LetterDraft, Opened};
 use super::Consumers;
 use crate::command::{Condition, Delete, GiveUp, Put, RetryLetters};
 use crate::dead_letter::{Failure, LetterCause, LetterOwner};
+use crate::delivery_outcome::{DeliveryOutcome, DropCause};
 use crate::feature::{HAS_GROUP_POLICIES, RETRIES_LETTERS};
 use crate::keyspace::message::message_key;
 use crate::keyspace::{Audience, Message, TopicRecord};
@@ -20,7 +21,6 @@ use crate::state::rows::{ROW_WORK, Rows, TopicKey};
 use crate::state::topics::Topics;
 use crate::state::write::{Author, Writer};
 use crate::state::{Applied, ApplyError, Change, CloseReason, Group, Outcome};
-use crate::tally::{DropCause, Fate};
 use crate::tenant::Qualified;
 use crate::topic::TopicName;
 
@@ -139,7 +139,8 @@ impl Writer<'_> {
         let Some(put) = topic.and_then(|topic| draft.put(topic)) else {
             return Ok(None);
         };
-        self.consumers.count_for_group(self.rows, text, Fate::DeadLetter, 1);
+        self.consumers
+            .count_for_group(self.rows, text, DeliveryOutcome::DeadLetter, 1);
         self.write_letter(put, applied).map(Some)
     }
 
@@ -170,7 +171,7 @@ impl Writer<'_> {
             self.consumers.count_for_sink(
                 self.rows,
                 name,
-                Fate::Dropped(DropCause::Refused),
+                DeliveryOutcome::Dropped(DropCause::Refused),
                 (!keeps_latest).into(),
             );
             return Ok(());
@@ -193,10 +194,11 @@ impl Writer<'_> {
         match draft.put(topic).filter(|_| !change.is_letter()) {
             None => self
                 .consumers
-                .count_for_sink(self.rows, name, Fate::Dropped(DropCause::Refused), 1),
+                .count_for_sink(self.rows, name, DeliveryOutcome::Dropped(DropCause::Refused), 1),
             Some(put) => {
                 if let Outcome::Applied { created: true, .. } = self.write_letter(put, applied)? {
-                    self.consumers.count_for_sink(self.rows, name, Fate::DeadLetter, 1);
+                    self.consumers
+                        .count_for_sink(self.rows, name, DeliveryOutcome::DeadLetter, 1);
                 }
             }
         }

@@ -25,6 +25,7 @@ use super::group::Group;
 use super::receiver::receiver;
 use super::retries::Blame;
 use crate::counter;
+use crate::delivery_outcome::{DeliveryOutcome, DropCause};
 use crate::feature::{COUNTS_MESSAGES, HAS_GROUP_WINDOWS, SCOPES_POLICIES, SERVES_GROUPS_ALIKE};
 use crate::keyspace::FormatError;
 use crate::keyspace::group::RevisionGap;
@@ -40,7 +41,6 @@ use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::snapshot::Waiting;
 use crate::state::{ApplyError, Assigned, Change, ChangeKind, Session, State};
 use crate::store::StoreError;
-use crate::tally::{DropCause, Fate};
 use crate::topic::SharedFilter;
 
 /// Groups that need attention, by the texts of their subscriptions.
@@ -137,7 +137,7 @@ impl Consumers {
     ) -> Result<(), ApplyError> {
         let Some(group) = self.groups.get_mut(text) else {
             // The group ended while the message was in flight.
-            self.count_for_group(rows, text, Fate::Dropped(DropCause::Ended), 1);
+            self.count_for_group(rows, text, DeliveryOutcome::Dropped(DropCause::Ended), 1);
             return self.release(rows, position);
         };
         group.finished(client_id, 1);
@@ -155,7 +155,7 @@ impl Consumers {
     /// Returns the message at `position` to the group with `text`, while its member still holds it.
     pub(in crate::state::consumers) fn take_back(&mut self, rows: &mut Rows, text: &Bytes, position: MessagePosition) {
         match self.groups.get(text).map(|group| group.holds(position)) {
-            None => self.count_for_group(rows, text, Fate::Dropped(DropCause::Ended), 1),
+            None => self.count_for_group(rows, text, DeliveryOutcome::Dropped(DropCause::Ended), 1),
             Some(true) => {}
             Some(false) => {
                 rows.add_work(ROW_WORK);
@@ -221,7 +221,7 @@ impl Consumers {
                 self.group_marks.changed.insert(text.clone());
             }
             Some(_) => {}
-            None => self.count_for_group(rows, text, Fate::Dropped(DropCause::Qos0), 1),
+            None => self.count_for_group(rows, text, DeliveryOutcome::Dropped(DropCause::Qos0), 1),
         }
         Ok(waits)
     }
@@ -324,7 +324,7 @@ impl Consumers {
             };
             is_tracked = self.assign_to(rows, text, &client_id, &change, assigned)?;
         } else {
-            self.count_for_group(rows, text, Fate::Dropped(cause), 1);
+            self.count_for_group(rows, text, DeliveryOutcome::Dropped(cause), 1);
         }
         self.take_returned(rows, text, position);
         // The session holds the message instead of the group; if it is not tracked, it is no longer held.
@@ -366,7 +366,7 @@ impl Consumers {
             }
             if is_expired(rows, &change) {
                 self.count_read(text, 1);
-                self.count_for_group(rows, text, Fate::Dropped(DropCause::Expired), 1);
+                self.count_for_group(rows, text, DeliveryOutcome::Dropped(DropCause::Expired), 1);
                 continue;
             }
             let Some(client_id) = next else {
@@ -449,7 +449,7 @@ impl Consumers {
             group.assigned(client_id);
             self.session_assigned(client_id, (change.position(), text.clone()), qos);
         } else {
-            self.count_for_group(rows, text, Fate::Delivered, 1);
+            self.count_for_group(rows, text, DeliveryOutcome::Delivered, 1);
         }
         assigned.push(Assigned {
             node_id: receiver.node_id,
@@ -503,7 +503,7 @@ impl Consumers {
     /// Ends a group after its last member has left, and releases its messages.
     pub(super) fn end_group(&mut self, rows: &mut Rows, text: &Bytes) -> Result<(), ApplyError> {
         let waiting_count = self.groups.get(text).map_or(0, Group::waiting_count);
-        self.count_for_group(rows, text, Fate::Dropped(DropCause::Ended), waiting_count);
+        self.count_for_group(rows, text, DeliveryOutcome::Dropped(DropCause::Ended), waiting_count);
         self.group_marks.counted.remove(text);
         self.set_idle(text, None);
         self.set_group_cursor(text, None);

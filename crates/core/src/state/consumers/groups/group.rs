@@ -16,12 +16,12 @@ use imbl::{OrdMap, OrdSet};
 
 use super::policies::Policies;
 use crate::command::GroupPolicy;
+use crate::delivery_outcome::DeliveryCounters;
 use crate::keyspace::group::{GroupBook, Retry, RevisionGap};
 use crate::limits::{GROUP_OWNERS_MAX, GROUP_PAUSED_MAX};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::StateSnapshot;
-use crate::tally::Tally;
 use crate::topic::{FilterTrie, SHARED_PREFIX, SharedFilter, TopicName};
 
 /// A session as a member of a group.
@@ -113,10 +113,10 @@ impl Group {
         self.book.party
     }
 
-    /// The fates of its messages.
+    /// The delivery outcomes of its messages.
     #[must_use]
-    pub const fn tally(&self) -> &Tally {
-        &self.book.tally
+    pub const fn counters(&self) -> &DeliveryCounters {
+        &self.book.counters
     }
 
     /// Number of its messages that no member has.

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::backlog::has_entry;
 use super::interest::BacklogIndex;
 use super::messages::message_of;
+use crate::delivery_outcome::{ConsumerKind, DeliveryOutcome, DropCause};
 use crate::gap::Gap;
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::group::POLICY_PREFIX;
@@ -25,7 +26,6 @@ use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::snapshot::{PositionReader, change_of};
 use crate::state::{ApplyError, Change, ChangeKind, OpenError};
 use crate::store::{Direction, StoreError, StoreSnapshot};
-use crate::tally::{ConsumerKind, DropCause, Fate};
 use crate::topic::{TopicFilter, TopicName};
 
 /// The losses by the messages that leave one backlog, collected in the order of their positions.
@@ -139,14 +139,14 @@ impl Consumers {
             sinks,
         }: Losses,
     ) {
-        let fate = Fate::Dropped(DropCause::Retention);
+        let outcome = DeliveryOutcome::Dropped(DropCause::Retention);
         for (name, (last, count)) in sinks {
-            self.count_for_sink(rows, &name, fate, count);
+            self.count_for_sink(rows, &name, outcome, count);
             self.annotate_sink(rows, &name, |queue| queue.lost_through = queue.lost_through.max(last));
         }
         for (text, (last, count)) in groups {
             self.count_read(&text, count);
-            self.count_for_group(rows, &text, fate, count);
+            self.count_for_group(rows, &text, outcome, count);
             let Some(group) = self.groups.get(&text).cloned() else {
                 continue;
             };
@@ -159,10 +159,10 @@ impl Consumers {
         }
         for (filter, runs) in sessions {
             for (position, loss) in runs {
-                self.report_fate(
+                self.report_outcome(
                     ConsumerKind::Session,
                     filter.as_bytes(),
-                    fate,
+                    outcome,
                     loss.events + loss.superseded,
                 );
                 self.raise_mark(rows, &filter, position);
@@ -184,14 +184,17 @@ impl Consumers {
         if !rows.counts_messages() {
             return;
         }
-        let (position, fate) = (MessagePosition::first_of(revision), Fate::Dropped(DropCause::Late));
+        let (position, outcome) = (
+            MessagePosition::first_of(revision),
+            DeliveryOutcome::Dropped(DropCause::Late),
+        );
         for text in self.groups.matching(topic) {
             rows.add_work(ROW_WORK);
-            self.count_for_group(rows, &text, fate, 1);
+            self.count_for_group(rows, &text, outcome, 1);
         }
         if qos > 0 {
             for filter in self.interest.session_filters(topic, position, true).0 {
-                self.report_fate(ConsumerKind::Session, filter.as_bytes(), fate, 1);
+                self.report_outcome(ConsumerKind::Session, filter.as_bytes(), outcome, 1);
                 self.add_loss(
                     rows,
                     &filter,
@@ -205,7 +208,9 @@ impl Consumers {
         }
         let (sinks, others): (Vec<_>, _) =
             (self.sinks_of(topic, position).into_iter()).partition(|name| self.sinks[name].input.sends_late);
-        others.iter().for_each(|name| self.count_for_sink(rows, name, fate, 1));
+        others
+            .iter()
+            .for_each(|name| self.count_for_sink(rows, name, outcome, 1));
         if !sinks.is_empty() {
             rows.take_revision(revision);
             let message = message_of(rows, topic, content(position));
@@ -275,7 +280,7 @@ impl Consumers {
 }
 
 /// Whether the message at `position` still waits for a consumer with the backlogs `names`. If not, retention has counted it as dropped. A
-/// node that has sent such a message nevertheless names its position, and it then counts as [rescued](Fate::Rescued).
+/// node that has sent such a message nevertheless names its position, and it then counts as [rescued](DeliveryOutcome::Rescued).
 pub(in crate::state::consumers) fn is_waiting(
     reader: &PositionReader<'_>,
     names: impl IntoIterator<Item = BacklogName>,

@@ -1,21 +1,21 @@
-//! Decides the fates of the messages that a connection has finished.
+//! Decides the delivery outcomes of the messages that a connection has finished.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
 use crate::command::{Progress, Undelivered, Verdict};
+use crate::delivery_outcome::{DeliveryCounters, DeliveryOutcome, DropCause};
 use crate::keyspace::Session;
 use crate::position::MessagePosition;
 use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError};
-use crate::tally::{DropCause, Fate, Tally};
 
 /// The messages that one `Progress` takes from a session.
 #[derive(Default)]
 pub(super) struct Finished {
-    /// The fates of those of its own subscriptions.
-    pub(super) own: Tally,
+    /// The delivery outcomes of those of its own subscriptions.
+    pub(super) own: DeliveryCounters,
     /// Runs of delivered messages of one group: its text, and their number.
     delivered: Vec<(Bytes, u64)>,
     /// The other messages of groups.
@@ -32,7 +32,7 @@ impl Finished {
             match undelivered {
                 Undelivered::InFlight(packet_id, verdict) => drop(by_packet_id.insert(*packet_id, verdict)),
                 Undelivered::Assigned(position, verdict) => by_position.entry(*position).or_default().push(verdict),
-                Undelivered::Passed(_, cause) => finished.own.add(Fate::Dropped(*cause), 1),
+                Undelivered::Passed(_, cause) => finished.own.add(DeliveryOutcome::Dropped(*cause), 1),
             }
         }
         for message in session
@@ -43,9 +43,9 @@ impl Finished {
             let verdict = by_packet_id.get(&message.packet_id).copied();
             match (&message.shared, verdict) {
                 (Some(text), verdict) => finished.add_shared(text, message.position, verdict),
-                (None, None) => finished.own.add(Fate::Delivered, 1),
-                (None, Some(Verdict::Dropped(cause))) => finished.own.add(Fate::Dropped(*cause), 1),
-                (None, Some(_)) => finished.own.add(Fate::Dropped(DropCause::Refused), 1),
+                (None, None) => finished.own.add(DeliveryOutcome::Delivered, 1),
+                (None, Some(Verdict::Dropped(cause))) => finished.own.add(DeliveryOutcome::Dropped(*cause), 1),
+                (None, Some(_)) => finished.own.add(DeliveryOutcome::Dropped(DropCause::Refused), 1),
             }
         }
         // Several groups may have assigned one message. Each mention takes the first that is left.
@@ -76,13 +76,15 @@ impl Writer<'_> {
     /// Counts the messages of groups in `finished`, or returns them. The session must still hold them.
     pub(super) fn finish_shared(&mut self, finished: Finished, applied: &mut Applied) -> Result<(), ApplyError> {
         for (text, count) in finished.delivered {
-            self.consumers.count_for_group(self.rows, &text, Fate::Delivered, count);
+            self.consumers
+                .count_for_group(self.rows, &text, DeliveryOutcome::Delivered, count);
         }
         for (text, position, verdict) in finished.undelivered {
             match verdict {
-                Verdict::Dropped(cause) => self
-                    .consumers
-                    .count_for_group(self.rows, &text, Fate::Dropped(cause), 1),
+                Verdict::Dropped(cause) => {
+                    self.consumers
+                        .count_for_group(self.rows, &text, DeliveryOutcome::Dropped(cause), 1)
+                }
                 Verdict::Failed(error) => self.fail_delivery(&text, position, &error, applied)?,
                 Verdict::Unsent => self.consumers.take_back(self.rows, &text, position),
             }

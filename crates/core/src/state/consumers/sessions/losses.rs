@@ -6,23 +6,23 @@ use bytes::Bytes;
 use super::holders::{hold_cursor, holder, waits_for};
 use super::replace::for_each_difference;
 use crate::command::{Progress, Undelivered};
+use crate::delivery_outcome::{DeliveryCounters, DeliveryOutcome, DropCause};
 use crate::keyspace::{Session, SubscriptionRow};
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
 use crate::state::consumers::retention::{BacklogIndex, Wants, is_waiting};
 use crate::state::rows::{Rows, SMALL_WORK};
 use crate::state::{ApplyError, StateSnapshot};
-use crate::tally::{DropCause, Fate, Tally};
 use crate::topic::TopicFilter;
 
 /// The most entries of backlogs that one `Progress` reads to find its rescued messages.
 const RESCUE_READS_MAX: usize = 32_768;
 
 impl BacklogIndex {
-    /// Adds the losses of the subscription `row` after `cursor`, up to `through`, to `tally`. Returns whether there are any.
+    /// Adds the losses of the subscription `row` after `cursor`, up to `through`, to `counters`. Returns whether there are any.
     fn add_losses(
         &self,
-        tally: &mut Tally,
+        counters: &mut DeliveryCounters,
         row: &SubscriptionRow,
         cursor: MessagePosition,
         through: MessagePosition,
@@ -33,10 +33,10 @@ impl BacklogIndex {
         let mut has_losses = false;
         for (_, loss) in self.losses_between(filter, position, through) {
             has_losses = true;
-            tally.add(Fate::Dropped(DropCause::Retention), loss.events);
+            counters.add(DeliveryOutcome::Dropped(DropCause::Retention), loss.events);
             if wants == Wants::Every {
-                tally.add(Fate::Dropped(DropCause::Retention), loss.superseded);
-                tally.add(Fate::Dropped(DropCause::Late), loss.late);
+                counters.add(DeliveryOutcome::Dropped(DropCause::Retention), loss.superseded);
+                counters.add(DeliveryOutcome::Dropped(DropCause::Late), loss.late);
             }
         }
         has_losses
@@ -57,10 +57,11 @@ impl Consumers {
         if !old.waits {
             return Ok(Vec::new());
         }
-        let (cursor, mut passed, mut tally, mut ended) = (hold_cursor(old), Vec::new(), Tally::default(), Vec::new());
+        let (cursor, mut passed, mut counters, mut ended) =
+            (hold_cursor(old), Vec::new(), DeliveryCounters::default(), Vec::new());
         let index = &self.interest.index;
         let mut pass = |row: &SubscriptionRow, through| {
-            if index.add_losses(&mut tally, row, cursor, through) {
+            if index.add_losses(&mut counters, row, cursor, through) {
                 passed.extend(waits_for(row).map(|(filter, _)| filter.clone()));
             }
         };
@@ -86,12 +87,12 @@ impl Consumers {
         } else {
             self.end_cause()
         };
-        let mut left = Tally::default();
-        left.add(Fate::Dropped(cause), self.count_stored(rows, &ended)?);
+        let mut left = DeliveryCounters::default();
+        left.add(DeliveryOutcome::Dropped(cause), self.count_stored(rows, &ended)?);
         self.report_for_session(&old.client_id, &left);
         if let Some(new) = new {
-            new.tally.add_all(&tally);
-            new.tally.add_all(&left);
+            new.counters.add_all(&counters);
+            new.counters.add_all(&left);
         }
         Ok(passed)
     }
@@ -165,13 +166,13 @@ impl Consumers {
 
     /// Counts the messages in flight of a session that ends. Those of groups with QoS 1 go to other members.
     fn count_in_flight(&mut self, rows: &Rows, session: &Session) {
-        let mut own = Tally::default();
-        let fate = Fate::Dropped(self.end_cause());
+        let mut own = DeliveryCounters::default();
+        let outcome = DeliveryOutcome::Dropped(self.end_cause());
         for message in session.in_flight.iter().filter(|message| !message.received) {
             match &message.shared {
-                Some(text) if message.qos == 2 => self.count_for_group(rows, text, fate, 1),
+                Some(text) if message.qos == 2 => self.count_for_group(rows, text, outcome, 1),
                 Some(_) => {}
-                None => own.add(fate, 1),
+                None => own.add(outcome, 1),
             }
         }
         self.report_for_session(&session.client_id, &own);
@@ -179,17 +180,18 @@ impl Consumers {
 }
 
 impl StateSnapshot {
-    /// The fates of the messages of `session`, including the losses that it has not passed yet.
+    /// The delivery outcomes of the messages of `session`, including the losses that it has not passed yet.
     #[must_use]
-    pub fn tally_of(&self, session: &Session) -> Tally {
-        let (mut tally, cursor) = (session.tally, hold_cursor(session));
+    pub fn counters_of(&self, session: &Session) -> DeliveryCounters {
+        let (mut counters, cursor) = (session.counters, hold_cursor(session));
         for row in session
             .subscriptions
             .values()
             .filter(|_| !self.backlogs.losses.is_empty())
         {
-            self.backlogs.add_losses(&mut tally, row, cursor, MessagePosition::END);
+            self.backlogs
+                .add_losses(&mut counters, row, cursor, MessagePosition::END);
         }
-        tally.corrected()
+        counters.corrected()
     }
 }

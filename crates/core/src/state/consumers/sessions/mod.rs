@@ -12,7 +12,7 @@
 //! | `subscribe` | subscriptions |
 //! | `presence` | the topics that show which clients are connected |
 //! | `progress` | messages to the client |
-//! | `finished` | the fates of those messages |
+//! | `finished` | the delivery outcomes of those messages |
 //! | `losses` | the messages that a session loses while they wait |
 //! | `inbound` | QoS 2 messages from the client |
 //! | `open` | reads the sessions when a store is opened |

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::finished::Finished;
 use super::subscribe::copied;
 use crate::command::{CaughtUp, Progress, Sent};
+use crate::delivery_outcome::{DeliveryCounters, DeliveryOutcome};
 use crate::feature::HAS_VERDICTS;
 use crate::gap::Gap;
 use crate::keyspace::{InFlight, Session};
@@ -16,7 +17,6 @@ use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
 use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError, Outcome};
-use crate::tally::{Fate, Tally};
 
 impl Consumers {
     /// Adds `gap` to that of a session.
@@ -61,7 +61,7 @@ impl Writer<'_> {
             .flatten();
         let done: BTreeSet<u16> = progress.done.iter().copied().collect();
         let received: BTreeSet<u16> = progress.received.iter().copied().collect();
-        let mut own = Tally::default();
+        let mut own = DeliveryCounters::default();
         let finishes =
             !(done.is_empty() && received.is_empty() && progress.settled.is_empty() && progress.undelivered.is_empty());
         if finishes
@@ -80,7 +80,7 @@ impl Writer<'_> {
         }
         if !(progress.sent.is_empty() && progress.undelivered.is_empty()) {
             own.add(
-                Fate::Rescued,
+                DeliveryOutcome::Rescued,
                 self.consumers.count_rescued(self.rows, client_id, progress)?,
             );
         }
@@ -91,7 +91,7 @@ impl Writer<'_> {
         };
         self.consumers
             .change_session(self.rows, client_id, Outcome::SessionChanged, |session| {
-                session.tally.add_all(&own);
+                session.counters.add_all(&own);
                 session.in_flight.retain(|message| !done.contains(&message.packet_id));
                 for message in &mut session.in_flight {
                     message.received |= message.qos == 2 && received.contains(&message.packet_id);

@@ -3,7 +3,7 @@
 use super::retries::{GROUP, at_most};
 use super::*;
 use crate::command::{ChangeGroup, GroupPolicy, Undelivered, Verdict};
-use crate::tally::{DropCause, Fate};
+use crate::delivery_outcome::{DeliveryOutcome, DropCause};
 
 const SECOND_US: u64 = 1_000_000;
 
@@ -21,8 +21,8 @@ impl World {
         );
     }
 
-    pub(super) fn count(&self, fate: Fate) -> u64 {
-        self.group(GROUP).tally().of(fate)
+    pub(super) fn count(&self, outcome: DeliveryOutcome) -> u64 {
+        self.group(GROUP).counters().of(outcome)
     }
 }
 
@@ -69,8 +69,8 @@ fn a_reported_failure_pauses_at_once_and_the_last_is_a_dead_letter() {
     assert_eq!(properties, ["failed", "no database", "3"]);
     assert_eq!(
         [
-            w.count(Fate::DeadLetter),
-            w.count(Fate::Delivered),
+            w.count(DeliveryOutcome::DeadLetter),
+            w.count(DeliveryOutcome::Delivered),
             w.group(GROUP).waiting_count()
         ],
         [1, 0, 0]
@@ -100,7 +100,10 @@ fn an_unsent_message_goes_to_a_member_with_room() {
     w.settle("b", second, None);
     w.settle("b", third, Some(Verdict::Dropped(DropCause::TooLarge)));
     assert_eq!(
-        [w.count(Fate::Delivered), w.count(Fate::Dropped(DropCause::TooLarge))],
+        [
+            w.count(DeliveryOutcome::Delivered),
+            w.count(DeliveryOutcome::Dropped(DropCause::TooLarge))
+        ],
         [2, 1]
     );
 }
@@ -120,14 +123,17 @@ fn a_group_with_a_policy_outlives_its_members_until_its_timeout() {
     w.wait(10 * SECOND_US - 1);
     w.told();
     w.join("b", GROUP, 1);
-    assert_eq!((w.told().len(), w.count(Fate::Dropped(DropCause::Qos0))), (2, 1));
+    assert_eq!(
+        (w.told().len(), w.count(DeliveryOutcome::Dropped(DropCause::Qos0))),
+        (2, 1)
+    );
 
     w.end("b");
     w.event("last", 1);
     assert!(!w.h.state.is_idle_group_ending(w.h.now_us));
     w.h.now_us += 10 * SECOND_US;
     assert!(w.h.state.is_idle_group_ending(w.h.now_us));
-    let drops = w.h.items(&[Item::Assign { limit: 1 }]).fates.drops;
+    let drops = w.h.items(&[Item::Assign { limit: 1 }]).delivery_outcomes.drops;
     assert_eq!(
         Vec::from_iter(drops.iter().map(|drop| (drop.cause, drop.count))),
         [(DropCause::Ended, 3)]

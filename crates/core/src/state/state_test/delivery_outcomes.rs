@@ -4,15 +4,15 @@ use bytes::Bytes;
 
 use crate::command::*;
 use crate::dead_letter::{Failure, LetterCause, LetterOwner};
+use crate::delivery_outcome::{DeliveryCounters, DeliveryOutcome, DropCause};
 use crate::metadata::MetadataBuilder;
 use crate::position::MessagePosition;
 use crate::state::testing::*;
 use crate::state::{ByTopic, ChangeKind, ChangeScan, Outcome, WaitingRow};
-use crate::tally::{DropCause, Fate, Tally};
 use crate::topic::TopicFilter;
 
-const LOST: Fate = Fate::Dropped(DropCause::Retention);
-const LATE: Fate = Fate::Dropped(DropCause::Late);
+const LOST: DeliveryOutcome = DeliveryOutcome::Dropped(DropCause::Retention);
+const LATE: DeliveryOutcome = DeliveryOutcome::Dropped(DropCause::Late);
 
 impl Harness {
     fn change_sink(&mut self, name: &str, change: JobChange, alter: impl FnOnce(&mut ChangeSink)) {
@@ -74,13 +74,13 @@ impl Harness {
             .collect()
     }
 
-    fn of_sink(&self, name: &str) -> Tally {
-        self.state.definitions().sinks[name].input.tally
+    fn of_sink(&self, name: &str) -> DeliveryCounters {
+        self.state.definitions().sinks[name].input.counters
     }
 
-    fn of_session(&mut self, client: &str) -> Tally {
+    fn of_session(&mut self, client: &str) -> DeliveryCounters {
         let session = self.session(client).unwrap();
-        self.state.snapshot().tally_of(&session)
+        self.state.snapshot().counters_of(&session)
     }
 
     fn sleeper(&mut self, client: &str, filter: &str) {
@@ -179,9 +179,9 @@ fn a_late_write_is_counted_or_sent() {
         [false, true, true, true]
     );
     assert_eq!((h.topics_for("counts").len(), h.public_topics().len()), (1, 1));
-    let group = *h.state.snapshot().group("$share/g/a").unwrap().tally();
-    let tallies = [h.of_sink("sends"), h.of_sink("counts"), h.of_session("session"), group];
-    assert_eq!(tallies.map(|tally| tally.of(LATE)), [0, 3, 3, 3]);
+    let group = *h.state.snapshot().group("$share/g/a").unwrap().counters();
+    let counters = [h.of_sink("sends"), h.of_sink("counts"), h.of_session("session"), group];
+    assert_eq!(counters.map(|counters| counters.of(LATE)), [0, 3, 3, 3]);
 }
 
 #[test]
@@ -219,13 +219,13 @@ fn retention_counts_each_message_for_those_that_waited_for_it() {
     h.run(put("a/superseded-later", "2"));
     h.trim_to(0);
     let group = h.state.snapshot().group("$share/g/a/#").cloned().unwrap();
-    let tallies = [
+    let counters = [
         h.of_sink("overlapping"),
         h.of_session("early"),
         h.of_session("late"),
-        *group.tally(),
+        *group.counters(),
     ];
-    assert_eq!(tallies.map(|tally| tally.of(LOST)), [16, 16, 5, 16]);
+    assert_eq!(counters.map(|counters| counters.of(LOST)), [16, 16, 5, 16]);
     assert_eq!((group.waiting_count(), h.topics_for("overlapping").len()), (1, 1));
 
     let cursor = Some(MessagePosition::end_of(h.state.revision()));
@@ -263,7 +263,7 @@ fn a_message_that_was_read_before_its_drop_is_not_lost() {
     };
     h.send(connection, progress);
     assert_eq!(
-        [LOST, Fate::Dropped(DropCause::Expired)].map(|fate| h.of_session("slow").of(fate)),
+        [LOST, DeliveryOutcome::Dropped(DropCause::Expired)].map(|outcome| h.of_session("slow").of(outcome)),
         [1, 1]
     );
 }
@@ -278,14 +278,14 @@ fn a_message_of_many_filters_gives_only_those_a_gap() {
     h.sleeper("other", "b/#");
     h.set_sink("other", &["b/#"], false);
     h.batch(&vec![event("a/a/a/a/a"); 3]);
-    let ended = h.batch(&[Kick::of("0".into()).into()]).1.fates.drops;
+    let ended = h.batch(&[Kick::of("0".into()).into()]).1.delivery_outcomes.drops;
     assert_eq!(
         Vec::from_iter(ended.iter().map(|drop| (drop.cause, drop.count))),
         [(DropCause::Ended, 3)]
     );
     h.trim_to(0);
     assert_eq!(
-        [h.of_session("19"), h.of_session("other"), h.of_sink("other")].map(|tally| tally.of(LOST)),
+        [h.of_session("19"), h.of_session("other"), h.of_sink("other")].map(|counters| counters.of(LOST)),
         [3, 0, 0]
     );
     let snapshot = h.state.snapshot();
@@ -311,7 +311,11 @@ fn a_session_counts_what_waits_when_it_unsubscribes() {
                 sending: Vec::new(),
             },
         );
-        assert_eq!(h.of_session(client).of(Fate::Dropped(DropCause::Unsubscribed)), count);
+        assert_eq!(
+            h.of_session(client)
+                .of(DeliveryOutcome::Dropped(DropCause::Unsubscribed)),
+            count
+        );
     }
 }
 
@@ -351,7 +355,7 @@ fn a_report_rescues_the_messages_that_retention_has_dropped_once() {
         h.report("s", |report| {
             (report.hold.cursor, report.passed) = (cursor, passed.clone())
         });
-        assert_eq!(h.of_sink("s").of(Fate::Rescued), 3 - lost_count);
+        assert_eq!(h.of_sink("s").of(DeliveryOutcome::Rescued), 3 - lost_count);
         assert_eq!(h.of_sink("s").corrected().of(LOST), lost_count);
     }
 }
@@ -389,7 +393,10 @@ fn a_dead_letter_returns_unchanged_to_its_consumer_alone() {
             (report.hold.cursor, report.give_up) = (position, Some(give_up.clone()));
         });
     }
-    assert_eq!((h.of_sink("s").of(Fate::DeadLetter), h.topics_for("s").len()), (1, 0));
+    assert_eq!(
+        (h.of_sink("s").of(DeliveryOutcome::DeadLetter), h.topics_for("s").len()),
+        (1, 0)
+    );
 
     let mut retry = |owner| {
         h.batch(&[RetryLetters {

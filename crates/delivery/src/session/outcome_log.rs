@@ -1,16 +1,16 @@
-//! The fates of messages that this process has applied: their sums, and log lines about the unwanted ones.
+//! The delivery outcomes of messages that this process has applied: their sums, and log lines about the unwanted ones.
 
-use banyan_core::state::{Dropped, Fates};
-use banyan_core::tally::{ConsumerKind, DropCause, Tally};
+use banyan_core::delivery_outcome::{ConsumerKind, DeliveryCounters, DropCause};
+use banyan_core::state::{DeliveryOutcomes, Dropped};
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::TopicName;
 use banyan_runtime::log_limit::LogLimit;
 use parking_lot::Mutex;
 
-/// Counts and logs fates.
+/// Counts and logs delivery outcomes.
 #[derive(Default)]
-pub struct FateLog {
-    totals: Mutex<FateTotals>,
+pub struct OutcomeLog {
+    totals: Mutex<OutcomeTotals>,
     drop_lines: LogLimit,
     letter_lines: LogLimit,
     displaced_lines: LogLimit,
@@ -18,10 +18,10 @@ pub struct FateLog {
 
 /// The sums since the start of the process.
 #[derive(Debug, Clone, Default)]
-pub struct FateTotals {
+pub struct OutcomeTotals {
     /// By [`ConsumerKind`].
-    pub tallies: [Tally; ConsumerKind::ALL.len()],
-    /// The number of dead letters, also below the feature level of tallies.
+    pub counters: [DeliveryCounters; ConsumerKind::ALL.len()],
+    /// The number of dead letters, also below the feature level of counters.
     pub letter_count: u64,
     /// The last drop of a group or session that an operator should know of, with its log time in microseconds.
     pub last_drop: Option<(Dropped, u64)>,
@@ -36,14 +36,14 @@ const fn is_intended(dropped: &Dropped) -> bool {
     )
 }
 
-impl FateLog {
-    /// Adds the fates of an entry with this log time.
-    pub fn record(&self, fates: &Fates, log_time_us: u64) {
+impl OutcomeLog {
+    /// Adds the delivery outcomes of an entry with this log time.
+    pub fn record(&self, delivery_outcomes: &DeliveryOutcomes, log_time_us: u64) {
         let mut totals = self.totals.lock();
-        for (total, tally) in totals.tallies.iter_mut().zip(&fates.tallies) {
-            total.add_all(tally);
+        for (total, counters) in totals.counters.iter_mut().zip(&delivery_outcomes.counters) {
+            total.add_all(counters);
         }
-        for displaced in &fates.displaced {
+        for displaced in &delivery_outcomes.displaced {
             if let Some(suppressed) = self.displaced_lines.pass() {
                 let Qualified { tenant, name } = Qualified::of_bytes(&displaced.client_id);
                 tracing::warn!(
@@ -56,7 +56,7 @@ impl FateLog {
                 );
             }
         }
-        for dropped in fates.drops.iter().filter(|dropped| !is_intended(dropped)) {
+        for dropped in delivery_outcomes.drops.iter().filter(|dropped| !is_intended(dropped)) {
             // The node of a sink also drops messages, so sinks have a watch of their own.
             if dropped.kind != ConsumerKind::Sink {
                 totals.last_drop = Some((dropped.clone(), log_time_us));
@@ -89,7 +89,7 @@ impl FateLog {
 
     /// The sums so far.
     #[must_use]
-    pub fn totals(&self) -> FateTotals {
+    pub fn totals(&self) -> OutcomeTotals {
         self.totals.lock().clone()
     }
 }

@@ -1,4 +1,4 @@
-//! The fates of messages. Each message of a sink, a group or a persistent session waits, or has exactly one [`Fate`].
+//! The delivery outcomes of messages. Each message of a sink, a group or a persistent session waits, or has exactly one [`DeliveryOutcome`].
 
 use crate::wire::{DecodeError, FieldReader};
 
@@ -68,18 +68,18 @@ impl DropCause {
 
 /// The end of a message for one consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum DeliveryOutcome {
     /// The receiver has acknowledged it, or it was sent with QoS 0.
     Delivered,
     /// It was stored as a dead letter.
     DeadLetter,
     /// It was discarded.
     Dropped(DropCause),
-    /// A correction: retention has dropped it after its node had read it, so it has another fate too. See [`Tally::corrected`].
+    /// A correction: retention has dropped it after its node had read it, so it has another outcome too. See [`DeliveryCounters::corrected`].
     Rescued,
 }
 
-impl Fate {
+impl DeliveryOutcome {
     const COUNT: usize = 3 + DropCause::ALL.len();
 
     const fn index(self) -> usize {
@@ -118,23 +118,23 @@ impl ConsumerKind {
     }
 }
 
-/// The number of messages of each fate.
+/// The number of messages of each outcome.
 ///
 /// It is stored as a mask u16 of the numbers that are not 0, and those numbers as u64: delivered, dead letters, rescued, and then
 /// the [causes](DropCause).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Tally([u64; Fate::COUNT]);
+pub struct DeliveryCounters([u64; DeliveryOutcome::COUNT]);
 
-impl Tally {
-    /// The number of messages with `fate`.
+impl DeliveryCounters {
+    /// The number of messages with `outcome`.
     #[must_use]
-    pub const fn of(&self, fate: Fate) -> u64 {
-        self.0[fate.index()]
+    pub const fn of(&self, outcome: DeliveryOutcome) -> u64 {
+        self.0[outcome.index()]
     }
 
-    /// Adds `count` messages with `fate`.
-    pub const fn add(&mut self, fate: Fate, count: u64) {
-        self.0[fate.index()] = self.of(fate).saturating_add(count);
+    /// Adds `count` messages with `outcome`.
+    pub const fn add(&mut self, outcome: DeliveryOutcome, count: u64) {
+        self.0[outcome.index()] = self.of(outcome).saturating_add(count);
     }
 
     /// Adds all messages of `other`.
@@ -148,8 +148,8 @@ impl Tally {
     /// superseded value, which never counts as dropped.
     #[must_use]
     pub fn corrected(mut self) -> Self {
-        let rescued = std::mem::take(&mut self.0[Fate::Rescued.index()]);
-        let lost = &mut self.0[Fate::Dropped(DropCause::Retention).index()];
+        let rescued = std::mem::take(&mut self.0[DeliveryOutcome::Rescued.index()]);
+        let lost = &mut self.0[DeliveryOutcome::Dropped(DropCause::Retention).index()];
         *lost = lost.saturating_sub(rescued);
         self
     }
@@ -162,7 +162,7 @@ impl Tally {
 
     /// The causes for which messages were dropped, with their numbers.
     pub fn dropped(&self) -> impl Iterator<Item = (DropCause, u64)> {
-        let counts = DropCause::ALL.map(|cause| (cause, self.of(Fate::Dropped(cause))));
+        let counts = DropCause::ALL.map(|cause| (cause, self.of(DeliveryOutcome::Dropped(cause))));
         counts.into_iter().filter(|(_, count)| *count > 0)
     }
 
@@ -175,14 +175,14 @@ impl Tally {
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let (mask, mut tally) = (reader.u16()?, Self::default());
-        if mask >> Fate::COUNT != 0 {
+        let (mask, mut counters) = (reader.u16()?, Self::default());
+        if mask >> DeliveryOutcome::COUNT != 0 {
             return Err(DecodeError::Flags(mask.to_be_bytes()[0]));
         }
-        for index in (0..Fate::COUNT).filter(|index| mask >> index & 1 == 1) {
-            tally.0[index] = reader.u64()?;
+        for index in (0..DeliveryOutcome::COUNT).filter(|index| mask >> index & 1 == 1) {
+            counters.0[index] = reader.u64()?;
         }
-        Ok(tally)
+        Ok(counters)
     }
 }
 
@@ -195,13 +195,13 @@ mod tests {
     #[test]
     fn layout_is_as_documented() {
         assert!((0..).zip(DropCause::ALL).all(|(number, cause)| cause as u8 == number));
-        let (mut tally, mut out) = (Tally::default(), Vec::new());
-        tally.add(Fate::Delivered, 1);
-        tally.add(Fate::Dropped(DropCause::Ended), 2);
-        tally.encode(&mut out);
+        let (mut counters, mut out) = (DeliveryCounters::default(), Vec::new());
+        counters.add(DeliveryOutcome::Delivered, 1);
+        counters.add(DeliveryOutcome::Dropped(DropCause::Ended), 2);
+        counters.encode(&mut out);
         assert_eq!(out, b"\x08\x01\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02");
-        let decode = |bytes: Bytes| Tally::decode(&mut FieldReader::new(&bytes, 0..bytes.len()));
-        assert_eq!(decode(out.into()), Ok(tally));
+        let decode = |bytes: Bytes| DeliveryCounters::decode(&mut FieldReader::new(&bytes, 0..bytes.len()));
+        assert_eq!(decode(out.into()), Ok(counters));
         assert!(decode(Bytes::from_static(b"\x20\0")).is_err());
     }
 }

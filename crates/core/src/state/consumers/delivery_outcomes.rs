@@ -1,37 +1,37 @@
-//! Counts the [fates](crate::tally) of messages: in the row of their consumer, and in the results of the entry.
+//! Counts the [delivery outcomes](crate::delivery_outcome) of messages: in the row of their consumer, and in the results of the entry.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::Consumers;
+use crate::delivery_outcome::{ConsumerKind, DeliveryCounters, DeliveryOutcome, DropCause};
 use crate::feature::COUNTS_MESSAGES;
 use crate::security::Credential;
 use crate::state::Session;
 use crate::state::rows::Rows;
-use crate::tally::{ConsumerKind, DropCause, Fate, Tally};
 use crate::tenant::Qualified;
 use crate::topic::SHARED_PREFIX;
 
 /// The most drops of one entry that name their consumer.
 const NAMED_DROPS_MAX: usize = 64;
 
-/// The fates that one entry has decided.
+/// The delivery outcomes that one entry has decided.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Fates {
+pub struct DeliveryOutcomes {
     /// By [`ConsumerKind`].
-    pub tallies: [Tally; ConsumerKind::ALL.len()],
+    pub counters: [DeliveryCounters; ConsumerKind::ALL.len()],
     /// The first consumers that have lost messages.
     pub drops: Vec<Dropped>,
     /// The first sessions that another user has ended.
     pub displaced: Vec<Displaced>,
 }
 
-impl Fates {
+impl DeliveryOutcomes {
     /// Whether the entry has decided none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.tallies.iter().all(Tally::is_empty) && self.displaced.is_empty()
+        self.counters.iter().all(DeliveryCounters::is_empty) && self.displaced.is_empty()
     }
 }
 
@@ -73,7 +73,7 @@ impl Dropped {
 }
 
 impl Rows {
-    /// Whether fates are counted at this feature level.
+    /// Whether delivery outcomes are counted at this feature level.
     pub(super) fn counts_messages(&self) -> bool {
         self.level() >= COUNTS_MESSAGES
     }
@@ -81,10 +81,10 @@ impl Rows {
 
 impl Consumers {
     /// Adds messages to the results of the entry. The caller adds them to the row of their consumer.
-    pub(super) fn report_fate(&mut self, kind: ConsumerKind, name: &[u8], fate: Fate, count: u64) {
-        let Fates { tallies, drops, .. } = &mut self.scratch.fates;
-        tallies[kind as usize].add(fate, count);
-        let (Fate::Dropped(cause), 1..) = (fate, count) else {
+    pub(super) fn report_outcome(&mut self, kind: ConsumerKind, name: &[u8], outcome: DeliveryOutcome, count: u64) {
+        let DeliveryOutcomes { counters, drops, .. } = &mut self.scratch.delivery_outcomes;
+        counters[kind as usize].add(outcome, count);
+        let (DeliveryOutcome::Dropped(cause), 1..) = (outcome, count) else {
             return;
         };
         let is_same = |other: &&mut Dropped| (other.kind, other.cause, &other.name[..]) == (kind, cause, name);
@@ -104,7 +104,7 @@ impl Consumers {
     /// Adds to the results of the entry that the client with `credential` ends the `session` of another user.
     pub(super) fn report_displaced(&mut self, session: &Session, credential: Option<&Credential>) {
         let [owner, user] = [session.credential.as_ref(), credential].map(|one| one.map(|one| Arc::clone(&one.user)));
-        let displaced = &mut self.scratch.fates.displaced;
+        let displaced = &mut self.scratch.delivery_outcomes.displaced;
         if displaced.len() < NAMED_DROPS_MAX {
             displaced.push(Displaced {
                 client_id: session.client_id.clone(),
@@ -115,23 +115,28 @@ impl Consumers {
     }
 
     /// Counts messages of the group with `text`, which may have ended.
-    pub(super) fn count_for_group(&mut self, rows: &Rows, text: &Bytes, fate: Fate, count: u64) {
+    pub(super) fn count_for_group(&mut self, rows: &Rows, text: &Bytes, outcome: DeliveryOutcome, count: u64) {
         if count == 0 || !rows.counts_messages() {
             return;
         }
-        self.report_fate(ConsumerKind::Group, text, fate, count);
+        self.report_outcome(ConsumerKind::Group, text, outcome, count);
         if let Some(group) = self.groups.get_mut(text) {
-            group.book.tally.add(fate, count);
+            group.book.counters.add(outcome, count);
             self.group_marks.changed.insert(text.clone());
         }
     }
 
-    /// Adds the messages in `tally` to the results of the entry, as those of the session of `client_id`.
-    pub(super) fn report_for_session(&mut self, client_id: &[u8], tally: &Tally) {
+    /// Adds the messages in `counters` to the results of the entry, as those of the session of `client_id`.
+    pub(super) fn report_for_session(&mut self, client_id: &[u8], counters: &DeliveryCounters) {
         let kind = ConsumerKind::Session;
-        self.report_fate(kind, client_id, Fate::Delivered, tally.of(Fate::Delivered));
-        for (cause, count) in tally.dropped() {
-            self.report_fate(kind, client_id, Fate::Dropped(cause), count);
+        self.report_outcome(
+            kind,
+            client_id,
+            DeliveryOutcome::Delivered,
+            counters.of(DeliveryOutcome::Delivered),
+        );
+        for (cause, count) in counters.dropped() {
+            self.report_outcome(kind, client_id, DeliveryOutcome::Dropped(cause), count);
         }
     }
 }
