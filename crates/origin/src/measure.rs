@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use banyan_core::command::{Operation, Proposer};
 use banyan_core::state::Outcome;
-use banyan_runtime::metrics::{Histogram, Recorded, Tally};
+use banyan_runtime::metrics::{Histogram, LocalHistogram, Recorded};
 use banyan_runtime::trace::{Reasons, SpanContext, Telemetry};
 use banyan_security::Access;
 use tokio::time::Instant;
@@ -242,7 +242,7 @@ impl Waiter {
 /// Counters for the results of one batch.
 pub(crate) struct BatchCounts {
     now: Instant,
-    times: [Tally; CommandSource::ALL.len()],
+    times: [LocalHistogram; CommandSource::ALL.len()],
     results: [[u32; CommandResult::ALL.len()]; CommandSource::ALL.len()],
     answered: usize,
     /// Commands that are reported individually.
@@ -288,9 +288,9 @@ impl BatchCounts {
     /// Adds these counters to the totals.
     pub(crate) fn add_to(&self, counts: &WriteCounts) {
         counts.batches.fetch_add(1, Ordering::Relaxed);
-        for (source, tally) in self.times.iter().enumerate() {
+        for (source, local) in self.times.iter().enumerate() {
             if self.results[source].iter().any(|count| *count > 0) {
-                counts.times[source].add(tally);
+                counts.times[source].add(local);
             }
             for (total, count) in counts.results[source].iter().zip(self.results[source]) {
                 if count > 0 {

@@ -3,7 +3,7 @@
 //! | rest of the key | value | row |
 //! |---|---|---|
 //! | none | version 1 u8, setting?, former setting?, client identifier? | the setting |
-//! | `c`, client identifier | version 1 u8, hash of the template u64, topic | the [`Place`] of a connected client |
+//! | `c`, client identifier | version 1 u8, hash of the template u64, topic | the [`PresenceTopic`] of a connected client |
 //! | `t`, topic | version 1 u8, count u32 | the number of connected clients with this topic |
 //!
 //! `x?` is a flag u8, and then x if it is 1.
@@ -60,14 +60,14 @@ impl PresenceRow {
 
 /// The topic that a client got when it connected. Its user may change or be deleted before the connection ends.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct PresenceTopic {
     /// A hash of the template that has given it.
     pub template: u64,
     /// The topic.
     pub topic: TopicName,
 }
 
-impl Place {
+impl PresenceTopic {
     /// The key of the place of a client.
     #[must_use]
     pub fn key(client_id: &[u8]) -> Vec<u8> {
@@ -121,7 +121,7 @@ pub fn parse_count(value: &Bytes) -> Result<u32, FormatError> {
 pub fn validate(key: &[u8], value: &Bytes) -> Result<(), FormatError> {
     match key.get(1) {
         None => PresenceRow::parse(value).map(drop),
-        Some(b'c') => Place::parse(value).map(drop),
+        Some(b'c') => PresenceTopic::parse(value).map(drop),
         Some(b't') => parse_count(value).map(drop),
         Some(_) => Err(FormatError::new("row of presence", "has an unknown key")),
     }

@@ -43,7 +43,7 @@ pub struct Histogram {
 
 /// Durations counted by one thread, to be added to a [`Histogram`] at once.
 #[derive(Debug, Clone, Default)]
-pub struct Tally {
+pub struct LocalHistogram {
     counts: [u32; BUCKETS],
     sum_ns: u64,
 }
@@ -74,11 +74,11 @@ impl Histogram {
     }
 
     /// Adds separately counted durations.
-    pub fn add(&self, tally: &Tally) {
-        for (total, count) in self.counts.iter().zip(tally.counts).filter(|(_, count)| *count > 0) {
+    pub fn add(&self, local: &LocalHistogram) {
+        for (total, count) in self.counts.iter().zip(local.counts).filter(|(_, count)| *count > 0) {
             total.fetch_add(u64::from(count), Ordering::Relaxed);
         }
-        self.sum_ns.fetch_add(tally.sum_ns, Ordering::Relaxed);
+        self.sum_ns.fetch_add(local.sum_ns, Ordering::Relaxed);
     }
 
     /// The current values.
@@ -91,7 +91,7 @@ impl Histogram {
     }
 }
 
-impl Tally {
+impl LocalHistogram {
     /// Counts one duration.
     pub fn record(&mut self, duration: Duration) {
         let ns = nanoseconds(duration);
@@ -179,12 +179,12 @@ mod tests {
     #[test]
     fn a_tally_is_the_same_as_its_parts() {
         let (apart, at_once) = (Histogram::default(), Histogram::default());
-        let mut tally = Tally::default();
+        let mut local = LocalHistogram::default();
         for us in [1, 70, 70, 3_000, 99_000_000] {
             apart.record(Duration::from_micros(us));
-            tally.record(Duration::from_micros(us));
+            local.record(Duration::from_micros(us));
         }
-        at_once.add(&tally);
+        at_once.add(&local);
         assert_eq!(apart.read(), at_once.read());
         assert_eq!(apart.read().since(&at_once.read()).count(), 0);
     }

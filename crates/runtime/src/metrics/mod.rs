@@ -1,7 +1,7 @@
 //! Metrics for Prometheus.
 //!
 //! Each component counts its own events with relaxed atomics, in its own struct, and is read during a scrape: there is
-//! no registry, and unread values cost only the counting. Code that measures many durations fills a [`Tally`] and adds
+//! no registry, and unread values cost only the counting. Code that measures many durations fills a [`LocalHistogram`] and adds
 //! it at once. In particular, writes are timed per batch, from the arrival times that their deadlines need anyway.
 //!
 //! | module | responsibility |
@@ -27,5 +27,5 @@ pub mod window;
 
 pub use families::Families;
 pub use gauge::{Counted, Gauge};
-pub use histogram::{Histogram, Recorded, Tally};
+pub use histogram::{Histogram, LocalHistogram, Recorded};
 pub use window::Window;

@@ -3,7 +3,7 @@
 //! The topic is written in the step that changes the connection, so it is never out of order. After a change of the setting, a *sweep* moves the
 //! values of the connected clients.
 //!
-//! With a template by user, a client keeps its [`Place`] until its connection ends, and a topic is online while any client has it.
+//! With a template by user, a client keeps its [`PresenceTopic`] until its connection ends, and a topic is online while any client has it.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::cause::Cause;
 use crate::command::{Condition, Delete, Presence, Put, SetPresence, is_of_library};
 use crate::counter;
 use crate::feature::{FeatureLevel, HAS_CAUSES, PLACES_PRESENCE};
-use crate::keyspace::presence::{PRESENCE_KEY, Place, PresenceRow, encode_count, parse_count};
+use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow, PresenceTopic, encode_count, parse_count};
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::Metadata;
 use crate::security::{Credential, Subject};
@@ -79,7 +79,7 @@ impl Consumers {
     }
 
     /// Whether the present template has given `place`.
-    fn is_current(&self, place: &Place) -> bool {
+    fn is_current(&self, place: &PresenceTopic) -> bool {
         let setting = self.presence.setting.as_ref();
         setting.is_some_and(|setting| xxh3_64(setting.topic.as_bytes()) == place.template)
     }
@@ -88,7 +88,7 @@ impl Consumers {
     fn is_taken(&self, rows: &mut Rows, topic: &TopicName, client_id: &[u8]) -> Result<bool, ApplyError> {
         let row = Arc::clone(&self.presence);
         Ok(match &row.setting {
-            Some(setting) if setting.is_by_user() => rows.get(&Place::count_key(topic))?.is_some(),
+            Some(setting) if setting.is_by_user() => rows.get(&PresenceTopic::count_key(topic))?.is_some(),
             Some(setting) if row.former.as_ref().is_some_and(Presence::is_by_user) => {
                 rows.read_value(topic)?.is_some_and(|record| {
                     let owner = record.publisher().as_bytes();
@@ -193,15 +193,15 @@ impl Writer<'_> {
     /// Lets a client leave its former place, and take `place`.
     fn move_to(
         &mut self,
-        place: Option<Place>,
+        place: Option<PresenceTopic>,
         client_id: &Bytes,
         attendance: Attendance<'_>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let former = place_of(self.rows, client_id)?;
         if former != place {
-            let [old, new] = [&former, &place].map(|place| place.as_ref().map(Place::encode));
-            self.rows.replace_row(Place::key(client_id), old, new);
+            let [old, new] = [&former, &place].map(|place| place.as_ref().map(PresenceTopic::encode));
+            self.rows.replace_row(PresenceTopic::key(client_id), old, new);
             if let Some(place) = &place {
                 count_at(self.rows, place, 1)?;
             }
@@ -272,28 +272,33 @@ impl State {
     }
 }
 
-fn new_place(access: &Access, setting: &Presence, client_id: &[u8], credential: Option<&Credential>) -> Option<Place> {
+fn new_place(
+    access: &Access,
+    setting: &Presence,
+    client_id: &[u8],
+    credential: Option<&Credential>,
+) -> Option<PresenceTopic> {
     let name = Qualified::of(str::from_utf8(client_id).ok()?).name;
-    Some(Place {
+    Some(PresenceTopic {
         topic: setting.topic_of(client_id, &access.directory().subject(credential, name))?,
         template: xxh3_64(setting.topic.as_bytes()),
     })
 }
 
-fn place_of(rows: &Rows, client_id: &[u8]) -> Result<Option<Place>, ApplyError> {
+fn place_of(rows: &Rows, client_id: &[u8]) -> Result<Option<PresenceTopic>, ApplyError> {
     if rows.level() < PLACES_PRESENCE {
         return Ok(None);
     }
     Ok(rows
-        .get(&Place::key(client_id))?
+        .get(&PresenceTopic::key(client_id))?
         .as_ref()
-        .map(Place::parse)
+        .map(PresenceTopic::parse)
         .transpose()?)
 }
 
 /// Changes the number of clients with the topic of `place`, and returns the new one.
-fn count_at(rows: &mut Rows, place: &Place, change: i64) -> Result<u32, ApplyError> {
-    let key = Place::count_key(&place.topic);
+fn count_at(rows: &mut Rows, place: &PresenceTopic, change: i64) -> Result<u32, ApplyError> {
+    let key = PresenceTopic::count_key(&place.topic);
     let row = rows.get(&key)?;
     let former = row.as_ref().map(parse_count).transpose()?.unwrap_or(0);
     let count = counter::add_signed(former.into(), change) as u32;
