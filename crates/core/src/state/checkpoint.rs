@@ -47,16 +47,16 @@ pub enum OpenError {
 /// A checkpoint that is being written to the store. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct FrozenState {
-    /// The last log entry it contains.
+    /// The last log entry in the checkpoint.
     pub applied: Option<AppliedId>,
     layer: FrozenLayer,
     stale: StalePositions,
-    /// All that the state still has, in order.
+    /// All partitions that the state still has, in order.
     partitions: Vec<PartitionId>,
 }
 
 impl FrozenState {
-    /// Writes it to `store`, and then drops the partitions that the state no longer has.
+    /// Writes the checkpoint to `store`, and then drops the partitions that the state no longer has.
     ///
     /// # Errors
     /// Any failure is final for the store.

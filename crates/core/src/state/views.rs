@@ -33,9 +33,7 @@ impl Views {
     pub(super) const fn catalog(&self) -> &Arc<Catalog> {
         &self.catalog
     }
-}
 
-impl Views {
     pub(super) fn change_view(
         &mut self,
         rows: &mut Rows,

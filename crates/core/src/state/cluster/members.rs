@@ -253,9 +253,7 @@ impl Cluster {
         rows.replace_origin_hash(&key, Some(&row.encode()), None);
         self.changed_origins.insert(node_id);
     }
-}
 
-impl Cluster {
     pub(in crate::state) fn change_members(
         &mut self,
         writer: &mut Writer<'_>,

@@ -139,9 +139,7 @@ impl Consumers {
     pub(super) const fn stored(&self) -> &StoredMessages {
         &self.stored
     }
-}
 
-impl Consumers {
     /// Processes the changes and events of an operation: stores messages and assigns them to members of shared groups.
     pub(super) fn published(
         &mut self,

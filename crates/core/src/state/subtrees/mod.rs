@@ -42,9 +42,7 @@ impl Subtrees {
     pub(super) const fn quotas(&self) -> &DefinitionTable<QuotaRow> {
         &self.quotas
     }
-}
 
-impl Subtrees {
     /// Writes the rows of the definitions that the current entry has changed.
     pub(super) fn end_entry(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         self.defaults.write_rows(rows)?;

@@ -98,9 +98,7 @@ impl SyncState {
         let old = self.databases.0.remove(name);
         rows.replace(Table::Database.key_of(name), old.as_ref(), None);
     }
-}
 
-impl SyncState {
     pub(super) fn put_database(
         &mut self,
         writer: &mut Writer<'_>,

@@ -37,27 +37,6 @@ use crate::keyspace::sync::due_key;
 use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES, JOBS_MAX};
 use crate::store::{Direction, StoreSnapshot};
 
-/// The databases.
-pub(super) struct SyncState {
-    /// The databases, with their settings and the positions of their documents.
-    databases: Databases,
-    /// No key of the due work of databases is lower.
-    due_front: Bytes,
-}
-
-impl SyncState {
-    pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
-        Ok(Self {
-            databases: Databases::read(store)?,
-            due_front: due_key(0, &[]),
-        })
-    }
-
-    pub(super) const fn databases(&self) -> &Databases {
-        &self.databases
-    }
-}
-
 /// Why a [`ChangeSync`] is not possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SyncRefusal {
@@ -92,7 +71,26 @@ impl From<SyncRefusal> for Outcome {
     }
 }
 
+/// The databases.
+pub(super) struct SyncState {
+    /// The databases, with their settings and the positions of their documents.
+    databases: Databases,
+    /// No key of the due work of databases is lower.
+    due_front: Bytes,
+}
+
 impl SyncState {
+    pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
+        Ok(Self {
+            databases: Databases::read(store)?,
+            due_front: due_key(0, &[]),
+        })
+    }
+
+    pub(super) const fn databases(&self) -> &Databases {
+        &self.databases
+    }
+
     /// Moves a row of an index from the key `old` to the key `new`.
     fn move_row(&mut self, rows: &mut Rows, old: Option<Bytes>, new: Option<Bytes>, value: &Bytes) {
         if old == new {
@@ -106,9 +104,7 @@ impl SyncState {
             rows.replace_row(key, None, Some(value.clone()));
         }
     }
-}
 
-impl SyncState {
     pub(super) fn change_sync(
         &mut self,
         jobs: &mut JobState,

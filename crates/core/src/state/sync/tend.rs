@@ -70,9 +70,7 @@ impl SyncState {
         }
         self.save(rows, draft)
     }
-}
 
-impl SyncState {
     pub(in crate::state) fn tend(&mut self, writer: &mut Writer<'_>, applied: &mut Applied) -> Result<(), ApplyError> {
         if let Some(due) = self.due_rows(writer.rows, writer.rows.log_time_us())? {
             visit_rows(writer.rows, due, |rows, key, _| {

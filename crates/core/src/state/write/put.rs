@@ -274,9 +274,7 @@ impl Writer<'_> {
             kind: ChangeKind::Delete(Box::new(deletion)),
         })
     }
-}
 
-impl Writer<'_> {
     /// `retain` is that of the PUBLISH.
     pub(super) fn event(&mut self, event: Event, retain: bool, revision: u64, changes: &mut Vec<Change>) -> Outcome {
         let ordinal = self.rows.take_ordinal(revision, changes);

@@ -1,4 +1,5 @@
-//! Retention by the rules of lower feature levels. A cluster may be held at one, and a restarted node replays its log by the rules of its time.
+//! Retention by the rules of lower feature levels. A cluster may be held at such a level, and a restarted node applies each
+//! entry of its log at the level that the cluster had then.
 //!
 //! | file | concept |
 //! |---|---|

@@ -1,8 +1,7 @@
 //! Retention below the feature level of backlogs.
 //!
-//! Rows are dropped in the order of their
-//! positions, and [`trimmed_through`] records the progress: up to there only held rows remain. So no row is examined
-//! twice, and a held row is deleted immediately on its release.
+//! Rows are dropped in the order of their positions, and [`trimmed_through`] records the progress: up to there only held rows
+//! remain. So no row is examined twice, and a held row is deleted immediately on its release.
 //!
 //! Retention drops messages that sessions still wait for. It raises [`dropped_through`]: a session with an earlier
 //! cursor may have missed messages, and is notified.
