@@ -110,7 +110,7 @@ impl Outbox {
         match &mut queue.assigned.source {
             NextAssigned::State(meanwhile) => meanwhile.push((log_index, delivery)),
             NextAssigned::ApplyAfter(read) if log_index > *read => {
-                is_dropped = queue.push_assigned(delivery, self.bytes_max)
+                is_dropped = queue.push_assigned(delivery, self.bytes_max);
             }
             NextAssigned::ApplyAfter(_) => {}
         }
