@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use banyan_api::counts::Counts;
-use banyan_core::feature::{COUNTS_MESSAGES, RESCUES_FOR_SINKS};
+use banyan_core::feature::COUNTS_MESSAGES;
 use serde_json::Value;
 
 use super::Breach;
@@ -58,8 +58,6 @@ struct Book {
     subscribed_at: u64,
     /// The revision of each message that the cluster may have counted, and whether it must have.
     counted: Vec<(u64, bool)>,
-    /// The number of messages from below the level at which apply corrects the counts of a sink.
-    inexact_count: u64,
     /// The fewest and the most dead letters that the cluster has counted.
     counted_letters: [u64; 2],
     /// The keys in the order of their first receipt.
@@ -126,9 +124,6 @@ impl Account {
                 self.add(book, &message);
                 world.count(RETRIES, 1);
             }
-        }
-        if journal.state().feature_level() < RESCUES_FOR_SINKS {
-            book.inexact_count = book.counted.len() as u64;
         }
         (book.is_open, book.has_counts) = (exists, journal.state().feature_level() >= COUNTS_MESSAGES);
     }
@@ -239,8 +234,6 @@ impl Account {
         } else {
             0
         };
-        // Below `RESCUES_FOR_SINKS`, a message that retention drops while its sink reports it counts as delivered and as dropped.
-        let doubled = u64::from(is_sink) * book.inexact_count.min(dropped("retention"));
         let [fewest, most] = book.count_bounds();
         let total = counts.delivered + counts.dead_letters + counts.dropped_sum();
         let arrived = sum(|fates| fates.receipt_count.min(fates.owed.len() as u64) + fates.optional_count);
@@ -251,7 +244,7 @@ impl Account {
             + if is_sink { dropped("refused") } else { 0 };
         let faults = [
             (total < fewest, "has messages without a count"),
-            (total > most + surplus + doubled, "counts more messages than it has had"),
+            (total > most + surplus, "counts more messages than it has had"),
             (
                 counts.delivered > arrived + surplus,
                 "counts messages as delivered that have not arrived",

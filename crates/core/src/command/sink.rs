@@ -54,7 +54,7 @@ pub struct ChangeSink {
     pub hold: SinkHold,
     /// A `Put` sets whether the sink gets late writes.
     pub sends_late: bool,
-    /// A `Report` of version 0.5 is accepted only if retention has dropped exactly this many messages of the sink.
+    /// A `Report` is accepted only if retention has dropped exactly this many messages of the sink. Used below the level of `passed`.
     pub seen_lost: Option<u64>,
     /// A `Report` writes this dead letter in the same step.
     pub give_up: Option<GiveUp>,

@@ -188,16 +188,18 @@ async fn a_batch_has_at_most_500_items_and_the_report_releases_them() {
 
 #[tokio::test(start_paused = true)]
 async fn a_sent_message_that_retention_drops_during_its_report_counts_once() {
-    let cluster = Cluster::new();
-    let (node, hook) = start_sink(&cluster, json!({}));
-    publish(&cluster, &numbers(0..3));
-    // The messages reach the webhook before the next command of the node.
-    let sending = Arc::clone(&node);
-    hook.answer(move |_| {
-        *sending.trims_before_commit.lock() = true;
-        Some(response(200, ""))
-    });
-    assert_eq!(dropped_and_rescued(&cluster, 3).await, (3, 3));
+    for level in [COUNTS_MESSAGES, COUNTS_MESSAGES.next()] {
+        let cluster = Cluster::at(level);
+        let (node, hook) = start_sink(&cluster, json!({}));
+        publish(&cluster, &numbers(0..3));
+        // The messages reach the webhook before the next command of the node.
+        let sending = Arc::clone(&node);
+        hook.answer(move |_| {
+            *sending.trims_before_commit.lock() = true;
+            Some(response(200, ""))
+        });
+        assert_eq!(dropped_and_rescued(&cluster, 3).await, (3, 3), "at level {level}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

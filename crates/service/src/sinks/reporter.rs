@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use banyan_core::command::{GiveUp, JobChange, Operation};
+use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
 use banyan_core::feature::RESCUES_FOR_SINKS;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::position::MessagePosition;
@@ -21,6 +22,8 @@ use crate::local_node::NodeHandle;
 
 /// The number of passed messages at which the sink waits for its report. With those of one more batch, they fit into one command.
 const PASSED_MAX: usize = 8_192;
+/// Attempts to store a report between two steps of retention, below the feature level at which apply counts rescued messages.
+const CHECKED_ATTEMPTS: usize = 8;
 
 /// The report of one running sink.
 pub struct Reporter {
@@ -89,57 +92,82 @@ impl Reporter {
     }
 
     async fn propose(&self, stored: &mut Option<SinkReport>, give_up: Option<GiveUp>) -> bool {
-        let level = self.node.feature_level();
-        if level < RESCUES_FOR_SINKS && self.count_rescued().is_err() {
-            return false;
+        // Below this level the node counts the rescued messages, and apply refuses its report if retention has dropped more since.
+        for _ in (0..CHECKED_ATTEMPTS).take_while(|_| self.node.feature_level() < RESCUES_FOR_SINKS) {
+            let Ok(seen_lost) = self.count_rescued() else {
+                return false;
+            };
+            let is_stored = self.propose_once(stored, give_up.clone(), seen_lost).await;
+            let sinks = self.node.definitions().sinks;
+            if is_stored || seen_lost.is_none() || sinks.get(&self.name).map(lost_count) == seen_lost {
+                return is_stored;
+            }
         }
+        // Below that level, the messages that retention drops during this commit may count as delivered and as dropped.
+        let is_counted = self.node.feature_level() >= RESCUES_FOR_SINKS || self.count_rescued().is_ok();
+        is_counted && self.propose_once(stored, give_up, None).await
+    }
+
+    async fn propose_once(
+        &self,
+        stored: &mut Option<SinkReport>,
+        give_up: Option<GiveUp>,
+        seen_lost: Option<u64>,
+    ) -> bool {
         let Current { report, passed } = self.current.lock().clone();
         if give_up.is_none() && stored.as_ref() == Some(&report) {
             return true;
         }
-        let job = JobChange::Report(self.node.id(), encode(&report));
+        let (job, level) = (
+            JobChange::Report(self.node.id(), encode(&report)),
+            self.node.feature_level(),
+        );
         let mut change = SinkKind::command(&self.name, &self.sink, job);
-        change.give_up = give_up;
+        (change.give_up, change.seen_lost) = (give_up, seen_lost);
         if !self.sink.input.filters.is_empty() {
             change.hold.cursor = report.offset.cursor(level);
         }
         if level >= RESCUES_FOR_SINKS {
             change.passed = passed;
         }
-        let reply = self.node.write(Operation::from(change)).await;
-        if matches!(reply, Ok(Outcome::Synced)) {
+        let is_stored = matches!(self.node.write(Operation::from(change)).await, Ok(Outcome::Synced));
+        if is_stored {
             let read = report.offset.read.position();
             self.current.lock().passed.retain(|position| *position > read);
         }
-        *stored = matches!(reply, Ok(Outcome::Synced)).then_some(report);
-        stored.is_some()
+        *stored = is_stored.then_some(report);
+        is_stored
     }
 
-    /// Counts the passed messages that retention has dropped, at a feature level at which apply does not. A message that is dropped
-    /// between this check and the commit of the report is counted twice.
-    fn count_rescued(&self) -> Result<(), StoreError> {
+    /// Moves the passed messages that retention has dropped into the report's count of rescued ones. Returns the number of messages
+    /// that retention has dropped so far, if it can still drop a passed one.
+    fn count_rescued(&self) -> Result<Option<u64>, StoreError> {
         let passed = self.current.lock().passed.clone();
-        let snapshot = (!passed.is_empty()).then(|| self.node.snapshot());
-        let Some((snapshot, sink)) = snapshot
-            .iter()
-            .find_map(|state| Some((state, state.sinks().get(&self.name)?)))
-        else {
-            return Ok(());
+        if passed.is_empty() {
+            return Ok(None);
+        }
+        let snapshot = self.node.snapshot();
+        let Some(sink) = snapshot.sinks().get(&self.name) else {
+            return Ok(None);
         };
         let (queue, mut rescued) = (&sink.input, BTreeSet::new());
         for position in passed
             .into_iter()
             .filter(|at| queue.cursor < *at && *at <= queue.lost_through)
         {
-            if !blocking::read(snapshot.may_block(), || {
-                snapshot.waits_for_sink(&self.name, queue, position)
-            })? {
+            let waits = || snapshot.waits_for_sink(&self.name, queue, position);
+            if !blocking::read(snapshot.may_block(), waits)? {
                 rescued.insert(position);
             }
         }
         let current = &mut *self.current.lock();
         current.passed.retain(|position| !rescued.contains(position));
         current.report.passed.rescued += rescued.len() as u64;
-        Ok(())
+        Ok((!current.passed.is_empty()).then(|| lost_count(sink)))
     }
+}
+
+/// The number of messages of `sink` that retention has dropped.
+fn lost_count(sink: &Sink) -> u64 {
+    sink.input.counters.of(DeliveryOutcome::Dropped(DropCause::Retention))
 }
