@@ -3,6 +3,7 @@
 //! Tests run with a paused clock, as `#[tokio::test(start_paused = true)]`. Blocking work runs in place and takes no time.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -145,18 +146,18 @@ impl LoneReplica {
     }
 
     /// Stores a value.
-    pub async fn put(&self, topic: &str, payload: impl ToString) {
+    pub async fn put(&self, topic: &str, payload: impl Display) {
         self.write(put(topic, payload)).await;
     }
 
     /// Stores each value at a revision of its own.
-    pub async fn put_each(&self, values: impl IntoIterator<Item = (String, impl ToString)>) {
+    pub async fn put_each(&self, values: impl IntoIterator<Item = (String, impl Display)>) {
         let values = values.into_iter();
         join_all(values.map(async |(topic, payload)| self.put(&topic, payload).await)).await;
     }
 
     /// Stores all values at one revision.
-    pub async fn put_together(&self, values: impl IntoIterator<Item = (String, impl ToString)>) {
+    pub async fn put_together(&self, values: impl IntoIterator<Item = (String, impl Display)>) {
         let step = |(topic, payload): (String, _)| Step::Write(put(&topic, payload).into());
         self.write(Transaction {
             tests: Vec::new(),
@@ -243,7 +244,7 @@ impl LoneReplica {
 }
 
 /// An unconditional write of a value.
-pub fn put(topic: &str, payload: impl ToString) -> Put {
+pub fn put(topic: &str, payload: impl Display) -> Put {
     Put {
         topic: TopicName::parse(topic).expect("a topic"),
         payload: payload.to_string().into(),

@@ -353,7 +353,7 @@ fn a_report_rescues_the_messages_that_retention_has_dropped_once() {
     // Each report counts only the messages between the former cursor and its own.
     for (cursor, lost_count) in [(value, 2), (value, 2), (waiting, 0), (waiting, 0)] {
         h.report("s", |report| {
-            (report.hold.cursor, report.passed) = (cursor, passed.clone())
+            (report.hold.cursor, report.passed) = (cursor, passed.clone());
         });
         assert_eq!(h.of_sink("s").of(DeliveryOutcome::Rescued), 3 - lost_count);
         assert_eq!(h.of_sink("s").corrected().of(LOST), lost_count);

@@ -290,7 +290,7 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             KeyKind::Group
                 if key.starts_with(&BACKLOG_PREFIX) || key.starts_with(&crate::keyspace::loss::LOSS_PREFIX) => {}
             KeyKind::Group if key.starts_with(&POLICY_PREFIX) => {
-                drop(Arc::<crate::command::GroupPolicy>::parse(key, value).unwrap())
+                drop(Arc::<crate::command::GroupPolicy>::parse(key, value).unwrap());
             }
             KeyKind::Group => match group_of_key(key).unwrap().1 {
                 GroupKey::Group => drop(GroupRow::parse(value).unwrap()),

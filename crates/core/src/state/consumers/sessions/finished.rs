@@ -83,7 +83,7 @@ impl Writer<'_> {
             match verdict {
                 Verdict::Dropped(cause) => {
                     self.consumers
-                        .count_for_group(self.rows, &text, DeliveryOutcome::Dropped(cause), 1)
+                        .count_for_group(self.rows, &text, DeliveryOutcome::Dropped(cause), 1);
                 }
                 Verdict::Failed(error) => self.fail_delivery(&text, position, &error, applied)?,
                 Verdict::Unsent => self.consumers.take_back(self.rows, &text, position),
