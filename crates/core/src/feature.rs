@@ -235,6 +235,24 @@ pub const PARTITIONS_HISTORIES: FeatureLevel = FeatureLevel(6);
 /// The report of a sink names its messages, and apply counts those among them that retention has dropped as rescued.
 pub const RESCUES_FOR_SINKS: FeatureLevel = FeatureLevel(7);
 
+/// An event may be marked as one that a `deny` of its publisher excludes from being kept under its topic.
+pub const DENIES_KEEPING: FeatureLevel = FeatureLevel(7);
+
+/// A generated password has a fast hash.
+pub const HAS_GENERATED_PASSWORDS: FeatureLevel = FeatureLevel(7);
+
+/// A user has the hashes of passwords that were replaced.
+pub const HAS_FORMER_PASSWORDS: FeatureLevel = FeatureLevel(7);
+
+/// The state names the login service that checks the passwords of user names without a prefix.
+pub const HAS_DEFAULT_LOGIN_SERVICE: FeatureLevel = FeatureLevel(7);
+
+/// A tenant can be suspended and removed, and a user that moves to another tenant loses its tokens.
+pub const MANAGES_TENANTS: FeatureLevel = FeatureLevel(7);
+
+/// Values can be erased from a history any number of times.
+pub const ERASES_WITHOUT_LIMIT: FeatureLevel = FeatureLevel(7);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {
