@@ -14,6 +14,7 @@
 //! |---|---|
 //! | `message` | a message on its way to subscribers, encoded once |
 //! | `outbox` | the bounded queue of messages for one connection |
+//! | `connections` | the connections, by identifier and by account |
 //! | `index` | subscriptions by topic filter |
 //! | `shares` | deliveries on their way to the outboxes |
 //! | `early` | events of QoS 0 that wait for an earlier write |
@@ -23,11 +24,12 @@
 //! | `taps` | samples of messages, for observers without a session |
 //! | `status`, `traffic` | the node's `$SYS` topics, and the counters behind them |
 //! | `activity` | the client and the counters of one connection |
-//! | this one | connections, subscriptions, dispatch |
+//! | this one | subscriptions, dispatch |
 
 mod activity;
 #[cfg(test)]
 mod broker_test;
+mod connections;
 mod early;
 mod index;
 mod lagging;
@@ -49,6 +51,7 @@ use banyan_consensus::changes::{ChangeBatch, ChangeRing, Read};
 use banyan_core::command::Event;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::position::MessagePosition;
+use banyan_core::security::AccountHash;
 use banyan_core::state::{ChangeKind, StateSnapshot};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_mqtt::packet::QoS;
@@ -58,6 +61,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 pub use self::activity::{Activity, ClientInfo};
+use self::connections::Connections;
 pub use self::index::DeliveryOptions;
 use self::index::Index;
 pub use self::lagging::CatchUpOrder;
@@ -76,7 +80,7 @@ pub type ConnectionId = u64;
 /// The connections and subscriptions of this node.
 pub struct Broker {
     index: Mutex<Index>,
-    connections: Mutex<BTreeMap<ConnectionId, Arc<Outbox>>>,
+    connections: Mutex<Connections>,
     /// Wakes the scan for lagging connections.
     backlog: Arc<Notify>,
     delivered: AtomicU64,
@@ -131,12 +135,20 @@ impl Broker {
 
     /// Registers a connection, so that it can be found and closed.
     pub fn register(&self, outbox: &Arc<Outbox>) {
-        self.connections.lock().insert(outbox.id(), Arc::clone(outbox));
+        self.connections.lock().insert(outbox);
+    }
+
+    /// Registers the connection of `outbox` under the token that it has presented since, unless it was removed.
+    pub fn register_token(&self, outbox: &Arc<Outbox>) {
+        let mut connections = self.connections.lock();
+        if connections.get(outbox.id()).is_some() {
+            connections.insert(outbox);
+        }
     }
 
     /// Removes a connection and its subscriptions.
     pub fn disconnect(&self, id: ConnectionId) {
-        self.connections.lock().remove(&id);
+        self.connections.lock().remove(id);
         self.index.lock().remove(id);
         // The scan for lagging connections may hold a snapshot for this one.
         self.backlog.notify_one();
@@ -145,20 +157,27 @@ impl Broker {
     /// The connection `id`, if it belongs to this node.
     #[must_use]
     pub fn connection(&self, id: ConnectionId) -> Option<Arc<Outbox>> {
-        self.connections.lock().get(&id).cloned()
+        self.connections.lock().get(id).cloned()
     }
 
     /// All connections.
     #[must_use]
     pub fn connections(&self) -> Vec<Arc<Outbox>> {
-        self.connections.lock().values().cloned().collect()
+        self.connections.lock().starting_at(0).cloned().collect()
+    }
+
+    /// The connections of the users and tokens with these hashes.
+    #[must_use]
+    pub fn connections_of(&self, accounts: &[AccountHash]) -> Vec<Arc<Outbox>> {
+        let connections = self.connections.lock();
+        let outboxes = accounts.iter().flat_map(|account| connections.of_account(*account));
+        outboxes.cloned().collect()
     }
 
     /// Up to `count_max` connections: those from `next` on, then the first ones. Moves `next` behind them.
     pub fn connections_in_turn(&self, next: &mut ConnectionId, count_max: usize) -> Vec<Arc<Outbox>> {
         let connections = self.connections.lock();
-        let in_turn = connections.range(*next..).chain(connections.range(..*next));
-        let outboxes: Vec<_> = in_turn.take(count_max).map(|(_, outbox)| Arc::clone(outbox)).collect();
+        let outboxes: Vec<_> = connections.starting_at(*next).take(count_max).cloned().collect();
         *next = outboxes.last().map_or(0, |last| last.id() + 1);
         outboxes
     }
@@ -166,7 +185,7 @@ impl Broker {
     /// Number of connected clients.
     #[must_use]
     pub fn client_count(&self) -> usize {
-        self.connections.lock().len()
+        self.connections.lock().count()
     }
 
     /// Number of subscriptions of connected clients.

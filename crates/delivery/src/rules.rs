@@ -76,6 +76,7 @@ impl Driver {
 
     /// Authorizes the subscriptions anew: the client has presented `credential`, which its session keeps from now on.
     pub fn renew(&mut self, credential: Credential) {
+        self.context.broker.register_token(&self.outbox);
         self.authorization.rules = AppliedRules::Renewed;
         self.next.progress.credential = Some(Box::new(credential));
     }

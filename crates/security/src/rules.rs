@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use banyan_core::security::{Credential, Directory, Mode, Rights};
+use banyan_core::security::{AccountHash, Credential, Directory, Mode, Rights};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::rates::Debts;
 use crate::{Refusal, Refusals};
 
 /// Largest number of clients whose rights are kept. Beyond it all are compiled again when they are needed.
 const COMPILED_MAX: usize = 10_000;
+/// Number of signals for changed rights. Accounts share them, so a change also wakes this fraction of all other feeds.
+const SIGNALS: usize = 4_096;
 
 /// The rules as this node has applied them; cheap to clone.
 #[derive(Clone)]
@@ -25,17 +27,13 @@ struct Inner {
     refusals: Refusals,
     debts: Debts<3>,
     connect_debts: Debts<1>,
-    compiled: Mutex<Compiled>,
+    /// Each with the revision of its last change.
+    compiled: Mutex<BTreeMap<Holder, (u64, Arc<Rights>)>>,
+    signals: Box<[Notify]>,
 }
 
 /// Who has the rights: the credential, and the client identifier if rules may refer to it.
 type Holder = (Option<Credential>, Option<String>);
-
-#[derive(Default)]
-struct Compiled {
-    revision: u64,
-    rights: BTreeMap<Holder, Arc<Rights>>,
-}
 
 impl Rules {
     /// Follows `directory`, and `revision`, its [`Directory::enforced_revision`]; `log_time_us` returns the current log time.
@@ -53,6 +51,7 @@ impl Rules {
             debts: Debts::default(),
             connect_debts: Debts::default(),
             compiled: Mutex::default(),
+            signals: (0..SIGNALS).map(|_| Notify::new()).collect(),
         }))
     }
 
@@ -66,6 +65,20 @@ impl Rules {
     #[must_use]
     pub fn follow(&self) -> watch::Receiver<Arc<Directory>> {
         self.0.directory.clone()
+    }
+
+    /// Wakes the tasks that [wait](crate::Access::changed_after) for a change of one of `accounts`; `None`: all tasks.
+    pub fn signal_change(&self, accounts: Option<&[AccountHash]>) {
+        match accounts {
+            Some(accounts) => accounts
+                .iter()
+                .for_each(|account| self.signal_of(*account).notify_waiters()),
+            None => self.0.signals.iter().for_each(Notify::notify_waiters),
+        }
+    }
+
+    pub(crate) fn signal_of(&self, AccountHash(hash): AccountHash) -> &Notify {
+        &self.0.signals[usize::from(hash) % SIGNALS]
     }
 
     /// Whether the rules apply.
@@ -126,18 +139,16 @@ impl Rules {
         let directory = self.directory();
         let is_named = credential.is_some_and(|credential| directory.names_client(credential, client_id));
         let holder = (credential.cloned(), is_named.then(|| client_id.to_owned()));
+        let revision = directory.rights_changes().of_client(AccountHash::of_client(credential));
         let mut compiled = self.0.compiled.lock();
-        if compiled.revision != directory.rights_revision() || compiled.rights.len() >= COMPILED_MAX {
-            *compiled = Compiled {
-                revision: directory.rights_revision(),
-                rights: BTreeMap::new(),
-            };
-        }
-        if let Some(rights) = compiled.rights.get(&holder) {
+        if let Some((_, rights)) = compiled.get(&holder).filter(|(known, _)| *known == revision) {
             return Some(Arc::clone(rights));
         }
         let rights = Arc::new(directory.rights(credential, client_id)?);
-        compiled.rights.insert(holder, Arc::clone(&rights));
+        if compiled.len() >= COMPILED_MAX {
+            compiled.clear();
+        }
+        compiled.insert(holder, (revision, Arc::clone(&rights)));
         Some(rights)
     }
 }

@@ -70,8 +70,8 @@ pub fn token_in_use<'a>(directory: &Directory, credential: &'a Credential) -> Op
 /// The sign-in tokens of `credential` that must be deleted to make room for another: the first to expire.
 #[must_use]
 pub fn surplus(directory: &Directory, credential: &Credential) -> Vec<Arc<str>> {
-    let tokens = directory.tokens().iter();
-    let mut own: Vec<_> = tokens.filter(|(_, token)| is_requested_by(token, credential)).collect();
+    let tokens = directory.tokens_made_with(&credential.user, credential.token.as_deref());
+    let mut own: Vec<_> = tokens.filter(|(_, token)| token.is_sign_in()).collect();
     own.sort_by_key(|(_, token)| (token.expires_at_us, token.revision));
     own.truncate((own.len() + 1).saturating_sub(TOKENS_MAX));
     own.into_iter().map(|(id, _)| Arc::clone(id)).collect()

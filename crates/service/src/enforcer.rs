@@ -1,12 +1,13 @@
 //! Applies changes of the access rules to the connections that exist.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_broker::{Broker, Closing, Outbox};
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::limits::SECURITY_LIST_MAX;
-use banyan_core::security::Mode;
+use banyan_core::security::{AccountHash, Mode};
 use banyan_core::topic::SubscriptionFilter;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::tasks;
@@ -21,7 +22,7 @@ const RULES_INTERVAL: Duration = Duration::from_millis(250);
 /// Connections that are examined in each such interval. Until its turn, a client with expired credentials stays connected, but can
 /// do nothing.
 const RULES_CONNECTIONS_MAX: usize = 2_500;
-/// Time after a change of the rules in which all connections are examined, including those that were being opened at the change.
+/// Time after a change of the rules in which the connections that it concerns are examined again: some were being opened at the change.
 const AFTER_CHANGE: Duration = Duration::from_secs(1);
 /// Interval at which repeated refusals are logged, and uses of tokens recorded.
 const MINUTE: Duration = Duration::from_secs(60);
@@ -54,69 +55,87 @@ impl Enforcer {
         let mut directory = rules.follow();
         let mut tick = tokio::time::interval(RULES_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut seen = Instant::now();
-        let mut revision = rules.revision();
-        let mut mode = rules.mode();
         let mut minute = tokio::time::interval(MINUTE);
         minute.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut observed = Instant::now();
+        let mut known = rules.directory();
+        let (mut seen, mut observed) = (Instant::now(), Instant::now());
         // Connections that come again, because their credentials may have become valid since they were looked at.
         let mut stale: Vec<Arc<Outbox>> = Vec::new();
-        let (mut next, mut changed_at) = (0, Instant::now());
+        // The accounts of recent changes; `None`: all.
+        let mut recent: VecDeque<(Instant, Option<Vec<AccountHash>>)> = VecDeque::new();
+        let mut next = 0;
         loop {
+            let is_checking = known.mode() == Mode::Enforce || self.authenticator.requires_credentials();
             tokio::select! {
-                changed = directory.changed() => match changed {
-                    Ok(()) => changed_at = Instant::now(),
-                    Err(_) => return,
-                },
-                _ = tick.tick(), if mode == Mode::Enforce || self.authenticator.requires_credentials() || !stale.is_empty() => {}
+                changed = directory.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    let former = std::mem::replace(&mut known, rules.directory());
+                    let accounts = known.rights_changes().since(former.rights_changes());
+                    self.follow_change(accounts.as_deref());
+                    recent.push_back((Instant::now(), accounts));
+                    if known.mode() == Mode::Observe && former.mode() != Mode::Observe {
+                        observed = Instant::now();
+                        self.observe_connections();
+                        stale = self.broker.connections();
+                        stale.retain(|outbox| outbox.access().has_invalid_credentials());
+                    }
+                }
+                _ = tick.tick(), if is_checking || !stale.is_empty() || !recent.is_empty() => {
+                    let since = std::mem::replace(&mut seen, Instant::now()).elapsed();
+                    let mut unproven_left = match self.drain_rate {
+                        0 => usize::MAX,
+                        rate => (f64::from(rate) * since.min(AFTER_CHANGE).as_secs_f64()).ceil() as usize,
+                    };
+                    for outbox in stale.drain(..stale.len().min(unproven_left)) {
+                        if known.mode() == Mode::Observe && outbox.access().has_invalid_credentials() {
+                            unproven_left -= 1;
+                            outbox.close_for(Closing::Unproven);
+                        }
+                    }
+                    let changed = recent.iter().map(|(_, accounts)| accounts.as_deref());
+                    let outboxes = match changed.collect::<Option<Vec<_>>>() {
+                        Some(changed) => {
+                            let mut accounts = changed.concat();
+                            accounts.sort_unstable();
+                            accounts.dedup();
+                            let mut outboxes = self.broker.connections_of(&accounts);
+                            outboxes.extend(self.broker.connections_in_turn(&mut next, RULES_CONNECTIONS_MAX));
+                            outboxes
+                        }
+                        None => self.broker.connections(),
+                    };
+                    for outbox in &outboxes {
+                        close_if_ended(outbox, &mut unproven_left);
+                    }
+                    recent.retain(|(at, _)| at.elapsed() < AFTER_CHANGE);
+                }
                 _ = minute.tick() => {
                     rules.summarize_refusals();
                     // Rights that end must not wait for a leader.
                     tasks::spawn(Arc::clone(&self).record_uses());
-                }
-            }
-            let former = std::mem::replace(&mut mode, rules.mode());
-            // Again and again, because refusals are forgotten after an hour.
-            if mode == Mode::Observe && (former != mode || observed.elapsed() >= OBSERVE_INTERVAL) {
-                observed = Instant::now();
-                self.observe_connections();
-                if former != mode {
-                    stale = self.broker.connections();
-                    stale.retain(|outbox| outbox.access().has_invalid_credentials());
-                }
-            }
-            let current = rules.revision();
-            let is_changed = std::mem::replace(&mut revision, current) != current;
-            let since = std::mem::replace(&mut seen, Instant::now()).elapsed();
-            let rate = f64::from(self.drain_rate);
-            let mut unproven_left = if rate == 0.0 {
-                f64::INFINITY
-            } else {
-                (rate * since.as_secs_f64()).ceil()
-            };
-            let now = stale.len().min(unproven_left as usize);
-            for outbox in stale.drain(..now) {
-                if mode == Mode::Observe && outbox.access().has_invalid_credentials() {
-                    unproven_left -= 1.0;
-                    outbox.close_for(Closing::Unproven);
-                }
-            }
-            let count_max = match is_changed || changed_at.elapsed() < AFTER_CHANGE {
-                true => usize::MAX,
-                false => RULES_CONNECTIONS_MAX,
-            };
-            for outbox in self.broker.connections_in_turn(&mut next, count_max) {
-                match outbox.access().permissions() {
-                    Permissions::Ended(Ended::Revoked) => outbox.close(ReasonCode::NotAuthorized),
-                    Permissions::Ended(Ended::Expired) => outbox.close(ReasonCode::MaximumConnectTime),
-                    Permissions::Ended(Ended::Unproven) if unproven_left >= 1.0 => {
-                        unproven_left -= 1.0;
-                        outbox.close_for(Closing::Unproven);
+                    // Again and again, because refusals are forgotten after an hour.
+                    if known.mode() == Mode::Observe && observed.elapsed() >= OBSERVE_INTERVAL {
+                        observed = Instant::now();
+                        self.observe_connections();
                     }
-                    _ if is_changed => outbox.wake(),
-                    _ => {}
                 }
+            }
+        }
+    }
+
+    /// Ends or wakes the connections and feeds of `accounts`; `None`: all of them.
+    fn follow_change(&self, accounts: Option<&[AccountHash]>) {
+        self.authenticator.rules().signal_change(accounts);
+        let outboxes = match accounts {
+            Some(accounts) => self.broker.connections_of(accounts),
+            None => self.broker.connections(),
+        };
+        for outbox in outboxes {
+            // Clients without credentials leave at the next tick, at a limited rate.
+            if !close_if_ended(&outbox, &mut 0) {
+                outbox.wake();
             }
         }
     }
@@ -144,4 +163,19 @@ impl Enforcer {
             }
         }
     }
+}
+
+/// Closes the connection of `outbox` if its access has ended, and returns whether it has done so. One that must only log in again is
+/// closed while `unproven_left` lasts.
+fn close_if_ended(outbox: &Outbox, unproven_left: &mut usize) -> bool {
+    match outbox.access().permissions() {
+        Permissions::Ended(Ended::Revoked) => outbox.close(ReasonCode::NotAuthorized),
+        Permissions::Ended(Ended::Expired) => outbox.close(ReasonCode::MaximumConnectTime),
+        Permissions::Ended(Ended::Unproven) if *unproven_left > 0 => {
+            *unproven_left -= 1;
+            outbox.close_for(Closing::Unproven);
+        }
+        _ => return false,
+    }
+    true
 }

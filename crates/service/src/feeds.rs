@@ -6,7 +6,7 @@ use banyan_broker::Broker;
 pub use banyan_broker::{ChangeWatch, Message, Tap};
 use banyan_consensus::Replica;
 use banyan_core::position::MessagePosition;
-use banyan_security::{Authenticator, Readable};
+use banyan_security::{Access, Readable};
 use tokio::sync::Semaphore;
 
 use crate::layers::Layers;
@@ -19,17 +19,15 @@ const FEED_TURNS: usize = 4;
 pub struct Feeds {
     replica: Arc<Replica>,
     broker: Arc<Broker>,
-    authenticator: Arc<Authenticator>,
     reader: Arc<Reader>,
     turns: Semaphore,
 }
 
 impl Feeds {
-    pub(crate) fn new(layers: &Layers, authenticator: &Arc<Authenticator>, reader: &Arc<Reader>) -> Self {
+    pub(crate) fn new(layers: &Layers, reader: &Arc<Reader>) -> Self {
         Self {
             replica: Arc::clone(&layers.replica),
             broker: Arc::clone(&layers.broker),
-            authenticator: Arc::clone(authenticator),
             reader: Arc::clone(reader),
             turns: Semaphore::new(FEED_TURNS),
         }
@@ -50,12 +48,12 @@ impl Feeds {
             .open(filters, self.replica.applied().revision, kept_max)
     }
 
-    /// Waits until a change after `position` may match `watch`, or the rules have changed after it.
-    pub async fn wait_for_change(&self, watch: &ChangeWatch, position: MessagePosition) {
+    /// Waits until a change after `position` may match `watch`, or the rights of `access` have changed after it.
+    pub async fn wait_for_change(&self, access: &Access, watch: &ChangeWatch, position: MessagePosition) {
         tokio::select! {
             biased;
             () = watch.changed_after(position) => {}
-            () = self.rules_changed_after(position.revision) => {}
+            () = self.rights_changed_after(access, position.revision) => {}
         }
     }
 
@@ -66,18 +64,11 @@ impl Feeds {
         tokio::task::yield_now().await;
     }
 
-    async fn rules_changed_after(&self, revision: u64) {
-        let (mut rules, mut applied) = (self.authenticator.rules().follow(), self.reader.applied_revision());
-        let changed = rules
-            .wait_for(|rules| rules.revision() > revision)
-            .await
-            .map(|rules| rules.revision());
+    async fn rights_changed_after(&self, access: &Access, revision: u64) {
+        let (changed, mut applied) = (access.changed_after(revision).await, self.reader.applied_revision());
         // Rules are published before the state that contains them.
-        if let Ok(changed) = changed
-            && applied.wait_for(|applied| *applied >= changed).await.is_ok()
-        {
-            return;
+        if applied.wait_for(|applied| *applied >= changed).await.is_err() {
+            std::future::pending::<()>().await;
         }
-        std::future::pending::<()>().await;
     }
 }

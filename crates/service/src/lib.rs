@@ -285,7 +285,7 @@ impl Service {
             writer: Writer::new(layers),
             lists: Arc::new(Lists::new(layers, settings.snapshot_lease, settings.read_timeout)),
             queries: live::Queries::default(),
-            feeds: Feeds::new(layers, &authenticator, &reader),
+            feeds: Feeds::new(layers, &reader),
             documents: Arc::new(Documents::new(layers)),
             sinks: Arc::new(Sinks::new(layers, settings.retention)),
             keeps: Keeps::new(layers),

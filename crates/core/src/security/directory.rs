@@ -7,8 +7,8 @@ use imbl::{OrdMap, OrdSet};
 
 use super::account::{CLIENT_ID, TENANT};
 use super::{
-    Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Limits, Mode, Rights, Role, Rule, RuleSet, Subject,
-    Token, User, deciding_rule,
+    Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Limits, Mode, Rights, RightsChanges, Role, Rule,
+    RuleSet, Subject, Token, User, deciding_rule,
 };
 use crate::topic::TopicName;
 
@@ -17,18 +17,22 @@ pub const ADMIN: &str = "admin";
 /// The role of all clients, with or without credentials.
 pub const EVERYONE: &str = "everyone";
 
+type TokenKey = (Arc<str>, Option<Arc<str>>, Arc<str>);
+
 /// The users, roles, tokens and issuers of a cluster after one change. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Directory {
     mode: Mode,
     revision: u64,
     revoked: u64,
-    rights_revision: u64,
+    rights_changes: RightsChanges,
     /// Revision at which the rules last began or ceased to apply. After a start it can be later than necessary.
     switched: u64,
     users: OrdMap<Arc<str>, Arc<User>>,
     roles: OrdMap<Arc<str>, Arc<Role>>,
     tokens: OrdMap<Arc<str>, Arc<Token>>,
+    /// The user, the parent and the identifier of each token.
+    tokens_by_user: OrdSet<TokenKey>,
     issuers: OrdMap<Arc<str>, Arc<Issuer>>,
     /// Enabled users with the right `admin` and a way to log in.
     administrators: OrdSet<Arc<str>>,
@@ -46,7 +50,7 @@ impl Default for Directory {
             mode: Mode::Open,
             revision: 0,
             revoked: 0,
-            rights_revision: 0,
+            rights_changes: RightsChanges::default(),
             switched: 0,
             users: OrdMap::new(),
             roles: [(ADMIN, admin), (EVERYONE, Role::default())]
@@ -54,6 +58,7 @@ impl Default for Directory {
                 .map(|(name, role)| (Arc::from(name), Arc::new(role)))
                 .collect(),
             tokens: OrdMap::new(),
+            tokens_by_user: OrdSet::new(),
             issuers: OrdMap::new(),
             administrators: OrdSet::new(),
             limited_count: 0,
@@ -86,18 +91,17 @@ impl Directory {
         self.revoked() > 0
     }
 
-    /// Revision since which the rights of all credentials are the same; new credentials do not change it. After a start it can
-    /// be later than necessary, so only this node may use it.
+    /// The changes of existing rights; new credentials are none.
     #[must_use]
-    pub const fn rights_revision(&self) -> u64 {
-        self.rights_revision
+    pub const fn rights_changes(&self) -> &RightsChanges {
+        &self.rights_changes
     }
 
-    /// As [`rights_revision`](Self::rights_revision) while the rules apply; otherwise 0.
+    /// Revision of the [latest](RightsChanges::latest) change of rights while the rules apply; otherwise 0.
     #[must_use]
     pub fn enforced_revision(&self) -> u64 {
         match self.mode {
-            Mode::Enforce => self.rights_revision,
+            Mode::Enforce => self.rights_changes.latest(),
             Mode::Open | Mode::Observe => 0,
         }
     }
@@ -138,10 +142,36 @@ impl Directory {
         &self.tokens
     }
 
+    /// All tokens of the user `name`, with their identifiers.
+    pub fn tokens_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<Token>)> {
+        self.tokens_from(name, None)
+    }
+
+    /// The tokens of the user `name` that were made with the token `parent`, or without a token; by identifier.
+    pub fn tokens_made_with<'a>(
+        &'a self,
+        name: &'a str,
+        parent: Option<&'a str>,
+    ) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<Token>)> {
+        let tokens = self.tokens_from(name, parent);
+        tokens.take_while(move |(_, token)| token.parent.as_deref() == parent)
+    }
+
+    fn tokens_from<'a>(
+        &'a self,
+        name: &'a str,
+        parent: Option<&str>,
+    ) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<Token>)> + use<'a> {
+        let first: TokenKey = (name.into(), parent.map(Into::into), "".into());
+        let keys = self.tokens_by_user.range(first..);
+        keys.take_while(move |(user, ..)| **user == *name)
+            .filter_map(|(.., id)| self.tokens.get_key_value(id))
+    }
+
     /// The sign-in tokens that the user `name` has got for a password or a certificate, by identifier.
     pub fn sign_ins_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<Token>)> {
-        let is_selected = move |token: &Token| *token.user == *name && token.is_sign_in() && token.parent.is_none();
-        self.tokens.iter().filter(move |(_, token)| is_selected(token))
+        let tokens = self.tokens_made_with(name, None);
+        tokens.filter(|(_, token)| token.is_sign_in())
     }
 
     /// The issuer `name`.
@@ -453,9 +483,9 @@ impl Directory {
         };
     }
 
-    /// Records that the last change concerns existing credentials.
-    pub(crate) const fn mark_rights_changed(&mut self) {
-        self.rights_revision = self.revision;
+    /// Records that the last change concerns the existing user or token `name`; `None`: any credential.
+    pub(crate) fn mark_rights_changed(&mut self, name: Option<&str>) {
+        self.rights_changes.record(name, self.revision);
     }
 
     pub(crate) fn set_user(&mut self, name: &Arc<str>, user: Option<Arc<User>>) {
@@ -488,6 +518,12 @@ impl Directory {
     }
 
     pub(crate) fn set_token(&mut self, id: &Arc<str>, token: Option<Arc<Token>>) {
+        let key = |token: &Arc<Token>| (Arc::clone(&token.user), token.parent.clone(), Arc::clone(id));
+        let (former, new) = (self.tokens.get(id).map(key), token.as_ref().map(key));
+        if former != new {
+            former.iter().for_each(|key| drop(self.tokens_by_user.remove(key)));
+            self.tokens_by_user.extend(new);
+        }
         match token {
             Some(token) => drop(self.tokens.insert(Arc::clone(id), token)),
             None => drop(self.tokens.remove(id)),

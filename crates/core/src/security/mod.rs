@@ -16,6 +16,7 @@
 //! | `rights` | the rules of a client, by which [`crate::authorize`] decides |
 //! | `credential`, `account` | who a client is; users, roles, tokens and issuers |
 //! | `directory` | all of them, and the rights that follow |
+//! | `changes` | the clients whose rights a change concerns |
 //! | `limits` | the sessions and rates that roles permit |
 //! | `fields` | their encoding, in commands as in rows |
 //!
@@ -25,6 +26,7 @@
 //! none can forget to.
 
 mod account;
+mod changes;
 mod credential;
 mod directory;
 mod fields;
@@ -39,6 +41,7 @@ pub use account::{
     Bounds, COMMON_NAME, ClaimPaths, Issuer, LoginService, Mode, Role, Tenancy, Token, User, is_imported_hash,
     password_series,
 };
+pub use changes::{AccountHash, RightsChanges};
 pub use credential::{ANONYMOUS, Claims, Credential, NAME_BYTES_MAX, USER_NAME_BYTES_MAX, is_name, is_user_name};
 pub use directory::{ADMIN, Directory, EVERYONE};
 pub use limits::Limits;

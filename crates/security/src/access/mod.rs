@@ -1,5 +1,6 @@
 //! What one client may do, by the latest rules that this node has applied.
 
+mod changes;
 mod limits;
 
 use std::net::IpAddr;
@@ -16,6 +17,7 @@ use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Ri
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use parking_lot::{Mutex, RwLock};
 
+use self::changes::SeenRevision;
 use crate::jwt::SPLIT_ADVICE;
 use crate::proof::{Means, Proved};
 use crate::{Login, LoginError, Refusal, Rules, sign_in};
@@ -37,6 +39,7 @@ pub struct Access {
     /// Whether its writes pass although its user is over its rate.
     is_writing: AtomicBool,
     known: Mutex<Known>,
+    seen: SeenRevision,
 }
 
 /// Who the client is.
@@ -57,6 +60,8 @@ pub(crate) enum Principal {
 /// The permissions at one revision of the rules.
 #[derive(Debug, Default)]
 struct Known {
+    /// The last change of any client's rights that `revision` was compared with.
+    latest: u64,
     revision: u64,
     permissions: Option<Permissions>,
     expires_at_us: Option<u64>,
@@ -200,6 +205,7 @@ impl Access {
             requires_credentials,
             is_writing: login.client_id.is_some().into(),
             known: Mutex::default(),
+            seen: SeenRevision::default(),
         })
     }
 
@@ -214,6 +220,7 @@ impl Access {
             requires_credentials: false,
             is_writing: AtomicBool::default(),
             known: Mutex::default(),
+            seen: SeenRevision::default(),
         })
     }
 
@@ -228,6 +235,7 @@ impl Access {
             requires_credentials: false,
             is_writing: AtomicBool::default(),
             known: Mutex::default(),
+            seen: SeenRevision::default(),
         })
     }
 
@@ -258,6 +266,7 @@ impl Access {
                 // Elsewhere it is locked while the other is.
                 drop(principal);
                 *self.known.lock() = Known::default();
+                self.seen.reset();
             }
             Principal::Anonymous => return Err(LoginError::Required),
             // In an open cluster wrong credentials have no effect.
@@ -322,12 +331,6 @@ impl Access {
         }
     }
 
-    /// Changes with the rules, if they apply.
-    #[must_use]
-    pub fn revision(&self) -> u64 {
-        self.rules.as_ref().map_or(0, Rules::revision)
-    }
-
     /// What the rules say about the client at present.
     #[must_use]
     pub fn permissions(&self) -> Permissions {
@@ -353,12 +356,15 @@ impl Access {
     /// What `rules` say about the client, whether they apply or not.
     fn permissions_by(&self, rules: &Rules) -> Permissions {
         let directory = rules.directory();
-        let revision = directory.rights_revision();
+        let latest = directory.rights_changes().latest();
         let mut known = self.known.lock();
-        if known.revision != revision && !planted(Bug::P50) || known.permissions.is_none() {
+        let is_changed =
+            std::mem::replace(&mut known.latest, latest) != latest && known.revision != self.revision_in(&directory);
+        if is_changed && !planted(Bug::P50) || known.permissions.is_none() {
             let credential = self.credential();
             *known = Known {
-                revision,
+                latest,
+                revision: self.revision_in(&directory),
                 permissions: Some(self.authorized_by(rules)),
                 expires_at_us: credential.and_then(|credential| directory.expires_at_us(&credential)),
             };

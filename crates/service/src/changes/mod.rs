@@ -117,7 +117,7 @@ impl ChangeReader {
     pub async fn wait(&mut self, feeds: &Feeds) {
         let position = self.cursor.after;
         let watch = self.watch.get_or_insert_with(|| feeds.watch_changes(&self.readable));
-        let change = feeds.wait_for_change(watch, position);
+        let change = feeds.wait_for_change(&self.access, watch, position);
         match self.every {
             Some(_) => drop(tokio::time::timeout(LATE_INTERVAL, change).await),
             None => change.await,

@@ -241,7 +241,10 @@ impl LiveQuery {
     /// Waits for a change or a tick, and returns the result after it; `None` if only a scan finds that.
     async fn follow(&mut self, current: Current) -> Result<Option<Current>, QueryError> {
         let (service, position) = (&self.service.clone(), current.position());
-        let _ = tokio::time::timeout(TICK, service.feeds().wait_for_change(&current.scope.watch, position)).await;
+        let change = service
+            .feeds()
+            .wait_for_change(&self.access, &current.scope.watch, position);
+        let _ = tokio::time::timeout(TICK, change).await;
         let Some(mut refresh) = current.leave(service).await else {
             return Ok(None);
         };

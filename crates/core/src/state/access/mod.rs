@@ -112,8 +112,11 @@ impl Access {
         if is_enforced != (former.mode() == Mode::Enforce) {
             next.mark_switched();
         }
-        if !planned.is_new {
-            next.mark_rights_changed();
+        for row in planned.rows.iter().filter(|_| !planned.is_new) {
+            next.mark_rights_changed(match row {
+                SecurityRow::User(name, _) | SecurityRow::Token(name, _) => Some(name),
+                _ => None,
+            });
         }
         // Also when security is switched on: an administrator must be able to switch it off.
         let needs_administrator = is_enforced || !former.administrators().is_empty();
@@ -159,7 +162,7 @@ fn read_directory(snapshot: &dyn StoreSnapshot) -> Result<Directory, OpenError> 
         directory.set_row(&SecurityRow::parse(&key, &value)?);
     }
     if !planted(Bug::P57) {
-        directory.mark_rights_changed();
+        directory.mark_rights_changed(None);
     }
     directory.mark_switched();
     Ok(directory)

@@ -107,8 +107,9 @@ impl Directory {
                 if self.user(name).is_none() {
                     return Ok(None);
                 }
-                let tokens = self.tokens().iter().filter(|(_, token)| token.user == *name);
-                let tokens = tokens.map(|(id, _)| SecurityRow::Token(Arc::clone(id), None));
+                let tokens = self
+                    .tokens_of(name)
+                    .map(|(id, _)| SecurityRow::Token(Arc::clone(id), None));
                 SecurityPlan {
                     rows: std::iter::once(SecurityRow::User(Arc::clone(name), None))
                         .chain(tokens)
@@ -173,13 +174,10 @@ impl Directory {
                 }
             }
             SecurityChange::DeleteToken(id) => {
-                if self.token(id).is_none() {
+                let Some(token) = self.token(id) else {
                     return Ok(None);
-                }
-                let made = self
-                    .tokens()
-                    .iter()
-                    .filter(|(_, token)| token.parent.as_ref() == Some(id));
+                };
+                let made = self.tokens_made_with(&token.user, Some(id));
                 let rows = made.map(|(id, _)| SecurityRow::Token(Arc::clone(id), None));
                 SecurityPlan {
                     rows: rows.chain([SecurityRow::Token(Arc::clone(id), None)]).collect(),

@@ -163,11 +163,11 @@ fn what_takes_rights_away_is_known() {
     assert!(node.secure(user("ann", &["plant"], None)));
     node.secure(role("limits", &["deny put plant/1"]));
     assert!(node.secure(user("ann", &["plant", "limits"], None)));
-    let rights = node.state.definitions().directory.rights_revision();
+    let rights = node.state.definitions().directory.rights_changes().latest();
     assert!(!node.secure(token("t", "ann")));
     assert!(!node.secure(user("bob", &["plant"], None)));
     assert_eq!(
-        node.state.definitions().directory.rights_revision(),
+        node.state.definitions().directory.rights_changes().latest(),
         rights,
         "existing rights are unchanged"
     );
@@ -480,6 +480,6 @@ fn upkeep_never_undoes_a_later_change() {
             ),
             expected
         );
-        assert_eq!(after.rights_revision(), before.rights_revision());
+        assert_eq!(after.rights_changes().latest(), before.rights_changes().latest());
     }
 }

@@ -266,6 +266,7 @@ impl Feed {
 
     /// Waits for a change after `revision`. Returns `false` if the feed ends instead.
     async fn wait(&mut self, revision: u64, out: &mut Output) -> Result<bool> {
+        let position = MessagePosition::end_of(revision);
         loop {
             self.beat(out).await?;
             let (http, service) = (&self.scope.http, &self.scope.http.service);
@@ -277,7 +278,7 @@ impl Feed {
                 () = http.access.clone().expired() => return Ok(false),
                 () = sleep_until(self.last_row_at + self.timeout) => return Ok(false),
                 _ = self.changed.changed() => return Ok(true),
-                () = service.feeds().wait_for_change(self.subtree.topics(), MessagePosition::end_of(revision)) => return Ok(true),
+                () = service.feeds().wait_for_change(&http.access, self.subtree.topics(), position) => return Ok(true),
                 () = sleep_until(check_at) => {}
             }
             // Silence must not look like a database without changes.
