@@ -246,7 +246,8 @@ impl Settings for SinkSettings {
 impl Settings for PresenceSettings {
     fn check(&self) -> Checked {
         let is_template = Presence::is_template(&check("topic", TopicName::parse(&self.topic))?);
-        let advice = "write a topic in which whole levels after the first are %c, %u or %{NAME}";
+        let advice =
+            "write a topic in which whole levels after the first are %c, %u or %{NAME}; the first can be %{tenant}";
         require("topic", is_template, advice)?;
         require("keep_s", self.keep_s > 0, "write 1 or more")
     }

@@ -4,6 +4,8 @@
 //! SetPresence  flag u8 | topic | keep_s u32; the last two if the flag is 1
 //! ```
 
+use std::collections::BTreeMap;
+
 use super::body::Body;
 use crate::feature::{Need, PLACES_PRESENCE};
 use crate::security::{Placeholder, Subject};
@@ -13,6 +15,8 @@ use crate::wire::{DecodeError, FieldReader, put_field, put_option};
 
 /// A node assigns client identifiers that consist of this text and 16 hexadecimal digits.
 pub const ASSIGNED_CLIENT_ID_PREFIX: &str = "banyan-";
+
+const TENANT_LEVEL: &str = "%{tenant}";
 
 /// Where apply writes whether a client is connected.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,12 +39,13 @@ pub(crate) fn is_of_library(client_id: &[u8]) -> bool {
 }
 
 impl Presence {
-    /// Whether `topic` can be a template: it has placeholders, each as a whole level after the first, and no other `%`. In the first
-    /// level, a client could choose to replace any topic there.
+    /// Whether `topic` can be a template: it has placeholders, each as a whole level, and no other `%`. The first level can have no
+    /// placeholder but the tenant: with another, a client could choose to replace any topic.
     #[must_use]
     pub fn is_template(topic: &TopicName) -> bool {
-        let is_valid =
-            |(at, level): (usize, &str)| !level.contains('%') || at > 0 && Placeholder::parse(level).is_some();
+        let is_valid = |(at, level): (usize, &str)| {
+            !level.contains('%') || level == TENANT_LEVEL || at > 0 && Placeholder::parse(level).is_some()
+        };
         topic.as_str().contains('%')
             && topic.levels().enumerate().all(is_valid)
             && topic.as_str().matches("%c").count() <= 1
@@ -60,6 +65,28 @@ impl Presence {
             .levels()
             .map(|level| if level.contains('%') { "+" } else { level });
         TopicFilter::parse(&Vec::from_iter(levels).join("/")).ok()
+    }
+
+    /// A filter for the topics of the clients of `tenant`, and whether it matches those of no other tenant.
+    #[must_use]
+    pub fn filter_of_tenant(&self, tenant: &str) -> Option<(TopicFilter, bool)> {
+        let clients = format!("{tenant}/+");
+        let levels = self.topic.levels().map(|level| match level {
+            TENANT_LEVEL => tenant,
+            "%c" => &clients,
+            _ if level.contains('%') => "+",
+            _ => level,
+        });
+        let filter = TopicFilter::parse(&Vec::from_iter(levels).join("/")).ok()?;
+        let is_exclusive = self.topic.levels().any(|level| [TENANT_LEVEL, "%c"].contains(&level));
+        Some((filter, is_exclusive))
+    }
+
+    /// Whether a user has other topics with the attributes `new` than with `old`.
+    pub(crate) fn differs_between(&self, old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> bool {
+        let mut placeholders = self.topic.levels().filter_map(Placeholder::parse);
+        placeholders
+            .any(|placeholder| matches!(placeholder, Placeholder::Attribute(name) if old.get(name) != new.get(name)))
     }
 
     /// The topic of a client of `user`; `None` if a placeholder has no usable value, or the topic would be too long. An identifier

@@ -1,6 +1,7 @@
 //! Applying log entries.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -257,7 +258,14 @@ impl State {
                 Operation::CaughtUp(caught_up) => self.consumers.caught_up(&mut self.rows, &caught_up),
                 Operation::Kick(kick) => writer!(self).kick(&kick, applied),
                 Operation::Shed(shed) => writer!(self).shed(&shed, applied),
-                Operation::Security(change) => Ok(self.access.change_security(&mut self.rows, &change)),
+                Operation::Security(change) => {
+                    let former = Arc::clone(self.access.directory());
+                    let outcome = self.access.change_security(&mut self.rows, &change);
+                    let directories = [&*former, &**self.access.directory()];
+                    self.consumers
+                        .move_presence(&mut self.rows, &change.change, directories);
+                    Ok(outcome)
+                }
                 Operation::SetDefaults(set) => Ok(self.subtrees.set_defaults(&mut self.rows, set)),
                 Operation::SetQuota(set) => self.subtrees.set_quota(&mut self.rows, set),
                 Operation::SetKeep(set) => Ok(self.subtrees.set_keep(&mut self.rows, *set)),

@@ -90,9 +90,34 @@ fn no_topic_stays_online_after_a_move_a_deletion_or_another_template() {
     }
     delete(&node, ADMIN, "/v1/presence").ok();
     assert_eq!(online(&node, ADMIN, 1).as_object().unwrap().len(), 2);
-    for wrong in ["%u/presence", "a/%u%c", "a/%x", "a/%{}", "a/%c/%c"] {
+    for wrong in ["%u/presence", "%{city}/%u", "a/%u%c", "a/%x", "a/%{}", "a/%c/%c"] {
         put(&node, ADMIN, "/v1/presence", &json!({ "topic": wrong })).problem(400);
     }
+}
+
+#[test]
+fn a_connected_device_leaves_its_topic_when_its_attribute_changes() {
+    let node = fleet("fleet/%{city}/%u/presence");
+    let [mut moved, _stays] = [connect(&node, "a", "v1"), connect(&node, "b", "v2")];
+    set_city(&node, "v1", Some("rome"));
+    let expected =
+        json!({ "fleet/berlin/v1/presence": false, "fleet/paris/v2/presence": true, "fleet/rome/v1/presence": true });
+    until("the move", ANSWER_TIMEOUT, || {
+        (online(&node, ADMIN, 2) == expected).then_some(())
+    });
+    moved.write("fleet/rome/v1/state", "still connected");
+}
+
+#[test]
+fn the_tenant_can_be_the_first_level() {
+    let node = fleet("%{tenant}/%u/presence");
+    let set_tenant = |tenant| put(&node, ADMIN, "/v1/security/users/v1", &json!({ "tenant": tenant })).ok();
+    set_tenant("acme");
+    let [mut sold, _without_tenant] = [connect(&node, "a", "v1"), connect(&node, "b", "v2")];
+    assert_eq!(online(&node, ADMIN, 2), json!({ "acme/v1/presence": true }));
+    set_tenant("globex");
+    sold.end();
+    assert_eq!(online(&node, ADMIN, 1), json!({ "acme/v1/presence": false }));
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<Pres
     refuse_reserved(&http.service, &topic)?;
     if !Presence::is_template(&topic) || topic.len() > TEMPLATE_BYTES_MAX {
         return Err(Failure::body(format!(
-            "topic: write at most {TEMPLATE_BYTES_MAX} bytes, with %c, %u or %{{ATTRIBUTE}} as whole levels after the first and no other %, such as presence/%c or fleet/%{{city}}/%u/presence."
+            "topic: write at most {TEMPLATE_BYTES_MAX} bytes, with %c, %u or %{{ATTRIBUTE}} as whole levels and no other %, such as presence/%c or %{{tenant}}/%u/presence. No placeholder but %{{tenant}} can be the first level."
         )));
     }
     if keep_s == 0 {

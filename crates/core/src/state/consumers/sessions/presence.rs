@@ -1,9 +1,9 @@
 //! Presence: a topic for each client that shows whether it is connected.
 //!
-//! The topic is written in the step that changes the connection, so it is never out of order. After a change of the setting, a *sweep* moves the
-//! values of the connected clients.
+//! The topic is written in the step that changes the connection, so it is never out of order. After a change of the setting, or of an
+//! attribute that it uses, a *sweep* moves the values of the connected clients.
 //!
-//! With a template by user, a client keeps its [`PresenceTopic`] until its connection ends, and a topic is online while any client has it.
+//! With a template by user, each connected client has a [`PresenceTopic`], and a topic is online while any client has it.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cause::Cause;
-use crate::command::{Condition, Delete, Presence, Put, SetPresence, is_of_library};
+use crate::command::{Condition, Delete, Presence, Put, SecurityChange, SetPresence, is_of_library};
 use crate::counter;
-use crate::feature::{FeatureLevel, HAS_CAUSES, PLACES_PRESENCE};
+use crate::feature::{FeatureLevel, HAS_CAUSES, MANAGES_TENANTS, PLACES_PRESENCE};
 use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow, PresenceTopic, encode_count, parse_count};
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::Metadata;
-use crate::security::{Credential, Subject};
+use crate::security::{Credential, Directory, Subject};
 use crate::state::access::Access;
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
@@ -78,6 +78,30 @@ impl Consumers {
         self.presence = Arc::new(row);
     }
 
+    /// Begins a sweep if `change`, which has led from the first directory to the second, gives a user with sessions other topics.
+    pub(in crate::state) fn move_presence(
+        &mut self,
+        rows: &mut Rows,
+        change: &SecurityChange,
+        [old, new]: [&Directory; 2],
+    ) {
+        let (SecurityChange::PutUser { name, .. }, Some(setting)) = (change, &self.presence.setting) else {
+            return;
+        };
+        let users = old.user(name).zip(new.user(name));
+        let has_sessions = |credential: Credential| self.sessions.by_user().contains_key(&credential.user_key());
+        if rows.level() >= MANAGES_TENANTS
+            && users.is_some_and(|(old, new)| setting.differs_between(&old.attributes, &new.attributes))
+            && new.credential(name, None).is_some_and(has_sessions)
+        {
+            let row = PresenceRow {
+                swept_through: Some(String::new()),
+                ..PresenceRow::clone(&self.presence)
+            };
+            self.store_presence(rows, row);
+        }
+    }
+
     /// Whether the present template has given `place`.
     fn is_current(&self, place: &PresenceTopic) -> bool {
         let setting = self.presence.setting.as_ref();
@@ -131,12 +155,8 @@ impl Writer<'_> {
         for (count, (client_id, kept)) in (1..=SESSION_CHUNK_MAX).zip(next) {
             let client_id = client_id.as_bytes();
             let session = kept.session(client_id);
-            // One that has connected since the change has its place by claims that its session does not keep.
-            if session.connection.is_some()
-                && !place_of(self.rows, client_id)?.is_some_and(|place| self.consumers.is_current(&place))
-            {
-                let (credential, took_over) = (session.credential.as_ref(), false);
-                self.announce(client_id, Attendance::Online { credential, took_over }, applied)?;
+            if session.connection.is_some() {
+                self.sweep_client(client_id, session.credential.as_ref(), applied)?;
             }
             if count == SESSION_CHUNK_MAX || self.rows.is_item_full() {
                 row.swept_through = Some(String::from_utf8_lossy(client_id).into_owned());
@@ -146,6 +166,26 @@ impl Writer<'_> {
         row.former.take_if(|_| row.swept_through.is_none());
         self.consumers.store_presence(self.rows, row);
         Ok(())
+    }
+
+    /// Gives a connected client the topic that follows from the present template and its user's present attributes.
+    fn sweep_client(
+        &mut self,
+        client_id: &Bytes,
+        credential: Option<&Credential>,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let place = place_of(self.rows, client_id)?.filter(|place| self.consumers.is_current(place));
+        if let (Some(place), Some(setting)) = (place, &self.consumers.presence.setting) {
+            // The user of an issuer has its place by claims that its session does not keep.
+            let can_move = self.rows.level() >= MANAGES_TENANTS && credential.is_some_and(|own| own.claims.is_none());
+            if !can_move || new_place(self.access, setting, client_id, credential) == Some(place) {
+                return Ok(());
+            }
+            self.announce(client_id, Attendance::Closed(Some(Cause::AccessEnded)), applied)?;
+        }
+        let took_over = false;
+        self.announce(client_id, Attendance::Online { credential, took_over }, applied)
     }
 
     /// Writes the topic of a client, with the client as the publisher.
