@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use banyan_api::problem::{Problem, ProblemKind};
+use serde::de::DeserializeOwned;
 
 use super::{Call, Client, answer, not_answered};
 use crate::complain;
@@ -54,6 +55,12 @@ impl<'a> Retrying<'a> {
     /// Sends `call` until a node gives a final answer.
     pub(crate) fn send(&mut self, call: &Call<'_>) -> Result<Reply, CliError> {
         self.repeat(|nodes| nodes.send_once(call))
+    }
+
+    /// As [`send`](Self::send), and parses the answer as JSON.
+    pub(crate) fn fetch<T: DeserializeOwned>(&mut self, call: &Call<'_>) -> Result<T, CliError> {
+        let body = self.send(call)??;
+        Ok(serde_json::from_slice(&body)?)
     }
 
     /// Calls `attempt` with one node after the other while it returns [`CliError::Unavailable`].

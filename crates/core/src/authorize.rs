@@ -78,6 +78,7 @@ impl Rights {
             | Operation::SetQuota(_)
             | Operation::SetKeep(_)
             | Operation::ChangeHistory(_)
+            | Operation::EraseHistory(_)
             | Operation::SetPresence(_)
             | Operation::ChangeSink(_)
             | Operation::ChangeSource(_)

@@ -269,6 +269,9 @@ pub const HISTORIES_MAX: usize = 64;
 /// Maximum number of filters that a history skips.
 pub const HISTORY_SKIPS_MAX: usize = 32;
 
+/// Maximum number of erasures whose values a history has not dropped yet. Reads compare each topic with them.
+pub const HISTORY_ERASURES_MAX: usize = 64;
+
 /// Maximum number of changes that one trim of histories examines, apart from the rest of each journal page that it has begun.
 pub const HISTORY_CHUNK_CHANGES_MAX: usize = 10_000;
 

@@ -1,6 +1,7 @@
 //! `banyanctl history`, and the option `--as-of` of other commands.
 
 mod definitions;
+mod erase;
 mod revert;
 mod show;
 
@@ -43,6 +44,14 @@ pub(crate) enum Commands {
         #[arg(long)]
         yes: bool,
     },
+    /// Erase the earlier values of some topics; current values stay, and later changes are kept
+    Erase {
+        /// A topic filter
+        filter: String,
+        /// Do not ask
+        #[arg(long)]
+        yes: bool,
+    },
     /// Show values with their time and writer, or their numbers by steps of time
     Show(show::Show),
     /// Give topics their values of an earlier moment; shows the changes and asks first
@@ -74,6 +83,7 @@ impl Commands {
             Self::Set { name, bounds } => bounds.set(name, client, output),
             Self::List => definitions::list(client, output),
             Self::Delete { name, yes } => definitions::delete(name, *yes, client, output),
+            Self::Erase { filter, yes } => erase::run(filter, *yes, client, output),
             Self::Show(show) => show.run(client, output),
             Self::Revert {
                 revert,

@@ -257,6 +257,7 @@ fn operations() -> Vec<Operation> {
             definition: None,
         }
         .into(),
+        EraseHistory(filter.clone()).into(),
         Revert {
             filter,
             unchanged_since: 7,
@@ -868,6 +869,7 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::Security(_)
             | Operation::SetDefaults(_)
             | Operation::ChangeHistory(_)
+            | Operation::EraseHistory(_)
             | Operation::Revert(_)
             | Operation::SetPresence(_)
             | Operation::ChangeGroup(_)

@@ -1,8 +1,9 @@
-//! Defines histories, and reverts topics.
+//! Defines histories, erases their values, and reverts topics.
 //!
 //! ```text
 //! ChangeHistory  name | condition | definition?
 //! definition     filter | skipped filter* | keep_s u64? | keep_changes u64? | keep_bytes u64
+//! EraseHistory   filter
 //! Revert         filter | unchanged_since u64 | publisher | (topic | value?)*
 //! value          qos u8 | expires_at_us u64? | metadata | length u32 | payload
 //! x?             flag u8 | x if it is 1
@@ -41,6 +42,10 @@ pub struct ChangeHistory {
     /// `None` deletes it.
     pub definition: Option<Box<HistoryDefinition>>,
 }
+
+/// Erases the earlier values of the topics that match, in all histories. Their current and later values are kept.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EraseHistory(pub TopicFilter);
 
 /// Gives topics their earlier values, at one revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,6 +124,26 @@ impl Body for ChangeHistory {
 
     fn subject(&self) -> String {
         self.name.clone()
+    }
+}
+
+impl Body for EraseHistory {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_field(out, self.0.as_bytes());
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let filter = reader.filter()?;
+        reader.finish()?;
+        Ok(Self(filter))
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.0.as_str().len()
+    }
+
+    fn subject(&self) -> String {
+        self.0.to_string()
     }
 }
 

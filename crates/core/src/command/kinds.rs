@@ -3,12 +3,12 @@
 use super::body::Body;
 use super::{
     Attributed, CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSource, ChangeSync, ChangeView,
-    Connect, Delete, DeleteFilter, Disconnect, Event, Import, Kick, Progress, Put, Redirect, Release, RetryLetters,
-    Revert, SetDefaults, SetKeep, SetPresence, SetQuota, Shed, Subscribe, Transaction, Unsubscribe,
+    Connect, Delete, DeleteFilter, Disconnect, EraseHistory, Event, Import, Kick, Progress, Put, Redirect, Release,
+    RetryLetters, Revert, SetDefaults, SetKeep, SetPresence, SetQuota, Shed, Subscribe, Transaction, Unsubscribe,
 };
 use crate::feature::{
-    DELAYS_WILLS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS, HAS_LINKS, HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC,
-    HAS_TRANSACTIONS, HAS_VIEWS, Need, RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
+    DELAYS_WILLS, ERASES_WITHOUT_LIMIT, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS, HAS_LINKS, HAS_QUOTAS,
+    HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS, Need, RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -191,6 +191,8 @@ operations! {
     31 => ChangeSource(Box<ChangeSource>), "change source", Node, Need::of(HAS_LINKS, "a source");
     /// Write the messages of a source.
     36 => Import(Box<Import>), "import", Node, Need::of(HAS_LINKS, "a message of a source");
+    /// Erase earlier values from the histories.
+    37 => EraseHistory(EraseHistory), "erase history", Operator, Need::of(ERASES_WITHOUT_LIMIT, "erasing earlier values");
 }
 
 // Each write is moved about a dozen times. The larger operations are therefore boxed.

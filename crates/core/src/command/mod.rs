@@ -126,7 +126,7 @@ pub use entry::{Entry, EntryBuilder, Item, Items};
 pub use found::Found;
 pub use group::{ChangeGroup, GroupPolicy, PolicyScope};
 pub use header::Condition;
-pub use history::{ChangeHistory, EarlierValue, HistoryDefinition, Revert};
+pub use history::{ChangeHistory, EarlierValue, EraseHistory, HistoryDefinition, Revert};
 pub use job::{ChangeJob, JobChange};
 pub use keep::{Attributed, SetKeep};
 pub use kinds::{Operation, OperationKind, Proposer};

@@ -273,6 +273,7 @@ impl State {
                 Operation::ChangeHistory(change) => {
                     Ok(self.histories.change_history(&mut self.rows, &mut self.topics, change))
                 }
+                Operation::EraseHistory(erase) => Ok(self.histories.erase(&mut self.rows, &erase)),
                 Operation::SetPresence(set) => writer!(self).set_presence(set, applied),
                 Operation::ChangeGroup(change) => writer!(self).change_group(*change, applied),
                 Operation::ChangeSink(change) => writer!(self).change_sink(*change, applied),

@@ -36,7 +36,7 @@ fn commands() -> Vec<Command> {
         qos: 1,
         expiry_s: None,
     });
-    let operations: [Operation; 19] = [
+    let operations: [Operation; 20] = [
         SecurityChange::SetMode(Mode::Enforce).into(),
         Transaction {
             tests: Vec::new(),
@@ -97,6 +97,7 @@ fn commands() -> Vec<Command> {
             topics: Vec::new(),
         }
         .into(),
+        banyan_core::command::EraseHistory(filter.clone()).into(),
         SetPresence(None).into(),
         Shed::Session("c".into()).into(),
         RetryLetters {

@@ -1,6 +1,7 @@
 //! Histories and presence, through `banyanctl`, HTTP and MQTT.
 
 mod copies;
+mod erase;
 mod large_values;
 mod presence;
 mod reads;

@@ -136,6 +136,7 @@ const REQUESTS: &[Request] = &[
     to("GET", "/v1/histories"),
     to("GET", "/v1/history").at("/v1/history?filter=%23"),
     to("GET", "/v1/history").at("/v1/history?topic={topic}"),
+    to("DELETE", "/v1/history").at("/v1/history?filter=none"),
     to("POST", "/v1/history/revert").with(r#"{"filter":"{topic}","to":0,"dry_run":true}"#),
     to("GET", "/v1/presence"),
     to("PUT", "/v1/presence").with("{}"),

@@ -11,8 +11,9 @@
 //! ```text
 //! history  version 1 u8 | name | definition | id u64 | revision u64 | deleted u8 | trimmed position | horizon_us u64 | oldest_us u64
 //!          | changes u64 | bytes u64 | digest u128 | bound u8 | (from position | through u64)? | (after u64 | through u64)*
-//!          and only after a reset of the time, or with partitions: | unordered_through u64 | (revision u64 | time_us u64)*
-//!          and only once it has had a partition: | partitions
+//!          and only after a reset of the time, or with the following: | unordered_through u64 | (revision u64 | time_us u64)*
+//!          and only once it has had a partition, or with erasures: | partitions
+//!          and only with erasures: | (filter | revision u64 | is in sweep u8)*
 //! ```
 
 mod journal;
@@ -32,6 +33,7 @@ use super::{FormatError, KeyKind};
 use crate::command::HistoryDefinition;
 use crate::position::MessagePosition;
 use crate::store::PartitionId;
+use crate::topic::TopicFilter;
 use crate::wire::{put_count, put_field, put_numbers, put_option, put_position};
 
 const VERSION: u8 = 1;
@@ -69,7 +71,7 @@ pub struct History {
     pub digest: u128,
     /// The bound that has last moved the horizon.
     pub limited_by: Option<HistoryBound>,
-    /// Changes of skipped topics may be left after this position, up to this revision.
+    /// Skipped or erased changes may be left after this position, up to this revision.
     pub unswept: Option<(MessagePosition, u64)>,
     /// The revisions that restores have skipped.
     pub gaps: Vec<RevisionGap>,
@@ -79,6 +81,19 @@ pub struct History {
     pub time_resets: Vec<(u64, u64)>,
     /// Its partitions.
     pub partitions: Partitions,
+    /// The erasures whose values may still be stored, the oldest first.
+    pub erasures: Arc<Vec<Erasure>>,
+}
+
+/// Hides the changes of some topics until they are dropped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Erasure {
+    /// The topics.
+    pub filter: TopicFilter,
+    /// Their changes up to this revision are erased, with the values that those have replaced.
+    pub revision: u64,
+    /// Whether the present sweep has begun after it, and so drops all of them.
+    pub is_in_sweep: bool,
 }
 
 /// A bound of a history.
@@ -156,7 +171,7 @@ impl History {
         self.gaps
             .iter()
             .for_each(|gap| put_numbers(out, &[gap.after, gap.through]));
-        let has_partitions = self.partitions.next_number > 0;
+        let has_partitions = self.partitions.next_number > 0 || !self.erasures.is_empty();
         if self.unordered_through > 0 || has_partitions {
             put_numbers(out, &[self.unordered_through]);
             put_count(out, self.time_resets.len());
@@ -166,6 +181,14 @@ impl History {
         }
         if has_partitions {
             self.partitions.encode(out);
+        }
+        if !self.erasures.is_empty() {
+            put_count(out, self.erasures.len());
+            for erasure in &*self.erasures {
+                put_field(out, erasure.filter.as_bytes());
+                put_numbers(out, &[erasure.revision]);
+                out.push(erasure.is_in_sweep.into());
+            }
         }
         Bytes::copy_from_slice(out)
     }
@@ -203,6 +226,7 @@ impl History {
                 unordered_through: 0,
                 time_resets: Vec::new(),
                 partitions: Partitions::default(),
+                erasures: Arc::default(),
             };
             if !reader.is_at_end() {
                 history.unordered_through = reader.u64()?;
@@ -210,6 +234,15 @@ impl History {
             }
             if !reader.is_at_end() {
                 history.partitions = Partitions::decode(reader)?;
+            }
+            if !reader.is_at_end() {
+                history.erasures = Arc::new(reader.list(|reader| {
+                    Ok(Erasure {
+                        filter: reader.filter()?.detach(),
+                        revision: reader.u64()?,
+                        is_in_sweep: reader.flag()?,
+                    })
+                })?);
             }
             Ok(history)
         })

@@ -113,10 +113,13 @@ impl AsOf {
         find: impl FnOnce(&TopicName) -> Result<Option<Version>, StoreError>,
     ) -> Result<Bytes, StoreError> {
         let topic = scan::topic(key)?;
-        let record = match current.map(TopicRecord::parse).transpose().map_err(damaged)? {
-            _ if self.past.history_of(&topic).is_none() => None,
-            Some(record) if record.revision() <= self.revision => Some(record),
-            _ => find(&topic)?.and_then(|version| version.record().cloned()),
+        let current = current.map(TopicRecord::parse).transpose().map_err(damaged)?;
+        let record = match (self.past.history_of(&topic), current) {
+            (None, _) => None,
+            (_, Some(record)) if record.revision() <= self.revision => Some(record),
+            (Some(history), _) => find(&topic)?
+                .filter(|version| version.stored_at() > history.erased_through(&topic))
+                .and_then(|version| version.record().cloned()),
         };
         Ok(record.map(|record| record.as_bytes().clone()).unwrap_or_default())
     }

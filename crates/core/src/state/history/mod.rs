@@ -6,20 +6,24 @@
 //! Invariants:
 //! - At most one history covers a topic.
 //! - A version exists as long as the journal has the change that has stored it; in a partition, as long as it has any change of that.
-//! - A version is *visible* if that change is after the horizon of the history that covers its topic now. So the rows of a deleted
-//!   history are hidden at once, also from its successor.
+//! - A version is *visible* if that change is after the horizon of the history that covers its topic now, and not erased. So the rows
+//!   of a deleted history are hidden at once, also from its successor.
 //!
 //! | file | concept |
 //! |---|---|
 //! | this one | definitions |
 //! | `record` | changes and late values |
 //! | `trim` | dropping them |
+//! | `erase` | hiding the earlier values of some topics until they are dropped |
 //! | `partition` | the versions of large histories |
 //! | `versions` | reading versions wherever they are stored |
 //! | `past` | the visible versions, and journals |
 //! | `as_of`, `gap_memo` | the topics at an earlier revision |
 
 mod as_of;
+mod erase;
+#[cfg(test)]
+mod erase_test;
 mod gap_memo;
 #[cfg(test)]
 pub(super) mod history_test;
@@ -88,6 +92,9 @@ pub enum HistoryRefusal {
     /// The topics of presence do not show its last change yet.
     #[error("the last change of presence is still being written; try again in a moment")]
     PresenceChanging,
+    /// The values of many erasures are not dropped yet.
+    #[error("a history is still dropping the values of earlier erasures; try again in a moment")]
+    Erasing,
 }
 
 /// All histories, in the order of their creation. Cheap to clone.
@@ -191,8 +198,7 @@ impl HistoryState {
             (None, definition) => histories.extend(definition.map(|new| new_history(&name, *new, revision, now_us))),
             (Some(history), Some(new)) => {
                 if new.skip != history.definition.skip {
-                    history.unswept = Some((history.trimmed_through, revision));
-                    history.begin_sweep();
+                    history.begin_sweep(revision);
                 }
                 (history.definition, history.revision) = (new.into(), revision);
             }
@@ -272,6 +278,7 @@ fn new_history(name: &str, definition: HistoryDefinition, revision: u64, now_us:
         unordered_through: 0,
         time_resets: Vec::new(),
         partitions: Partitions::default(),
+        erasures: Arc::default(),
     }
 }
 

@@ -1,14 +1,16 @@
 //! Stores the versions of a large history in partitions, each for a span of time, and drops them as a whole.
 //!
 //! The journal is trimmed change by change as ever, so the horizon is exact. The versions behind it stay, hidden, until it has passed their
-//! whole partition. No row is removed from a partition: it loses the topics that the history skips by being copied.
+//! whole partition. No row is removed from a partition: it loses skipped and erased versions by being copied.
 
 use std::cell::Cell;
 
 use super::versions::Versions;
 use super::{Histories, HistoryState};
 use crate::feature::PARTITIONS_HISTORIES;
-use crate::keyspace::history::{History, JournalChange, Partition, PartitionCopy, partition_key, topic_key_of_past};
+use crate::keyspace::history::{
+    History, JournalChange, Partition, PartitionCopy, partition_key, stored_at, topic_key_of_past,
+};
 use crate::keyspace::scan;
 use crate::state::ApplyError;
 use crate::state::rows::{RowSum, Rows, row_hash};
@@ -35,7 +37,7 @@ impl History {
         let (bounds, age_ms) = (&self.definition, |since_us| now_us.saturating_sub(since_us) / 1_000);
         let is_part = |part: u64, bound: Option<u64>, all: u64| bound.is_some_and(|most| part >= most.max(all) / PARTS);
         let keep_ms = bounds.keep_s.map(|keep_s| keep_s.saturating_mul(1_000));
-        partition.is_unswept
+        partition.is_unswept && self.erasures.is_empty()
             || is_part(partition.bytes, Some(bounds.keep_bytes), self.bytes)
             || is_part(partition.changes, bounds.keep_changes, self.changes)
             || is_part(age_ms(partition.since_us), keep_ms, age_ms(self.oldest_us))
@@ -47,8 +49,9 @@ impl History {
         list.position(|partition| partition.is_unswept && !self.is_deleted)
     }
 
-    /// Lets all partitions be copied, since it skips more topics now.
-    pub(super) fn begin_sweep(&mut self) {
+    /// Lets the journal be swept up to `revision`, and all partitions be copied.
+    pub(super) fn begin_sweep(&mut self, revision: u64) {
+        self.unswept = Some((self.trimmed_through, revision));
         self.partitions.copy = None;
         for partition in &mut self.partitions.list {
             partition.is_unswept = true;
@@ -75,7 +78,8 @@ impl Histories {
 }
 
 impl HistoryState {
-    /// The partition for the next versions of the history with the index `at`: its last, or a new one. `None` if it is small.
+    /// The partition for the next versions of the history with the index `at`: its last, or a new one. `None` if it is small, or if its last
+    /// one has room but must be copied for an erasure. A new partition for each erasure would make reads ever slower.
     pub(super) fn open_partition(&mut self, rows: &Rows, at: usize) -> Option<PartitionId> {
         let is_large = self.current.0[at].bytes >= HISTORY_BYTES_MIN || cfg!(debug_assertions) && IS_FORCED.get();
         if !is_large || rows.level() < PARTITIONS_HISTORIES {
@@ -83,6 +87,7 @@ impl HistoryState {
         }
         let (history, since_us) = (&mut self.current.change()[at], rows.log_time_us());
         let number = match history.partitions.list.last() {
+            Some(last) if !history.has_filled(last, since_us) && last.is_unswept => return None,
             Some(last) if !history.has_filled(last, since_us) => last.number,
             _ => {
                 let number = history.partitions.take_number();
@@ -134,7 +139,7 @@ impl HistoryState {
         });
         let [source, target] =
             [history.partitions.list[index].number, copy.number].map(|number| PartitionId::new(history.id, number));
-        let definition = history.definition.clone();
+        let history = history.clone();
         let (store, after) = (rows.appended_snapshot(), [&copy.last[..], &[0]].concat());
         let (store, revision) = (&store, rows.revision());
         for row in (Versions { store, revision }).of_partition(source, (&after, &[u8::MAX]), Direction::Ascending) {
@@ -143,7 +148,8 @@ impl HistoryState {
                 return Ok(());
             }
             let (past, value) = row?;
-            if definition.covers(&scan::topic(&topic_key_of_past(&past).collect())?) {
+            let topic = scan::topic(&topic_key_of_past(&past).collect())?;
+            if history.keeps(&topic, stored_at(&past, &value)) {
                 let digest = put_in_partition(rows, target, &past, &value);
                 copy.digest.replace_hash(None, Some(digest));
             }

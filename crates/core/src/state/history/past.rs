@@ -58,7 +58,7 @@ pub enum HistoryError {
 pub struct JournalEntry {
     /// Topic, position and time.
     pub change: JournalChange,
-    /// `None` if the reader does not want it, or its topic is skipped now.
+    /// `None` if the reader does not want it, or it is skipped or erased.
     pub version: Option<Version>,
 }
 
@@ -232,7 +232,7 @@ impl Past {
                 break;
             };
             let change = change?;
-            let version = (history.definition.covers(&change.topic) && is_wanted(&change.topic))
+            let version = (history.keeps(&change.topic, change.stamp.position.revision) && is_wanted(&change.topic))
                 .then(|| self.version_of(history, &change))
                 .transpose()?;
             bytes += version.as_ref().map_or(0, Version::bytes);
@@ -262,7 +262,7 @@ impl Past {
         direction: Direction,
     ) -> impl Iterator<Item = Result<Version, StoreError>> + use<'a> {
         let history = self.history_of(topic);
-        let horizon = history.map(History::horizon);
+        let hidden_through = history.map(|history| history.hidden_through(topic));
         let mut current = current
             .map(Version::current)
             .filter(|version| history.is_some() && stamps.contains(&version.stamp));
@@ -270,7 +270,10 @@ impl Past {
         let mut stored = stored
             .into_iter()
             .flatten()
-            .filter(move |row| !row.as_ref().is_ok_and(|version| Some(version.stored_at()) <= horizon))
+            .filter(move |row| {
+                !row.as_ref()
+                    .is_ok_and(|version| Some(version.stored_at()) <= hidden_through)
+            })
             .peekable();
         std::iter::from_fn(move || {
             let is_next = |version: &mut Version| !matches!(stored.peek(), Some(Ok(next)) if (next.stamp < version.stamp) == (direction == Direction::Ascending));

@@ -81,7 +81,7 @@ impl HistoryState {
                 }
                 pair => matches!(pair, (VersionContent::Deleted { .. }, VersionContent::Deleted { .. })),
             };
-            if is_same && other.stored_at() > history.horizon() {
+            if is_same && other.stored_at() > history.hidden_through(topic) {
                 return Ok(true);
             }
         }

@@ -1,4 +1,4 @@
-//! Drops the oldest changes of histories, and those of topics that they no longer cover.
+//! Drops the oldest changes of histories, and those that are skipped or erased.
 //!
 //! The leader's housekeeping trims down to the bounds. If writes outrun it, each entry trims too, so the size is bounded at any rate.
 
@@ -63,7 +63,7 @@ impl History {
         self.changes > 0 && (self.is_deleted || self.definition.keep_s.is_some_and(|keep_s| age_s >= keep_s))
     }
 
-    fn is_unswept(&self) -> bool {
+    pub(super) fn is_unswept(&self) -> bool {
         self.unswept.is_some() || self.first_unswept().is_some()
     }
 
@@ -83,7 +83,10 @@ impl Histories {
                 .saturating_sub(history.definition.keep_changes.unwrap_or(u64::MAX));
             let is_far =
                 history.overflows() || history.is_too_old(now_us) || surplus >= HISTORY_CHUNK_CHANGES_MAX as u64;
-            is_far || history.is_unswept() || is_strict && history.exceeded(now_us).is_some()
+            is_far
+                || history.is_unswept()
+                || !history.erasures.is_empty()
+                || is_strict && history.exceeded(now_us).is_some()
         })
     }
 }
@@ -101,6 +104,9 @@ impl HistoryState {
             self.sweep_history(rows, at, &mut left)?;
             self.drop_partitions(rows, at);
             self.sweep_partition(rows, at, &mut left)?;
+            if !self.current.0[at].erasures.is_empty() {
+                self.current.change()[at].advance_erasures();
+            }
         }
         Ok(())
     }
@@ -133,7 +139,7 @@ impl HistoryState {
         Ok(())
     }
 
-    /// Drops the changes of skipped topics.
+    /// Drops the skipped and the erased changes.
     fn sweep_history(&mut self, rows: &mut Rows, at: usize, left: &mut usize) -> Result<(), ApplyError> {
         while *left > 0
             && let Some((after, through)) = self.current.0[at].unswept
@@ -142,7 +148,7 @@ impl HistoryState {
             for page in self.pages_after(rows, at, after, left)? {
                 self.drop_changes(rows, at, page, |history, change| {
                     unswept = (change.stamp.position.revision < through).then_some((change.stamp.position, through));
-                    !history.definition.covers(&change.topic)
+                    !history.keeps(&change.topic, change.stamp.position.revision)
                 });
             }
             self.current.change()[at].unswept = unswept;

@@ -99,7 +99,9 @@ fn parse(http: &Caller, settings: &HistorySettings) -> Result<HistoryDefinition,
     let mistake = if http.service.ordinary_roots().check(filter.as_str()).is_err() {
         "filter: topics that begin with $ are not stored, and have no history, except those of the setting ordinary_roots.".to_owned()
     } else if skip.len() > HISTORY_SKIPS_MAX {
-        format!("skip: write at most {HISTORY_SKIPS_MAX} filters.")
+        format!(
+            "skip: write at most {HISTORY_SKIPS_MAX} filters. To erase earlier values, which works any number of times, use `banyanctl history erase FILTER` or DELETE /v1/history."
+        )
     } else if let Some(outside) = skip.iter().find(|skipped| meet(skipped, &filter).is_none()) {
         format!("skip: `{outside}` matches no topic of `{filter}`; write it from the first level on.")
     } else if [settings.keep_s, settings.keep_changes, Some(settings.keep_bytes)].contains(&Some(0)) {

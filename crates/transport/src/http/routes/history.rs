@@ -11,7 +11,7 @@ use super::parameters::*;
 use super::reads::{WHERE, of_records};
 use super::{ADMIN, DELETE, GET, POST, PUT, Route, route};
 use crate::http::access::Needs::ByHandler;
-use crate::http::history::{definitions, revert, values};
+use crate::http::history::{definitions, erase, revert, values};
 use crate::http::openapi::Values::{Flag, Number, OneOf, Text};
 use crate::http::openapi::{Description, Parameter, anything, call, path, query, schema};
 use crate::http::sessions::presence;
@@ -49,6 +49,10 @@ pub(super) fn routes() -> Vec<Route> {
         .body::<HistorySettings>(r#"{"filter":"plants/#","keep_s":86400}"#)
         .fails(&[InvalidFilter, HistoryRefused, InsufficientStorage]);
     let delete = named("delete_history", "Delete a history and its values").fails(&[HistoryNotFound]);
+    let erase = change("erase_earlier_values", "Erase earlier values")
+        .explained("In all histories. Current values stay, and later changes are kept.")
+        .with(&[FILTER])
+        .fails(&[InvalidFilter, NoHistory]);
     let get_presence = call("get_presence", "Read the setting of presence")
         .with(CONSISTENCY)
         .returns::<PresenceSettings>()
@@ -58,6 +62,7 @@ pub(super) fn routes() -> Vec<Route> {
         .fails(&[InvalidTopic]);
     vec![
         route(GET, "/v1/history", ByHandler, values::get).is(list_values()),
+        route(DELETE, "/v1/history", ADMIN, erase::delete).is(erase),
         route(POST, "/v1/history/revert", ByHandler, revert::post).is(revert),
         route(GET, "/v1/histories", ADMIN, definitions::list).is(list),
         route(GET, ONE, ADMIN, definitions::get).with_entity_tags().is(get),

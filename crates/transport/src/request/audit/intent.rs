@@ -137,6 +137,9 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
             .with_filter(&definition.filter),
             None => setting(format!("history {} deleted", history.name)),
         },
+        Operation::EraseHistory(erase) => {
+            Intent::new("earlier values erased", format!("earlier values of {} erased", erase.0)).with_filter(&erase.0)
+        }
         Operation::SetPresence(set) => setting(match &set.0 {
             Some(presence) => format!("presence set: topic {}, keep_s {}", presence.topic, presence.keep_s),
             None => "presence switched off".to_owned(),

@@ -133,7 +133,7 @@ impl Failure {
                 };
                 Self::new(kind, sentence(&refusal))
             }
-            Outcome::HistoryRefused(refusal @ HistoryRefusal::PresenceChanging) => {
+            Outcome::HistoryRefused(refusal @ (HistoryRefusal::PresenceChanging | HistoryRefusal::Erasing)) => {
                 Self::unavailable(&sentence(&refusal))
             }
             Outcome::HistoryRefused(refusal) => Self::new(ProblemKind::HistoryRefused, sentence(&refusal)),
