@@ -9,7 +9,10 @@ use super::kind::{Id, Kind};
 use super::plan::Step;
 use super::render;
 use crate::error::CliError;
-use crate::output::{Output, printable, shorten};
+use crate::output::{Output, count_text, printable, shorten};
+
+/// Widenings that are printed of each step.
+const WIDENINGS_MAX: usize = 5;
 
 /// A step as it is shown.
 #[derive(Serialize)]
@@ -22,10 +25,13 @@ pub(super) struct Change {
     /// Why it needs a confirmation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) risk: Option<&'static str>,
+    /// The access that it adds.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) widens: Vec<String>,
 }
 
 impl Change {
-    pub(super) fn of(step: &Step<'_>, risk: Option<&'static str>) -> Self {
+    pub(super) fn of(step: &Step<'_>, risk: Option<&'static str>, widens: Vec<String>) -> Self {
         let (action, mut differences) = match (step.before, &step.after) {
             (Some(before), Some(after)) => {
                 let action = if step.replaces { "replace" } else { "change" };
@@ -42,15 +48,46 @@ impl Change {
             action,
             differences,
             risk,
+            widens,
         }
     }
 
+    pub(super) fn is_marked(&self) -> bool {
+        self.risk.is_some() || !self.widens.is_empty()
+    }
+
     pub(super) fn print(&self, id: &Id, output: &mut Output<'_>) -> Result<(), CliError> {
-        let risk = self.risk.map(|risk| format!("  ! {risk}")).unwrap_or_default();
-        output.line(&printable(&format!("{:<8}{id}{risk}", self.action)))?;
+        let mut marks = self.risk.map(|risk| format!("  ! {risk}")).unwrap_or_default();
+        let widens = Vec::from_iter(self.widens.iter().filter(|text| Some(text.as_str()) != self.risk));
+        if !widens.is_empty() {
+            let texts = widens.iter().map(|text| shorten(text, 200));
+            marks += &format!("  ! widens access: {}", first_of(texts, WIDENINGS_MAX, "; "));
+        }
+        output.line(&printable(&format!("{:<8}{id}{marks}", self.action)))?;
         let mut lines = self.differences.iter();
         lines.try_for_each(|line| output.line(&printable(&format!("{:10}{line}", ""))))
     }
+}
+
+/// A change that is made only with `--yes`. The run continues without it.
+#[derive(Serialize)]
+pub(super) struct Skipped {
+    #[serde(flatten)]
+    pub(super) id: Id,
+    pub(super) reason: String,
+}
+
+impl Skipped {
+    pub(super) fn print(&self, output: &mut Output<'_>) -> Result<(), CliError> {
+        output.line(&printable(&format!("{:<8}{}  ! {}", "skip", self.id, self.reason)))
+    }
+}
+
+/// At most `count_max` of `texts`, and the number of the others.
+pub(super) fn first_of(texts: impl ExactSizeIterator<Item = String>, count_max: usize, separator: &str) -> String {
+    let more = texts.len().saturating_sub(count_max) as u64;
+    let rest = (more > 0).then(|| format!("and {} more", count_text(more)));
+    Vec::from_iter(texts.take(count_max).chain(rest)).join(separator)
 }
 
 fn differences(kind: Kind, both: [&Value; 2]) -> Vec<String> {

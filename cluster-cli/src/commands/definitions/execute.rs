@@ -1,18 +1,25 @@
 //! Checks the steps of a plan, shows them, and carries them out.
 
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use banyan_api::problem::{Problem, ProblemKind};
 use banyan_api::security::{Me, SecurityStatus};
 use clap::Args;
 use serde_json::Value;
 use ureq::http::Method;
 
-use super::change::Change;
+use super::change::{Change, Skipped, first_of};
 use super::file::{Wanted, refuse};
 use super::kind::{Id, Kind};
+use super::lacking;
 use super::plan::{Step, role_names, texts};
+use super::resent::Resent;
 use super::risks::{self, Caller};
 use super::session::Session;
 use super::stored::Stored;
+use super::widening::{ALLOWS_PASSWORD, Comparison};
 use crate::client::Call;
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
@@ -21,7 +28,7 @@ use crate::{ask, complain};
 
 /// Users that are written at a time. A node hashes their passwords on all of its processors.
 const USERS_AT_ONCE: usize = 16;
-/// Without `--dry-run`, further steps are listed only if they need a confirmation.
+/// Without `--dry-run`, further steps are listed only if they are marked.
 const LISTED_MAX: usize = 100;
 
 /// How the changes are made.
@@ -30,17 +37,26 @@ pub(super) struct RunOptions {
     /// Only show the differences; exit code 0 if there are none, otherwise 1
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Also set the passwords and other secrets that the cluster has already. It does not show them, so they cannot be compared
+    #[command(flatten)]
+    pub(super) secrets: Resent,
+    /// Do not ask before changes that discard data, resume or enable something, or may lock you out. Also set a password that was
+    /// replaced since, and import a user of another tenant
     #[arg(long)]
-    pub(super) secrets: bool,
-    /// Do not ask before changes that discard data, resume or enable something, or may lock you out
-    #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
+}
+
+/// The differences that a run names, and does not remove.
+#[derive(Default)]
+pub(super) struct LeftOut<'a> {
+    pub(super) skipped: Vec<Skipped>,
+    /// The definitions that only the cluster has.
+    pub(super) lacking: Vec<&'a Id>,
 }
 
 pub(super) fn run(
     session: &Session<'_>,
     steps: Vec<Step<'_>>,
+    mut left_out: LeftOut<'_>,
     (wanted, stored): (&Wanted, &Stored),
     options: &RunOptions,
     output: &mut Output<'_>,
@@ -50,56 +66,69 @@ pub(super) fn run(
         wanted,
         stored,
         options,
+        replaced: Mutex::default(),
+        lacks_password_check: AtomicBool::new(false),
     };
     run.check(&steps)?;
-    let steps = run.assess(steps)?;
-    let changes = Vec::from_iter(steps.iter().map(|(step, risk)| Change::of(step, *risk)));
-    let count = counted(steps.len() as u64, "change");
+    let mut steps = run.assess(steps)?;
     if !output.is_json() {
-        for (at, ((step, _), change)) in steps.iter().zip(&changes).enumerate() {
+        for (at, (step, change)) in steps.iter().enumerate() {
             match at {
-                _ if at < LISTED_MAX || options.dry_run || change.risk.is_some() => change.print(step.id, output)?,
+                _ if at < LISTED_MAX || options.dry_run || change.is_marked() => change.print(step.id, output)?,
                 LISTED_MAX => output.line("…")?,
                 _ => {}
             }
         }
+        left_out.skipped.iter().try_for_each(|skipped| skipped.print(output))?;
     }
     if !options.dry_run {
-        if !options.yes && changes.iter().any(|change| change.risk.is_some()) {
-            ask::to_confirm("Type yes to continue, also with the changes that have a !:", "yes")?;
+        run.confirm(&steps)?;
+        let result = run.carry_out(&Vec::from_iter(steps.iter().map(|(step, _)| step)));
+        let skipped = run.take_skipped(&mut steps);
+        if !output.is_json() {
+            skipped.iter().try_for_each(|skipped| skipped.print(output))?;
         }
-        run.carry_out(&Vec::from_iter(steps.iter().map(|(step, _)| step)))?;
+        left_out.skipped.extend(skipped);
+        result?;
     }
-    match (output.is_json(), options.dry_run && !steps.is_empty()) {
-        (true, _) => output.json(&serde_json::json!({ "changes": changes }))?,
+    let differs = options.dry_run && !(steps.is_empty() && left_out.skipped.is_empty());
+    let count = counted(steps.len() as u64, "change");
+    match (output.is_json(), differs) {
+        (true, _) => output.json(&serde_json::json!({
+            "changes": Vec::from_iter(steps.iter().map(|(_, change)| change)),
+            "skipped": left_out.skipped,
+            "only_in_cluster": left_out.lacking,
+        }))?,
         (false, true) => output.line(&format!("{count} to make; nothing was changed"))?,
         (false, false) => output.line(&count)?,
     }
-    let secret_count: usize = wanted
-        .definitions
-        .values()
-        .map(|definition| definition.secrets.len())
-        .sum();
-    let unsent = secret_count - steps.iter().map(|(step, _)| step.secrets.len()).sum::<usize>();
-    if unsent > 0 {
-        let unsent = counted(unsent as u64, "secret");
-        complain(&format_args!(
-            "{unsent} in the cluster cannot be compared; after changing one, add --secrets"
-        ));
-    }
-    (steps.is_empty() || !options.dry_run)
-        .then_some(())
-        .ok_or(CliError::Reported(1))
+    run.remark(&steps, &left_out);
+    (!differs).then_some(()).ok_or(CliError::Reported(1))
 }
 
-/// The steps, each with the reason to confirm it.
-type Assessed<'a> = Vec<(Step<'a>, Option<&'static str>)>;
+/// The steps, each as it is shown.
+type Assessed<'a> = Vec<(Step<'a>, Change)>;
+
+/// Definitions that a warning names.
+const NAMED_MAX: usize = 5;
+
+fn warn_of<'a>(text: &str, ids: impl Iterator<Item = &'a Id>) {
+    let names = Vec::from_iter(ids.map(ToString::to_string));
+    if !names.is_empty() {
+        let names = first_of(names.into_iter(), NAMED_MAX, ", ");
+        complain(&format_args!("warning: {text}: {}", printable(&names)));
+    }
+}
 
 struct Run<'a> {
     session: &'a Session<'a>,
     wanted: &'a Wanted,
     stored: &'a Stored,
     options: &'a RunOptions,
+    /// The users whose password was not set, because the cluster has replaced it.
+    replaced: Mutex<BTreeSet<Id>>,
+    /// Whether the node is of a version that does not remember replaced passwords.
+    lacks_password_check: AtomicBool,
 }
 
 impl Run<'_> {
@@ -149,14 +178,17 @@ impl Run<'_> {
                 .is_some_and(|former| !former.secrets.is_empty());
             has_secret && step.secrets.iter().any(|(_, secret)| secret.is_to_generate())
         };
-        let mut steps = Vec::from_iter(steps.into_iter().map(|step| {
+        let comparison = Comparison::new(self.stored, &steps);
+        let widenings = Vec::from_iter(steps.iter().map(|step| comparison.widenings(step)));
+        let mut steps = Vec::from_iter(steps.into_iter().zip(widenings).map(|(step, widens)| {
             let renewal = renews_secret(&step)
                 .then_some("replaces its secret by a random one, because the secret's file is missing");
             let risk = lockout(&step)
                 .or(renewal)
                 .or_else(|| risks::loss(&step))
-                .or_else(|| risks::relaxation(&step));
-            (step, risk)
+                .or_else(|| risks::relaxation(&step, &widens));
+            let change = Change::of(&step, risk, widens);
+            (step, change)
         }));
         let is_last = |step: &Step<'_>| {
             caller.name.is_some() && step.id.kind != Kind::Security && lockout(step).is_some()
@@ -176,6 +208,60 @@ impl Run<'_> {
             _ => u8::from(lockout(step).is_some() && step.secrets.is_empty()),
         });
         Ok(steps)
+    }
+
+    /// A wider access alone needs no confirmation, because scripts make such changes.
+    fn confirm(&self, steps: &Assessed<'_>) -> Result<(), CliError> {
+        if self.options.yes {
+            return Ok(());
+        }
+        if steps.iter().any(|(_, change)| change.risk.is_some()) {
+            ask::to_confirm("Type yes to continue, also with the changes that have a !:", "yes")?;
+        }
+        let widening = steps.iter().filter(|(_, change)| !change.widens.is_empty());
+        warn_of("these changes widen access", widening.map(|(step, _)| step.id));
+        Ok(())
+    }
+
+    /// Removes the replaced passwords from the steps that were made, and the steps that had nothing else to change.
+    fn take_skipped(&self, steps: &mut Assessed<'_>) -> Vec<Skipped> {
+        let replaced = std::mem::take(&mut *self.replaced.lock().expect("no step panics"));
+        for (step, change) in steps.iter_mut().filter(|(step, _)| replaced.contains(step.id)) {
+            step.secrets.clear();
+            change.widens.retain(|text| text != ALLOWS_PASSWORD);
+            *change = Change::of(step, change.risk, std::mem::take(&mut change.widens));
+        }
+        steps.retain(|(step, _)| step.before != step.after.as_ref() || !step.secrets.is_empty());
+        let reason =
+            "its password was replaced in the cluster: write a new one, or set the former one again with --yes";
+        let skipped = replaced.into_iter().map(|id| Skipped {
+            id,
+            reason: reason.to_owned(),
+        });
+        skipped.collect()
+    }
+
+    /// Ends the output with what a long list of changes would hide.
+    fn remark(&self, steps: &Assessed<'_>, left_out: &LeftOut<'_>) {
+        if self.options.yes && !self.options.dry_run {
+            let erasing = steps.iter().filter(|(step, _)| step.id.kind == Kind::Histories);
+            let erasing = erasing.filter(|(step, _)| risks::loss(step).is_some());
+            warn_of("earlier values are erased", erasing.map(|(step, _)| step.id));
+        }
+        warn_of(
+            "skipped without --yes",
+            left_out.skipped.iter().map(|skipped| &skipped.id),
+        );
+        lacking::report(&left_out.lacking);
+        let definitions = self.wanted.definitions.values();
+        let secret_count: usize = definitions.map(|definition| definition.secrets.len()).sum();
+        let unsent = secret_count - steps.iter().map(|(step, _)| step.secrets.len()).sum::<usize>();
+        if unsent > 0 && self.options.secrets.is_empty() {
+            let unsent = counted(unsent as u64, "secret");
+            complain(&format_args!(
+                "{unsent} in the cluster cannot be compared; after changing one, name its table, as in --secrets=users.ann"
+            ));
+        }
     }
 
     fn carry_out(&self, steps: &[&Step<'_>]) -> Result<(), CliError> {
@@ -246,7 +332,11 @@ impl Run<'_> {
             let text = secret.read(&member[member.len() - 1]).map_err(CliError::Failed)?;
             *member.iter().fold(&mut body, |json, key| &mut json[key]) = text.into();
         }
-        let answer = match self.put(id, &body, None)? {
+        let first_answer = match id.kind == Kind::Users && step.before.is_some() && !step.secrets.is_empty() {
+            true => self.put_with_password(step, &body)?,
+            false => self.put(id, &body, None)?,
+        };
+        let answer = match first_answer {
             Err(problem) if problem.kind() == Some(ProblemKind::KeepUnconfirmed) => {
                 warn(&problem.detail);
                 if !self.options.yes && ask::to_confirm("Type yes to set the rule:", "yes").is_err() {
@@ -278,6 +368,41 @@ impl Run<'_> {
             ));
         }
         Ok(())
+    }
+
+    /// Sets an existing user. A password that the cluster has replaced may have been stolen, so only `--yes` sets it again.
+    fn put_with_password(&self, step: &Step<'_>, body: &Value) -> Result<Result<Value, Problem>, CliError> {
+        const PARAMETER: &str = "unless_replaced";
+        let id = step.id;
+        if self.lacks_password_check.load(Ordering::Relaxed) {
+            return self.put(id, body, None);
+        }
+        match self.put(id, body, Some((PARAMETER, "true")))? {
+            Err(problem) if problem.kind.ends_with("/password-replaced") => {
+                if let Some(without_password) = step.after.as_ref().filter(|_| !self.options.yes) {
+                    self.replaced.lock().expect("no step panics").insert(id.clone());
+                    return match step.before == Some(without_password) {
+                        true => Ok(Ok(Value::Null)),
+                        false => self.put(id, without_password, None),
+                    };
+                }
+                warn_of(
+                    "--yes sets a password again that was replaced in the cluster",
+                    [id].into_iter(),
+                );
+            }
+            Err(problem)
+                if problem.kind() == Some(ProblemKind::InvalidParameter) && problem.detail.contains(PARAMETER) =>
+            {
+                if !self.lacks_password_check.swap(true, Ordering::Relaxed) {
+                    complain(
+                        &"warning: the node's version does not remember replaced passwords, so this run may set one again",
+                    );
+                }
+            }
+            answer => return Ok(answer),
+        }
+        self.put(id, body, None)
     }
 
     fn put(&self, id: &Id, body: &Value, parameter: Option<(&str, &str)>) -> Result<Result<Value, Problem>, CliError> {

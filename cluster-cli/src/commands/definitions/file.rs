@@ -1,8 +1,9 @@
-//! Reads the file of definitions. Each mistake has its line.
+//! Reads the files of definitions. Each mistake has its line.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use banyan_api::timestamp::parse_date;
 use clap::ValueEnum;
@@ -13,6 +14,7 @@ use toml::de::{DeTable, DeValue};
 use super::kind::{Id, Kind, Member, key_text};
 use super::secret::Reference;
 use super::settings::{Form, Mistake, unknown};
+use super::variable;
 use crate::error::CliError;
 use crate::output::parse_bytes;
 use crate::{ask, complain, times};
@@ -24,7 +26,7 @@ const MISTAKES_MAX: usize = 20;
 
 /// The definitions that a cluster is to have.
 pub(super) struct Wanted {
-    /// The name of their file, and the word for its lines.
+    /// The names of their files, and the word for its lines.
     pub(super) origin: (String, &'static str),
     pub(super) definitions: BTreeMap<Id, Definition>,
 }
@@ -34,6 +36,8 @@ pub(super) struct Definition {
     /// In their [form](Form), without secrets.
     pub(super) settings: Value,
     pub(super) secrets: BTreeMap<Member, Reference>,
+    /// The name of its file.
+    pub(super) file: Arc<str>,
     /// The line of each member. The empty one has that of the whole.
     pub(super) lines: BTreeMap<Member, u64>,
 }
@@ -52,11 +56,19 @@ impl Wanted {
         let line = prefixes.find_map(|prefix| definition.lines.get(prefix)).unwrap_or(&1);
         let keys = member.iter().filter(|key| key.parse::<usize>().is_err());
         let keys = String::from_iter(keys.map(|key| format!(".{}", key_text(key))));
-        format!("{}, {} {line}: {id}{keys}: {text}", self.origin.0, self.origin.1)
+        format!("{}, {} {line}: {id}{keys}: {text}", definition.file, self.origin.1)
     }
 
     /// Adds a definition whose settings are as a user has written them. The error has its place.
     pub(super) fn add(&mut self, id: Id, mut definition: Definition) -> Result<(), String> {
+        if let Some(earlier) = self.definitions.get(&id) {
+            let line = earlier.lines.values().next().unwrap_or(&1);
+            let text = format!(
+                "{}, {} {line} defines it too: remove one of them",
+                earlier.file, self.origin.1
+            );
+            return Err(self.place(&id, &definition, &[], text));
+        }
         let named = id.check_name().map_err(|advice| Mistake(Vec::new(), advice));
         let credentials = definition.secrets.keys().filter(|member| member.len() == 1);
         let named = named.and(match Vec::from_iter(credentials)[..] {
@@ -82,19 +94,36 @@ pub(super) fn refuse(mistakes: &[String]) -> Result<(), CliError> {
     }
 }
 
-pub(super) fn read(path: &Path) -> Result<Wanted, CliError> {
-    let text = ask::text(Some(path))?;
+/// Reads several files as one.
+pub(super) fn read(paths: &[PathBuf]) -> Result<Wanted, CliError> {
+    let names = Vec::from_iter(paths.iter().map(|path| name_of(path)));
+    let mut wanted = Wanted {
+        origin: (names.join(", "), "line"),
+        definitions: BTreeMap::new(),
+    };
+    let mut mistakes = Vec::new();
+    for path in paths {
+        mistakes.extend(parse(path, &ask::text(Some(path))?, &mut wanted));
+    }
+    refuse(&mistakes)?;
+    Ok(wanted)
+}
+
+pub(super) fn name_of(path: &Path) -> String {
     let name = if path == "-" { Path::new("standard input") } else { path };
+    name.display().to_string()
+}
+
+/// Adds the definitions in `text`, the content of the file at `path`. Returns its mistakes.
+pub(super) fn parse(path: &Path, text: &str, wanted: &mut Wanted) -> Vec<String> {
     let mut reader = Reader {
+        name: name_of(path).into(),
         line_ends: Vec::from_iter(text.match_indices('\n').map(|(at, _)| at)),
         folder: path.parent().unwrap_or(Path::new("")),
-        wanted: Wanted {
-            origin: (name.display().to_string(), "line"),
-            definitions: BTreeMap::new(),
-        },
+        wanted,
         mistakes: Vec::new(),
     };
-    match DeTable::parse(&text) {
+    match DeTable::parse(text) {
         Ok(tables) => tables
             .get_ref()
             .iter()
@@ -102,15 +131,22 @@ pub(super) fn read(path: &Path) -> Result<Wanted, CliError> {
         Err(error) => reader.note(error.span().map_or(0, |span| span.start), error.message()),
     }
     reader.mistakes.sort();
-    refuse(&Vec::from_iter(reader.mistakes.into_iter().map(|(_, text)| text)))?;
-    Ok(reader.wanted)
+    reader.mistakes.into_iter().map(|(_, text)| text).collect()
+}
+
+/// The text that a value was parsed from. A variable has no lines, and cannot name another variable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    File,
+    Variable,
 }
 
 struct Reader<'a> {
+    name: Arc<str>,
     line_ends: Vec<usize>,
     /// References are relative to it.
     folder: &'a Path,
-    wanted: Wanted,
+    wanted: &'a mut Wanted,
     /// Each after its offset in the file.
     mistakes: Vec<(usize, String)>,
 }
@@ -121,7 +157,7 @@ impl Reader<'_> {
     }
 
     fn note(&mut self, offset: usize, text: impl Display) {
-        let text = format!("{}, line {}: {text}", self.wanted.origin.0, self.line(offset));
+        let text = format!("{}, line {}: {text}", self.name, self.line(offset));
         self.mistakes.push((offset, text));
     }
 
@@ -152,8 +188,11 @@ impl Reader<'_> {
                 format_args!("{id} is not a table: begin it with a line [{header}]"),
             );
         }
-        let mut definition = Definition::default();
-        let read = self.convert(id.kind, value, &mut Vec::new(), &mut definition);
+        let mut definition = Definition {
+            file: self.name.clone(),
+            ..Definition::default()
+        };
+        let read = self.convert(id.kind, value, Source::File, &mut Vec::new(), &mut definition);
         definition.lines.insert(Vec::new(), self.line(offset));
         let added = match read {
             Ok(settings) => self.wanted.add(id, Definition { settings, ..definition }),
@@ -167,13 +206,16 @@ impl Reader<'_> {
         &self,
         kind: Kind,
         value: &Spanned<DeValue<'_>>,
+        source: Source,
         member: &mut Member,
         definition: &mut Definition,
     ) -> Result<Value, Mistake> {
-        definition.lines.insert(member.clone(), self.line(value.span().start));
+        if source == Source::File {
+            definition.lines.insert(member.clone(), self.line(value.span().start));
+        }
         let mut below = |key: String, value| {
             member.push(key.clone());
-            let converted = self.convert(kind, value, member, definition);
+            let converted = self.convert(kind, value, source, member, definition);
             member.pop();
             converted.map(|json| (key, json))
         };
@@ -199,6 +241,15 @@ impl Reader<'_> {
                 .map(Value::from)
                 .ok_or("write a time with its offset, such as 2026-01-31T12:00:00Z"),
         };
+        if let Some(name) = json
+            .as_ref()
+            .ok()
+            .and_then(|json| variable::named_by(kind, member, json))
+            && source == Source::File
+            && !kind.is_secret(member)
+        {
+            return self.convert_variable(kind, name, member, definition);
+        }
         let json = json
             .map_err(str::to_owned)
             .and_then(|json| match kind.is_secret(member) {
@@ -216,6 +267,30 @@ impl Reader<'_> {
             settings.retain(|key, _| !kind.is_secret(std::slice::from_ref(key)));
         }
         Ok(json)
+    }
+
+    /// As [`convert`](Self::convert), for the text of the environment variable `name`.
+    fn convert_variable(
+        &self,
+        kind: Kind,
+        name: &str,
+        member: &mut Member,
+        definition: &mut Definition,
+    ) -> Result<Value, Mistake> {
+        let text = Reference::Variable(name.to_owned()).read("");
+        let text = text.map_err(|advice| Mistake(member.clone(), advice))?;
+        let advice = match self.expand(kind, member, text.as_str().into()) {
+            Ok(json) if !json.is_string() || variable::takes_text(kind, member) => return Ok(json),
+            Ok(_) => r#"write it as the file would, such as 5, true or ["a", "b"]"#.to_owned(),
+            Err(advice) => advice,
+        };
+        match DeValue::parse(text.trim()) {
+            Ok(value) => self.convert(kind, &value, Source::Variable, member, definition),
+            Err(_) => Err(Mistake(
+                member.clone(),
+                format!("the environment variable {name} does not fit: {advice}"),
+            )),
+        }
     }
 
     /// Converts what a file can write in a friendlier way than the API.

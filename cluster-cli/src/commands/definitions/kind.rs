@@ -8,12 +8,14 @@ use banyan_core::security::{is_name, is_user_name};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_security::is_reserved_name;
 use clap::ValueEnum;
+use serde::Serialize;
 
 use crate::client::Call;
 
 /// The tables of the file, in the order of their changes: what records messages comes before what brings them in, and the rules come
 /// last, because they can end the caller's access.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub(super) enum Kind {
     Defaults,
     Quotas,
@@ -33,7 +35,7 @@ pub(super) enum Kind {
 }
 
 /// One definition. It is shown as the header of its table.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(super) struct Id {
     pub(super) kind: Kind,
     /// Empty if the kind [is single](Kind::is_single).

@@ -10,43 +10,55 @@
 //! |---|---|
 //! | `kind` | the kinds of definitions, with their names and routes |
 //! | `settings` | the one form of equal settings, and the mistakes that need no node to be found |
-//! | `file`, `secret`, `render` | reading the file and the secrets that it names; writing it |
+//! | `file`, `secret`, `variable`, `render` | reading the files, and the secrets and variables that they name; writing a file |
 //! | `users` | `user import`: a table as wanted users |
 //! | `session`, `stored` | requests as an administrator; the definitions that a cluster has |
 //! | `plan`, `conflicts`, `risks` | the differences in their order; those that a node would refuse; those that need a confirmation |
-//! | `change`, `execute` | showing the changes, and making them |
+//! | `resent` | the secrets that `--secrets` selects |
+//! | `widening` | the access that a step adds |
+//! | `change`, `lacking`, `execute` | showing the changes, and the definitions that only the cluster has; making the changes |
 
 mod change;
 mod conflicts;
 mod execute;
 mod file;
 mod kind;
+mod lacking;
 mod plan;
 mod render;
+mod resent;
 mod risks;
 mod secret;
 mod session;
 mod settings;
 mod stored;
 pub(super) mod users;
+mod variable;
+mod widening;
 
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use self::execute::RunOptions;
+use self::execute::{LeftOut, RunOptions};
 use self::kind::Kind;
 use self::session::Session;
+use self::users::TableFormat;
 use crate::client::Client;
 use crate::error::CliError;
 use crate::output::Output;
 
-/// The kinds that a command covers.
+/// The definitions that a command covers.
 #[derive(Debug, Args)]
 struct Selection {
-    /// Leave out this kind of definitions, such as users that come from a table; can be repeated
+    /// Leave out this kind of definitions, in the files and in the cluster; can be repeated
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     except: Vec<Kind>,
+    /// Leave out the cluster's users that this table of `user import` names; can be repeated
+    #[arg(long, value_name = "TABLE")]
+    imported: Vec<PathBuf>,
+    #[command(flatten)]
+    format: TableFormat,
 }
 
 impl Selection {
@@ -68,18 +80,21 @@ impl Dump {
             return Err(CliError::Usage("the file is TOML: omit -o json".to_owned()));
         }
         let kinds = Kind::value_variants().iter().copied();
-        let stored = stored::read(&Session::new(client), kinds.filter(|kind| self.kinds.has(*kind)))?;
+        let imported = self.kinds.format.users_in(&self.kinds.imported)?;
+        let mut stored = stored::read(&Session::new(client), kinds.filter(|kind| self.kinds.has(*kind)))?;
+        stored.retain(|id, _| !imported.contains(id));
         output.bytes(render::file(&stored).as_bytes())
     }
 }
 
 /// Arguments of `apply`.
 #[derive(Debug, Args)]
-#[command(after_help = "The whole file is checked before the first change. To finish an interrupted run, repeat it.")]
+#[command(after_help = "All files are checked before the first change. To finish an interrupted run, repeat it.")]
 pub(crate) struct Apply {
-    /// A file as `dump` prints it; - for standard input
-    file: PathBuf,
-    /// Also delete the definitions that the file lacks
+    /// Files as `dump` prints them; - for standard input
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Also delete the definitions that the files lack
     #[arg(long)]
     prune: bool,
     #[command(flatten)]
@@ -90,12 +105,34 @@ pub(crate) struct Apply {
 
 impl Apply {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
-        let mut wanted = file::read(&self.file)?;
+        if let Some(name) = self.misplaced_secret() {
+            return Err(CliError::Usage(format!(
+                "there is no file {name}; to name a secret, write --secrets={name}"
+            )));
+        }
+        let mut wanted = file::read(&self.files)?;
+        let imported = self.kinds.format.users_in(&self.kinds.imported)?;
         wanted.definitions.retain(|id, _| self.kinds.has(id.kind));
         let session = Session::new(client).with_administrators_of(&wanted);
         let stored = stored::read(&session, Kind::value_variants().iter().copied())?;
-        let is_pruned = |kind| self.prune && self.kinds.has(kind);
-        let steps = plan::steps(&wanted, &stored, self.options.secrets, is_pruned)?;
-        execute::run(&session, steps, (&wanted, &stored), &self.options, output)
+        let lacking = plan::lacking(&wanted, &stored).filter(|id| self.kinds.has(id.kind) && !imported.contains(id));
+        let (pruned, lacking): (Vec<_>, _) = lacking.partition(|_| self.prune);
+        let steps = plan::steps(&wanted, &stored, &self.options.secrets, &pruned)?;
+        let left_out = LeftOut {
+            lacking,
+            skipped: Vec::new(),
+        };
+        execute::run(&session, steps, left_out, (&wanted, &stored), &self.options, output)
+    }
+
+    /// The name in `--secrets sinks.pager`, which counts as a file.
+    fn misplaced_secret(&self) -> Option<&str> {
+        let is_table = |table: &str| Kind::value_variants().iter().any(|kind| kind.table() == table);
+        let missing = self
+            .files
+            .iter()
+            .filter(|path| !self.options.secrets.is_empty() && !path.exists());
+        let mut names = missing.filter_map(|path| path.to_str());
+        names.find(|name| !name.ends_with(".toml") && name.split('.').next().is_some_and(is_table))
     }
 }

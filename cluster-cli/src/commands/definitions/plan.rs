@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::conflicts;
 use super::file::{Definition, Wanted, refuse};
 use super::kind::{Id, Kind, Member};
+use super::resent::Resent;
 use super::secret::Reference;
 use super::stored::{Stored, StoredDefinition, initial_settings};
 use crate::error::CliError;
@@ -23,29 +24,34 @@ pub(super) struct Step<'a> {
     pub(super) secrets: Vec<(&'a Member, &'a Reference)>,
 }
 
-/// The steps, deletions first. The cluster does not show secrets, so one that it has counts as equal, unless `sends_secrets`.
+/// The definitions that `--prune` would delete, or reset to their initial settings.
+pub(super) fn lacking<'a>(wanted: &Wanted, stored: &'a Stored) -> impl Iterator<Item = &'a Id> {
+    let lacking = stored.iter().filter(|(id, former)| {
+        // A file without the mode does not switch the rules off.
+        id.kind != Kind::Security
+            && !wanted.definitions.contains_key(id)
+            && initial_settings(id).is_none_or(|initial| initial != former.settings)
+    });
+    lacking.map(|(id, _)| id)
+}
+
+/// The steps, deletions first. The cluster does not show secrets, so one that it has counts as equal, unless it is `resent`.
 pub(super) fn steps<'a>(
     wanted: &'a Wanted,
     stored: &'a Stored,
-    sends_secrets: bool,
-    is_pruned: impl Fn(Kind) -> bool,
+    resent: &Resent,
+    pruned: &[&'a Id],
 ) -> Result<Vec<Step<'a>>, CliError> {
-    let is_lacking = |id: &Id| is_pruned(id.kind) && !wanted.definitions.contains_key(id);
-    // A file without the mode does not switch the rules off.
-    let pruned = stored
-        .iter()
-        .rev()
-        .filter(|(id, _)| is_lacking(id) && id.kind != Kind::Security);
-    let pruned = pruned.map(|(id, former)| Step {
+    let pruned = pruned.iter().rev().map(|&id| Step {
         id,
-        before: Some(&former.settings),
+        before: stored.get(id).map(|former| &former.settings),
         after: initial_settings(id),
         replaces: false,
         drops_secrets: false,
         secrets: Vec::new(),
     });
     let set = wanted.definitions.iter();
-    let mut set = Vec::from_iter(set.map(|(id, definition)| step(id, definition, stored.get(id), sends_secrets)));
+    let mut set = Vec::from_iter(set.map(|(id, definition)| step(id, definition, stored.get(id), resent)));
     // A new history may have the topics that another one skips from now on.
     set.sort_by_key(|step| {
         (
@@ -57,6 +63,7 @@ pub(super) fn steps<'a>(
     // A new history may overlap a deleted one.
     let steps = Vec::from_iter(pruned.chain(set).filter(is_change));
     let mut mistakes = conflicts::find(&steps, wanted, stored);
+    mistakes.extend(resent.mistakes(wanted));
     for step in steps.iter().filter(|step| step.drops_secrets) {
         mistakes.extend(lost_secret(step, stored).map(|member| {
             wanted.at(
@@ -70,7 +77,7 @@ pub(super) fn steps<'a>(
     Ok(steps)
 }
 
-fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinition>, sends_secrets: bool) -> Step<'a> {
+fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinition>, resent: &Resent) -> Step<'a> {
     let (before, mut after) = (former.map(|former| &former.settings), wanted.settings.clone());
     // As in the API: a file that does not mention denied users admits none of them by accident.
     if let Some(members) = after.as_object_mut() {
@@ -94,13 +101,13 @@ fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinit
         former.is_some_and(|former| former.secrets.contains(member) || id.kind == Kind::Jobs)
     };
     let drops_secrets = replaces || id.kind.recipient().iter().any(|pointer| differs(pointer));
-    let sends_all = sends_secrets || drops_secrets;
+    let is_sent = |member: &Member| drops_secrets || resent.has(id, member) || !is_set(member);
     Step {
         id,
         before,
         replaces,
         drops_secrets,
-        secrets: Vec::from_iter(wanted.secrets.iter().filter(|(member, _)| sends_all || !is_set(member))),
+        secrets: Vec::from_iter(wanted.secrets.iter().filter(|(member, _)| is_sent(member))),
         after: Some(after),
     }
 }

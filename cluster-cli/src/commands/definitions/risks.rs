@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::kind::Kind;
 use super::plan::{Step, lacks_skipped, texts};
+use super::widening::ADMITS_REFUSED;
 
 /// Whether the settings of a user give it the right `admin`. `role` returns the settings of a role.
 pub(super) fn is_administrator<'a>(user: &Value, role: impl Fn(&str) -> Option<&'a Value>) -> bool {
@@ -48,14 +49,14 @@ pub(super) fn loss(step: &Step<'_>) -> Option<&'static str> {
 }
 
 /// How `step` undoes what an operator or a restore has done in an emergency. A file that omits a key is enough for that.
-pub(super) fn relaxation(step: &Step<'_>) -> Option<&'static str> {
-    let (before, after) = (step.before?, step.after.as_ref()?);
-    let is_lifted = |key| before[key] == true && after[key] != true;
-    if is_lifted("paused") {
+pub(super) fn relaxation(step: &Step<'_>, widens: &[String]) -> Option<&'static str> {
+    if step.before?["paused"] == true && step.after.as_ref()?["paused"] != true {
         Some("resumes it")
     } else {
-        let admits = is_lifted("disabled") || after["not_before"].as_u64() < before["not_before"].as_u64();
-        admits.then_some("admits logins that are refused at present")
+        widens
+            .iter()
+            .any(|text| text == ADMITS_REFUSED)
+            .then_some(ADMITS_REFUSED)
     }
 }
 

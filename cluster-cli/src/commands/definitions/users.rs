@@ -1,6 +1,6 @@
 //! `banyanctl user import`: makes a user of each row of a table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use banyan_core::spelling::{is_same, meant};
@@ -8,13 +8,16 @@ use clap::Args;
 use encoding_rs::Encoding;
 use serde_json::{Value, json};
 
-use super::execute::{self, RunOptions};
-use super::file::{Definition, Wanted, refuse};
-use super::kind::Kind;
+use super::change::Skipped;
+use super::execute::{self, LeftOut, RunOptions};
+use super::file::{Definition, Wanted, name_of, refuse};
+use super::kind::{Id, Kind};
 use super::plan::{self, texts};
+use super::resent::Resent;
 use super::secret::{Reference, new_password, write_privately};
 use super::session::Session;
 use super::stored::{self, Stored};
+use super::widening::tenant_of;
 use crate::cell::{is_json, mark};
 use crate::client::Client;
 use crate::commands::import::{TextRow, parse_encoding, text_rows};
@@ -38,6 +41,62 @@ const NAME_COLUMNS: [&str; 4] = ["username", "user", "login", "name"];
 /// A column with one of these in its name never becomes an attribute, because attributes are shown.
 const SECRET_WORDS: &str = "passw passphrase pwd psk kennwort secret token hash credential apikey privatekey";
 
+/// The options for reading a table of users.
+#[derive(Debug, Args)]
+pub(super) struct TableFormat {
+    /// The table's column with the names [default: username, user, login or name]
+    #[arg(long, value_name = "COLUMN")]
+    name_column: Option<String>,
+    /// The encoding of a table that is neither UTF-8 nor UTF-16, such as windows-1252
+    #[arg(long, value_parser = parse_encoding)]
+    encoding: Option<&'static Encoding>,
+}
+
+impl TableFormat {
+    /// The rows of `table`, and its column with the names.
+    fn read(&self, table: &Path) -> Result<(Vec<TextRow>, &str), CliError> {
+        let names = self
+            .name_column
+            .as_deref()
+            .map_or(NAME_COLUMNS.to_vec(), |name| vec![name]);
+        let rows = text_rows(Some(table).filter(|path| *path != "-"), &names, self.encoding)?;
+        let name_column = names.iter().find(|name| has_column(&rows, name)).ok_or_else(|| {
+            let advice = "write the name of each user in it, or name another column with --name-column";
+            CliError::Usage(format!(
+                "the table has no rows with the column `{}`: {advice}",
+                names[names.len() - 1]
+            ))
+        })?;
+        Ok((rows, name_column))
+    }
+
+    /// The users that `tables` name. A row that cannot be read is an error, because `--prune` would delete its user.
+    pub(super) fn users_in(&self, tables: &[PathBuf]) -> Result<BTreeSet<Id>, CliError> {
+        let (mut users, mut mistakes) = (BTreeSet::new(), Vec::new());
+        for table in tables {
+            let refused = |error| CliError::Usage(format!("--imported {}: {error}", table.display()));
+            let (rows, name_column) = self.read(table).map_err(refused)?;
+            for row in &rows {
+                let id = user_in(row, name_column);
+                let fault = row.fault.clone().or_else(|| id.check_name().err());
+                mistakes.extend(fault.map(|fault| format!("{}, row {}: {fault}", name_of(table), row.number)));
+                users.insert(id);
+            }
+        }
+        refuse(&mistakes).map(|()| users)
+    }
+}
+
+fn has_column(rows: &[TextRow], name: &str) -> bool {
+    let mut cells = rows.iter().flat_map(|row| &row.cells);
+    cells.any(|(column, _)| is_same(column, name))
+}
+
+fn user_in(row: &TextRow, name_column: &str) -> Id {
+    let name = row.cells.iter().find(|(column, _)| is_same(column, name_column));
+    Kind::Users.named(name.map_or("", |(_, name)| name))
+}
+
 /// Arguments of `user import`.
 #[derive(Debug, Args)]
 #[command(
@@ -47,9 +106,8 @@ const SECRET_WORDS: &str = "passw passphrase pwd psk kennwort secret token hash 
 pub(crate) struct Import {
     /// CSV, TSV or rows of JSON; - for standard input
     table: PathBuf,
-    /// The column with the names [default: username, user, login or name]
-    #[arg(long, value_name = "COLUMN")]
-    name_column: Option<String>,
+    #[command(flatten)]
+    format: TableFormat,
     /// The column with the passwords [default: password]
     #[arg(long, value_name = "COLUMN")]
     password_column: Option<String>,
@@ -62,45 +120,27 @@ pub(crate) struct Import {
     /// Generate a password for each user that has none, and add it to this CSV file
     #[arg(long, value_name = "FILE")]
     generate_passwords: Option<PathBuf>,
-    /// The encoding of a table that is neither UTF-8 nor UTF-16, such as windows-1252
-    #[arg(long, value_parser = parse_encoding)]
-    encoding: Option<&'static Encoding>,
     #[command(flatten)]
     options: RunOptions,
 }
 
 impl Import {
     pub(in crate::commands) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
-        let names = self
-            .name_column
-            .as_deref()
-            .map_or(NAME_COLUMNS.to_vec(), |name| vec![name]);
-        let path = Some(self.table.as_path()).filter(|path| *path != "-");
-        let rows = text_rows(path, &names, self.encoding)?;
-        let has = |wanted: &&str| {
-            rows.iter()
-                .flat_map(|row| &row.cells)
-                .any(|(column, _)| is_same(column, wanted))
-        };
-        let name_column = names.iter().copied().find(has).ok_or_else(|| {
-            let advice = "write the name of each user in it, or name another column with --name-column";
-            CliError::Usage(format!(
-                "the table has no rows with the column `{}`: {advice}",
-                names[names.len() - 1]
-            ))
-        })?;
+        let (rows, name_column) = self.format.read(&self.table)?;
         if let Some(column) = self
             .skip
             .iter()
             .chain(&self.password_column)
-            .find(|column| !has(&column.as_str()))
+            .find(|column| !has_column(&rows, column))
         {
             return Err(CliError::Usage(format!("the table has no column `{column}`")));
         }
         let session = Session::new(client);
-        let stored = stored::read(&session, [Kind::Roles, Kind::Users].into_iter())?;
+        // Attributes also fill the topics of presence and keep rules.
+        let kinds = [Kind::Presence, Kind::Keeps, Kind::Roles, Kind::Users];
+        let stored = stored::read(&session, kinds.into_iter())?;
         let mut wanted = Wanted {
-            origin: (path.unwrap_or(Path::new("standard input")).display().to_string(), "row"),
+            origin: (name_of(&self.table), "row"),
             definitions: BTreeMap::new(),
         };
         let mut mistakes = Vec::new();
@@ -110,10 +150,14 @@ impl Import {
         mistakes.dedup();
         refuse(&mistakes)?;
         // Finds unknown roles before a password is generated.
-        plan::steps(&wanted, &stored, false, |_| false)?;
+        plan::steps(&wanted, &stored, &Resent::default(), &[])?;
+        let mut left_out = LeftOut::default();
+        if !self.options.yes {
+            left_out.skipped = skip_other_tenants(&mut wanted, &stored);
+        }
         self.add_passwords(&mut wanted, &stored)?;
-        let steps = plan::steps(&wanted, &stored, self.options.secrets, |_| false)?;
-        execute::run(&session, steps, (&wanted, &stored), &self.options, output)
+        let steps = plan::steps(&wanted, &stored, &self.options.secrets, &[])?;
+        execute::run(&session, steps, left_out, (&wanted, &stored), &self.options, output)
     }
 
     /// The setting that `column` holds; `None` for an attribute.
@@ -140,8 +184,7 @@ impl Import {
         if let Some(fault) = &row.fault {
             return Err(at(fault));
         }
-        let name = row.cells.iter().find(|(column, _)| is_same(column, name_column));
-        let id = Kind::Users.named(name.map_or("", |(_, name)| name));
+        let id = user_in(row, name_column);
         if let Some(earlier) = wanted
             .definitions
             .get(&id)
@@ -153,6 +196,7 @@ impl Import {
             settings: stored
                 .get(&id)
                 .map_or_else(|| json!({ "attributes": {} }), |former| former.settings.clone()),
+            file: wanted.origin.0.as_str().into(),
             lines: [(Vec::new(), row.number)].into(),
             ..Definition::default()
         };
@@ -224,6 +268,21 @@ impl Import {
         let written = written.and_then(|()| write_privately(path, table.get_ref()));
         written.map_err(|error| CliError::Failed(format!("{}: {error}", path.display())))
     }
+}
+
+/// Removes the rows that would take a user from its tenant. Names are global, so such a row probably means another device.
+fn skip_other_tenants(wanted: &mut Wanted, stored: &Stored) -> Vec<Skipped> {
+    let mut skipped = Vec::new();
+    wanted.definitions.retain(|id, user| {
+        let owner = stored.get(id).and_then(|former| tenant_of(&former.settings));
+        let other = owner.filter(|owner| tenant_of(&user.settings) != Some(owner));
+        skipped.extend(other.map(|owner| Skipped {
+            id: id.clone(),
+            reason: format!("belongs to the tenant {owner}: choose another name, or move it with --yes"),
+        }));
+        other.is_none()
+    });
+    skipped
 }
 
 /// The name of an attribute keeps the spelling that rules use already.

@@ -21,11 +21,11 @@ fn differences_are_shown_and_a_second_run_writes_nothing() {
     let file = "[roles.r]\nrules = ['allow read b/#']\n[users.ann]\nroles = ['r']\n[quotas.a]\ntopics = 5";
     let revision = site.revision();
     let expected = r#"create  quotas.a
-change  roles.r
+change  roles.r  ! widens access: allows read b/#; lifts the limit sessions
           limits: { sessions = 1 } -> {}
           rules: - "allow read a/#"
           rules: + "allow read b/#"
-change  users.ann
+change  users.ann  ! widens access: leaves the tenant t; allows read b/#
           roles: + "r"
           tenant: "t" -> none
 3 changes to make; nothing was changed

@@ -2,7 +2,9 @@
 
 mod changes;
 mod mistakes;
+mod teams;
 mod users;
+mod widening;
 
 use std::fs;
 use std::process::{Command, Stdio};
