@@ -1,6 +1,7 @@
 // Runs clients/scenarios with each library. Its README describes the steps.
 
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 
 import { eventually, PATIENCE_MS, range, step } from '../support/check.mjs'
@@ -65,6 +66,19 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
       attempt('connect', urls, {
         password: (await admin('POST', 'security/tokens', { user: username, rules: ['allow read,write #'] })).token,
       }),
+    async connectAsDevice(identifiers, options) {
+      const limited = { user: username, rules: ['allow read,write #'], client_ids: identifiers }
+      const { token } = await admin('POST', 'security/tokens', limited)
+      return attempt('connect', urls, { password: token, clientId: name, timeout: PATIENCE_MS, ...options })
+    },
+    async command(topic, value) {
+      const [client, responseTopic] = [await stockClient(relay.nodes[0]), `replies/${name}`]
+      await client.subscribeAsync(responseTopic)
+      client.publish(topic, JSON.stringify(value), { qos: 1, properties: { responseTopic } })
+      const [, answer] = await once(client, 'message')
+      await client.endAsync()
+      return JSON.parse(answer)
+    },
     start: (...step) => void (started = attempt(...step)),
     finish: () => started,
     write: (topic, json, fields) =>

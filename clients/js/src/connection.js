@@ -20,12 +20,13 @@ import { Traffic } from './traffic.js'
  * @property {() => number} nowByWall the same by the wall clock, which may be set
  * @property {number} lag the most by which they were behind at the start, ms
  */
-/** @typedef {{ receiveMaximum: number, sessionExpiryInterval: number }} Worker a connection that acknowledges messages itself */
+/** @typedef {{ receiveMaximum?: number, sessionExpiryInterval?: number }} Worker a connection that gets cursors, and reports failures */
 /**
  * @typedef {object} Settings
  * @property {IClientOptions} options
  * @property {() => Promise<string | undefined>} [newPassword]
  * @property {Worker} [worker]
+ * @property {(packet: IPublishPacket) => boolean} isHeld whether a worker's message awaits a call of `acknowledge`
  * @property {() => boolean} isUploading
  * @property {() => number} patience the silence that ends the connection while it is uploading, in periods of the keep alive
  */
@@ -54,6 +55,12 @@ function answerOf({ reasonCode, granted, properties = {} }) {
   const standard = Object(mqtt.ReasonCodes)[code] || `reason code ${code}`
   const { reasonString = standard, userProperties = {}, maximumPacketSize = Infinity } = properties
   return { code, reason: reasonString, annotations: userProperties, packetMax: maximumPacketSize }
+}
+
+/** @type {(packet: IPublishPacket) => number[]} the subscriptions that have brought it */
+export function identifiersOf({ properties }) {
+  const identifiers = properties?.subscriptionIdentifier ?? []
+  return Array.isArray(identifiers) ? identifiers : [identifiers]
 }
 
 /** @param {string} text becomes a valid string of MQTT [MQTT-1.5.4] */
@@ -86,9 +93,10 @@ export class Connection extends Emitter {
    * @param {URL} url
    * @param {Settings} settings
    */
-  constructor(url, { options, newPassword, worker, isUploading, patience }) {
+  constructor(url, { options, newPassword, worker, isHeld, isUploading, patience }) {
     super()
     const renews = newPassword && TOKEN.test(String(options.password))
+    this.isWorker = Boolean(worker)
     this.traffic = new Traffic(isUploading)
     this.#newPassword = newPassword
     this.#token = options.password
@@ -111,7 +119,7 @@ export class Connection extends Emitter {
         ...(renews && methodOf(this.#token)),
       },
     }))
-    if (worker) client.handleMessage = (_, done) => done(UNACKNOWLEDGED)
+    if (worker) client.handleMessage = (packet, done) => done(isHeld(packet) ? UNACKNOWLEDGED : undefined)
     this.traffic.watch(client)
     // MQTT.js calls this after 1.5 periods without an acknowledgement, and then after each half. The node needs the PINGREQ.
     client.onKeepaliveTimeout = () =>

@@ -1,5 +1,6 @@
 // The subscription of one filter, and the records that the cluster has confirmed. docs/develop/live-copy.md explains the rules.
 
+import { identifiersOf } from './connection.js'
 import { IMPLEMENTATION_SPECIFIC, refusalOf } from './errors.js'
 import { annotation, isSame, recordOf } from './records.js'
 import { Emitter } from './signals.js'
@@ -37,6 +38,8 @@ export class Copy extends Emitter {
   #link
   /** Each load has another, so that the rest of an abandoned one is ignored. 0 without a subscription. */
   #identifier = 0
+  /** The identifier of the last complete load. Changes have it until the node has begun the next one. */
+  #loaded = 0
   /** @type {{ updates: Update[], isFull?: boolean, isUnrequested?: boolean, isNarrowed: boolean } | undefined} */
   #load
   /** Numbers of requests for a marker: the last one that is needed, that was sent, and that was answered. */
@@ -150,10 +153,14 @@ export class Copy extends Emitter {
     }
   }
 
+  /** @param {IPublishPacket} packet a value or deletion; true if it is of this subscription, but of no load */
+  isChange(packet) {
+    return identifiersOf(packet).includes(this.#loaded) && !annotation(packet, 'reset-revision')
+  }
+
   /** @param {IPublishPacket} packet a marker, a value or a deletion, of any subscription */
   receive(packet) {
-    const identifiers = packet.properties?.subscriptionIdentifier
-    if (Array.isArray(identifiers) ? !identifiers.includes(this.#identifier) : identifiers !== this.#identifier) return
+    if (!identifiersOf(packet).includes(this.#identifier)) return
     const { topic } = packet
     const [revision, reset] = [Number(annotation(packet, 'revision')), annotation(packet, 'reset-revision')]
     // The user's rights have changed. A node of 0.2 does not report that, and forwards such a property of a writer.
@@ -180,6 +187,7 @@ export class Copy extends Emitter {
         this.position = { cluster: session.cluster, since: 0, revision: 0, asOf: 0, isNarrowed: load.isNarrowed }
     }
     this.#load = undefined
+    this.#loaded = this.#identifier
     this.isCurrent = true
     if (revision >= this.#awaitedRevision) this.#answered = this.#sent
     if (this.#isRefreshing) {

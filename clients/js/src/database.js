@@ -40,7 +40,8 @@ export class Database extends Emitter {
   #store
   #requests
   #questions
-  #settings
+  /** @type {import('./intake.js').Host} */
+  #host
   /** @type {Set<Service>} */
   #services = new Set()
   /** @type {Set<unknown>} */
@@ -64,7 +65,14 @@ export class Database extends Emitter {
     const link = (this.link = this.#link = new Link(urls, options))
     this.#writer = new Writer(link)
     this.#questions = new Questions({ link, warn: this.#warn })
-    this.#settings = { urls, options }
+    this.#host = {
+      urls,
+      options,
+      link,
+      acquire: (filter) => this.#acquire(filter, false),
+      disconnected: (cause) => this.emit('disconnect', cause),
+      groups: new Set(),
+    }
     this.#requests = new Requests(
       link,
       (filter) => this.#acquire(filter, false)[0],
@@ -95,7 +103,7 @@ export class Database extends Emitter {
     link.on('message', (packet) => {
       if (packet.retain || packet.topic === MARKER) for (const copy of this.#copies.values()) copy.receive(packet)
     })
-    link.on('disconnect', (cause) => this.emit('disconnect', cause))
+    link.on('disconnect', this.#host.disconnected)
     link.on('state', (state) => {
       if (link.error) clearInterval(timer)
       for (const copy of this.#copies.values()) copy.restart()
@@ -343,10 +351,9 @@ export class Database extends Emitter {
   serve(filter, handler, options = {}) {
     if (this.#link.error) throw this.#link.error
     const service = new Service(filter, handler, options, {
-      ...this.#settings,
+      host: this.#host,
       publish: (draft) => this.#publish(draft, { timeout: Infinity }),
       report: (error) => this.#report('error', error),
-      disconnected: (cause) => this.emit('disconnect', cause),
     })
     this.#services.add(service)
     service

@@ -1,7 +1,7 @@
 // The connection to one node after another.
 
 import { Addresses } from './addresses.js'
-import { CONNECT_TIMEOUT_MS, Connection, FOREIGN, SILENT } from './connection.js'
+import { CONNECT_TIMEOUT_MS, Connection, FOREIGN, identifiersOf, SILENT } from './connection.js'
 import { within } from './deadline.js'
 import { check, NotAllowed, Refused, Unavailable } from './errors.js'
 import { SeenTimes } from './seen.js'
@@ -17,7 +17,8 @@ const UPLOAD_BYTES = 65_536
 const PATIENCE_MAX = 16
 /** Reason codes: of brokers without MQTT 5, of refused logins, and of nodes that drain. */
 const OLD_BROKER = [0x01, 0x84]
-const LOGIN_REFUSED = [0x83, 0x85, 0x86, 0x87, 0x8c, 0x90]
+const IDENTIFIER_REFUSED = 0x85
+export const LOGIN_REFUSED = [0x83, IDENTIFIER_REFUSED, 0x86, 0x87, 0x8c, 0x90]
 const REDIRECTED = [0x9c, 0x9d]
 
 export const randomName = () => crypto.getRandomValues(new Uint32Array(4)).join('-')
@@ -41,10 +42,15 @@ export class Link extends Emitter {
   seen = new SeenTimes(() => this.lastSession?.now() ?? 0)
   /** @type {Error | undefined} present once it is refused or closed */
   error
+  /** @type {Worker | undefined} applies from the next connection on */
+  worker
+  /** @type {Map<number, (packet: IPublishPacket) => void>} by subscription identifier: receivers that acknowledge messages themselves */
+  members = new Map()
   /** The size of the payloads in flight, bytes. */
   #uploading = 0
   #options
-  #worker
+  /** Whether it is the link of one service, which acknowledges all messages itself. */
+  #isOfService
   #addresses
   #clientId = unnamedClientId('live')
   /** Counts attempts to connect, and the signs of life of ended connections. */
@@ -63,7 +69,8 @@ export class Link extends Emitter {
   constructor(addresses, options, worker) {
     super()
     this.#options = options
-    this.#worker = worker
+    this.worker = worker
+    this.#isOfService = Boolean(worker)
     this.#addresses = new Addresses(addresses, options)
     this.timeout = options.timeout ?? 10_000
     this.#run()
@@ -81,7 +88,7 @@ export class Link extends Emitter {
       this.emit('disconnect', { address: url.host, code, reason })
       if (this.state === 'online') refusals = 0
       else if (LOGIN_REFUSED.includes(code) && (refusals++ || typeof this.#options.password !== 'function')) {
-        this.#end('refused', new NotAllowed(`${url.host}: ${reason}: check username and password`))
+        this.#end('refused', new NotAllowed(`${url.host}: ${reason}: ${this.#adviceFor(code)}`))
       }
       if (addresses.allHave(FOREIGN)) this.#end('refused', new Refused(addresses.problem))
       if (!this.error && this.state !== 'offline') this.emit('state', (this.state = 'offline'))
@@ -89,6 +96,13 @@ export class Link extends Emitter {
       if (!this.error && !REDIRECTED.includes(code)) await addresses.pause()
     }
     globalThis.removeEventListener?.('online', wake)
+  }
+
+  /** @param {number} code of a refused login */
+  #adviceFor(code) {
+    if (code !== IDENTIFIER_REFUSED) return 'check username and password'
+    const option = this.worker?.sessionExpiryInterval ? 'session' : 'mqtt.clientId'
+    return `set ${option} to one of the user's client_ids, in place of ${this.#options.mqtt?.clientId ?? this.#clientId}`
   }
 
   async #password() {
@@ -112,11 +126,16 @@ export class Link extends Emitter {
     const connection = (this.connection = new Connection(url, {
       options: { clientId: this.#clientId, ...(username !== undefined && { username, password }), ...further },
       newPassword: typeof given === 'function' ? () => this.#password() : undefined,
-      worker: this.#worker,
+      worker: this.worker,
+      isHeld: (packet) => this.#isOfService || Boolean(this.#memberOf(packet)),
       isUploading: () => this.#isUploading,
       patience: () => this.#patience,
     }))
-    connection.on('message', (packet) => this.emit('message', packet))
+    connection.on('message', (packet) => {
+      const member = this.#memberOf(packet)
+      if (member) member(packet)
+      else this.emit('message', packet)
+    })
     connection.on('open', (session) => {
       this.session = this.lastSession = session
       this.#addresses.succeeded()
@@ -131,6 +150,11 @@ export class Link extends Emitter {
         resolve(cause)
       }),
     )
+  }
+
+  /** @param {IPublishPacket} packet a group's copy of a message has no other identifier */
+  #memberOf(packet) {
+    return this.members.size ? this.members.get(identifiersOf(packet)[0]) : undefined
   }
 
   get #isUploading() {

@@ -137,7 +137,8 @@ export function contentOf({ topic, payload, retain, properties: { contentType, u
   /** @type {Properties} */
   let properties = NO_PROPERTIES
   for (const name in userProperties) {
-    if (retain ? !RESERVED.test(name) : name !== 'write-id') properties = { ...properties, [name]: userProperties[name] }
+    const isOfNode = retain ? RESERVED.test(name) : name === 'write-id' || OF_WORKERS.includes(name)
+    if (!isOfNode) properties = { ...properties, [name]: userProperties[name] }
   }
   // The payload is a part of a larger buffer, which it would keep in memory.
   return { topic, bytes: new Uint8Array(/** @type {Buffer} */ (payload)), contentType, properties }
@@ -151,12 +152,11 @@ export function contentOf({ topic, payload, retain, properties: { contentType, u
 export function servedOf(packet, retries) {
   const content = contentOf(packet)
   const [cursor, time, publisher, user] = OF_WORKERS.map((name) => annotation(packet, name))
-  const properties = Object.fromEntries(Object.entries(content.properties).filter(([name]) => !OF_WORKERS.includes(name)))
   const timestamp = time ? new Date(Math.round(Number(time) * 1000)) : undefined
   /** @type {ServedMessage['kind']} */
   const kind = !packet.retain ? 'event' : content.bytes.length ? 'value' : 'deletion'
   const attempt = (countOf(packet, ATTEMPT) ?? 1) + retries
-  return withValue({ ...content, kind, properties, cursor, timestamp, publisher, user, attempt })
+  return withValue({ ...content, kind, cursor, timestamp, publisher, user, attempt })
 }
 
 /** @type {(packet: IPublishPacket) => TopicRecord | undefined} `undefined` for a deletion */

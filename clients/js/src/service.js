@@ -1,39 +1,36 @@
-// A worker. It has a connection of its own, so that its unacknowledged messages hold up no copy.
+// A worker: runs the handler for the messages of its intake, and answers them.
 //
 // An ordered group takes back only the message whose failure is reported. The later ones of its key stay with the worker, which
 // cannot wait for the failed one: from its third delivery on, the node sends it only to a worker that has no others. So the worker
 // starts no more handlers, lets the running ones finish, and reconnects. The group then delivers all of them again, in order.
 
 import { within } from './deadline.js'
-import { check, IMPLEMENTATION_SPECIFIC, refusalOf, Refused } from './errors.js'
-import { Link, unnamedClientId } from './link.js'
+import { check, Refused } from './errors.js'
+import { Intake } from './intake.js'
 import { takeOptions } from './options.js'
 import { annotation, ATTEMPT, ATTEMPTS_MAX, countOf, draftOf, KEY, PROBLEM, servedOf } from './records.js'
 import { Emitter } from './signals.js'
 import { checkTopic, matches } from './topics.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
-/** @import { ConnectOptions, Disconnect, Handler, ServeOptions } from '../index.js' */
+/** @import { Handler, ServeOptions } from '../index.js' */
 /** @import { Connection } from './connection.js' */
+/** @import { Host } from './intake.js' */
 /** @import { Draft } from './records.js' */
 
 /** @typedef {{ packet: IPublishPacket, connection?: Connection, expiresAt: number, retries: number }} Job */
 /**
  * @typedef {object} Parts
- * @property {string[]} urls
- * @property {ConnectOptions} options
+ * @property {Host} host
  * @property {(draft: Draft) => Promise<unknown>} publish
  * @property {(error: unknown) => void} report
- * @property {(cause: Disconnect) => void} disconnected
  */
 
 /** A node assigns this many messages to a member of a group in any case. */
 const UNACKNOWLEDGED_MIN = 128
 const CONCURRENCY_MAX = 4096
-/** Only messages of QoS 0 can exceed it: nothing holds them back. */
+/** Only messages that await no acknowledgement can exceed it: nothing holds them back. */
 const JOBS_MAX = 100_000
-/** The node shortens it to `session_expiry_max_s`. */
-const FOR_EVER_S = 2 ** 32 - 1
 /** The pauses of the worker's own retries double between these. */
 const PAUSE_MS_MIN = 1000
 const PAUSE_MS_MAX = 30_000
@@ -54,14 +51,13 @@ export class Service extends Emitter {
   /** @type {Error | undefined} present once it takes no more messages */
   error
   #parts
-  #link
+  #intake
   #filter
   #handler
   #concurrency
   #retry
   /** Whether the cluster sends the messages of a lost connection again. */
   #isRedelivered
-  #isSubscribed = false
   /** @type {Map<string, Job[]>} by key, or else by topic; the first job is running or pauses, or its line is `#due` */
   #lines = new Map()
   /** @type {string[]} */
@@ -95,6 +91,10 @@ export class Service extends Emitter {
     )
     check(session === undefined || (session && typeof session === 'string'), 'session must be a client identifier')
     check(
+      session === undefined || session !== parts.host.options.mqtt?.clientId,
+      `session ${session} would displace the connection of the database: use another identifier, and add it to the user's client_ids`,
+    )
+    check(
       Number.isInteger(concurrency) && concurrency > 0 && concurrency <= CONCURRENCY_MAX,
       `concurrency must be 1 to ${CONCURRENCY_MAX}`,
     )
@@ -105,41 +105,24 @@ export class Service extends Emitter {
     this.#concurrency = concurrency
     this.#retry = retry
     this.#isRedelivered = Boolean(group || session)
-    const mqtt = { ...parts.options.mqtt, will: undefined, clientId: session ?? unnamedClientId('serve') }
-    const worker = {
-      receiveMaximum: Math.max(UNACKNOWLEDGED_MIN, 2 * concurrency),
-      sessionExpiryInterval: session ? FOR_EVER_S : 0,
-    }
-    const link = (this.#link = new Link(parts.urls, { ...parts.options, mqtt }, worker))
-    link.on('message', (packet) => this.#receive(packet))
-    link.on('disconnect', parts.disconnected)
-    link.on('state', () => {
-      if (link.error) return this.#fail(link.error)
-      this.#subscribe(group ? `$share/${group}/${filter}` : filter)
-      this.#leaving = undefined
+    const receiveMaximum = Math.max(UNACKNOWLEDGED_MIN, 2 * concurrency)
+    const intake = (this.#intake = new Intake(filter, { group, session, receiveMaximum }, parts.host))
+    const follow = () => {
+      if (intake.error) return this.#fail(intake.error)
+      if (this.#leaving?.isEnded) this.#leaving = undefined
       this.#advance()
-    })
+      this.emit('step', undefined)
+    }
+    intake.on('message', (packet) => this.#receive(packet))
+    intake.on('step', follow)
+    queueMicrotask(follow)
   }
 
   get ready() {
-    return this.#link.wait(this.until('step', () => this.#isSubscribed || this.error)).then(() => {
+    const intake = this.#intake
+    return intake.link.wait(this.until('step', () => intake.isSubscribed || this.error)).then(() => {
       if (this.error) throw this.error
     })
-  }
-
-  /** @param {string} filter */
-  #subscribe(filter) {
-    this.#isSubscribed = false
-    this.#link.request(
-      (client) => client.subscribe(filter, { qos: 1, rap: true, rh: 2 }),
-      (answer) => {
-        // The node has no quorum.
-        if (answer.code === IMPLEMENTATION_SPECIFIC) return this.#link.interrupt(answer.reason)
-        if (answer.code >= 0x80) return this.#fail(refusalOf(filter, answer))
-        this.#isSubscribed = true
-        this.emit('step', undefined)
-      },
-    )
   }
 
   /** @param {Error} error */
@@ -151,7 +134,7 @@ export class Service extends Emitter {
 
   /** @param {IPublishPacket} packet */
   #receive(packet) {
-    const [key, { connection }] = [annotation(packet, KEY) ?? packet.topic, this.#link]
+    const [key, { connection }] = [annotation(packet, KEY) ?? packet.topic, this.#intake.link]
     const problem = this.#problemWith(packet)
     if (problem) {
       this.#parts.report(new Refused(`${this.#filter}: ${problem}`))
@@ -174,7 +157,7 @@ export class Service extends Emitter {
   #problemWith({ topic, payload, qos }) {
     if (topic.startsWith('$SYS/gap/')) return `the cluster has dropped waiting messages of the revisions ${payload}`
     if (!matches(this.#filter, topic)) return `a message of ${topic} is discarded: give each filter its own session`
-    if (!qos && this.#waiting >= JOBS_MAX) return `too many messages of QoS 0 wait, so one of ${topic} is discarded`
+    if (!qos && this.#waiting >= JOBS_MAX) return `too many messages wait, so one of ${topic} is discarded`
   }
 
   #advance() {
@@ -267,7 +250,7 @@ export class Service extends Emitter {
     this.emit('step', undefined)
     const failure = () => new Refused(`${this.#filter}: closed while handlers were running`)
     const finished = this.until('step', () => !this.#unfinished)
-    await within(finished, { timeout: this.#link.timeout, failure }).catch(this.#parts.report)
-    await this.#link.close()
+    await within(finished, { timeout: this.#intake.link.timeout, failure }).catch(this.#parts.report)
+    await this.#intake.close()
   }
 }

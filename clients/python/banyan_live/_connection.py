@@ -117,7 +117,7 @@ class Received(NamedTuple):
 
 
 class Worker(NamedTuple):
-    """A connection that acknowledges messages itself."""
+    """A connection that gets cursors, and reports failures. 0 stands for the default of MQTT."""
 
     receive_maximum: int
     session_expiry_s: int
@@ -127,20 +127,26 @@ class Connection(Client):
     """`loop_start` connects. The functions that it is given run in the event loop, in the order of the packets."""
 
     def __init__(
-        self, url: SplitResult, client_id: str, received: Callable[[Received], object], worker: Worker | None
+        self,
+        url: SplitResult,
+        client_id: str,
+        received: Callable[[Received], object],
+        worker: Worker | None,
+        is_held: Callable[[Received], bool],
     ) -> None:
         super().__init__(
             CallbackAPIVersion.VERSION2,
             client_id,
             protocol=MQTTv5,
             reconnect_on_failure=False,
-            manual_ack=bool(worker),
             transport="websockets" if url.scheme.startswith("ws") else "tcp",
         )
         self.url = url
         self.token: str | None = None
         """For the authentication method `token`."""
-        self._worker = worker or Worker(0, 0)
+        self.worker = worker
+        self._is_held = is_held
+        """Whether a worker's message awaits a call of `acknowledge`. It runs in the thread."""
         self.signs = 0
         """Counts the signs of life."""
         self.parts = 0
@@ -176,7 +182,8 @@ class Connection(Client):
     def loop_forever(self, timeout: float = 1.0, retry_first_connection: bool = False) -> MQTTErrorCode:
         """The thread. It also connects, because paho-mqtt does not report why its own attempt has failed."""
         problem = "closed without an answer (wrong port, or no quorum)"
-        of_worker = [("banyan-cursors", "on"), ("banyan-failures", "on")] if self._worker.receive_maximum else []
+        of_worker = [("banyan-cursors", "on"), ("banyan-failures", "on")] if self.worker else []
+        worker = self.worker or Worker(0, 0)
         try:
             asked = properties_for(
                 PacketTypes.CONNECT,
@@ -186,8 +193,8 @@ class Connection(Client):
                     ("banyan-own-properties", "on"),
                     *of_worker,
                 ],
-                ReceiveMaximum=self._worker.receive_maximum,
-                SessionExpiryInterval=self._worker.session_expiry_s,
+                ReceiveMaximum=worker.receive_maximum,
+                SessionExpiryInterval=worker.session_expiry_s,
                 **self._method,
             )
             port = self.url.port or DEFAULT_PORTS[self.url.scheme]
@@ -195,7 +202,7 @@ class Connection(Client):
                 self.url.hostname or "",
                 port,
                 KEEP_ALIVE_S,
-                clean_start=not self._worker.session_expiry_s,
+                clean_start=not worker.session_expiry_s,
                 properties=asked,
             )
             self._with_socket(lambda raw: raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1))
@@ -345,6 +352,9 @@ class Connection(Client):
             {name: found(name) for name in EXTRAS if found(name)},
             message.qos and message.mid,
         )
+        if self.worker:
+            # paho-mqtt reads this when the call has returned.
+            self.manual_ack_set(self._is_held(received))
         former, self._received_at = self._received_at, time.monotonic()
         is_in_burst = message.retain and self._received_at - former < BURST_GAP_S
         self._pass(partial(self._received, received), BURST_S if is_in_burst else 0)

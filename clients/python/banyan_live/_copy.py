@@ -69,6 +69,8 @@ class Copy:
         self._link = link
         # Each load has another, so that the rest of an abandoned one is ignored. 0 without a subscription.
         self._identifier = 0
+        # The identifier of the last complete load. Changes have it until the node has begun the next one.
+        self._loaded = 0
         self._load: Load | None = None
         self._is_refreshing = False
         # Numbers of requests for a marker: the last one that is needed, that was sent, and that was answered.
@@ -161,6 +163,10 @@ class Copy:
             self.position.is_narrowed = True
             self.restart()
 
+    def is_change(self, message: Received) -> bool:
+        """Whether a value or deletion is of this subscription, but of no load."""
+        return self._loaded in message.identifiers and "reset-revision" not in dict(message.pairs)
+
     def receive(self, message: Received) -> None:
         """Takes a marker, a value or a deletion, of any subscription."""
         session = self._link.session
@@ -192,7 +198,7 @@ class Copy:
             updates.update((topic, record) for topic, record, own in load.updates if not reset or own == reset)
             if self.has_records:
                 self.position = Position(cluster, load.is_narrowed)
-        self._load, self.is_current = None, True
+        self._load, self._loaded, self.is_current = None, self._identifier, True
         if revision >= self._awaited_revision:
             self._answered = self._sent
         if self._is_refreshing:

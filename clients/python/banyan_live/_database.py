@@ -16,6 +16,7 @@ from ._copy import MARKER, Copy
 from ._errors import ConditionFailed, Refused, Unavailable
 from ._exchange import Exchange
 from ._history import Past, Step, Version, read_past, steps_of, versions_of
+from ._intake import Host
 from ._link import DatabaseState, Link
 from ._live import Live, validator_of
 from ._options import (
@@ -101,11 +102,13 @@ class Database:
         self._closed: asyncio.Task[None] | None = None
         self._signals = {event: Signal[Any]() for event in get_args(DatabaseEvent)}
         self._warnings: set[object] = set()
-        self._requests = Requests(link, partial(self._acquire, needs_records=False), self._publish)
+        subscribe = partial(self._acquire, needs_records=False)
+        self._requests = Requests(link, subscribe, self._publish)
         self._questions = Questions(link, partial(self._report, "warning"))
         self._services: set[Service] = set()
         disconnected, report = self._signals["disconnect"].emit, partial(self._report, "error")
-        self._service_parts = Parts(addresses, options, self._publish, report, disconnected, self._services.discard)
+        host = Host(addresses, options, link, subscribe, self._release, disconnected)
+        self._service_parts = Parts(host, self._publish, report, self._services.discard)
         link.disconnects.on(disconnected)
         self.queue = Queue(
             link,

@@ -35,7 +35,8 @@ UPLOAD_BYTES = 65_536
 PATIENCE_MAX = 16
 # Reason codes: of brokers without MQTT 5, of refused logins, and of nodes that drain.
 OLD_BROKER = 0x84
-LOGIN_REFUSED = (0x83, 0x85, 0x86, 0x87, 0x8C, 0x90)
+IDENTIFIER_REFUSED = 0x85
+LOGIN_REFUSED = (0x83, IDENTIFIER_REFUSED, 0x86, 0x87, 0x8C, 0x90)
 REDIRECTED = (0x9C, 0x9D)
 FOREIGN = "this broker is not Banyan 0.2 or later: check the address"
 FORKED = "this belongs to the process before a fork: open it again"
@@ -108,11 +109,18 @@ class Link:
         self.states = Signal[DatabaseState]()
         self.messages = Signal[Received]()
         self.disconnects = Signal[Disconnect]()
-        self._options, self._worker = options, worker
+        self.worker = worker
+        """Applies from the next connection on."""
+        self.members: dict[int, Callable[[Received], object]] = {}
+        """By subscription identifier: receivers that acknowledge messages themselves."""
+        self._options = options
+        self._is_of_service = worker is not None
+        """Whether it is the link of one service, which acknowledges all messages itself."""
         # With this ending, a connection has no presence.
         self._client_id = options.get("client_id") or f"live-{secrets.token_hex(12)}-banyan-unnamed"
         self._problems: dict[str, str] = {}
         self._attempts = 0
+        self._is_leaving = False
         self._patience = 1
         """Buffers on the way can hide the progress of an upload. So if a connection fell silent during one, the
         repetition gets more periods of the keep alive. A dead link still fails at the next attempt to connect."""
@@ -143,7 +151,7 @@ class Link:
             elif code in LOGIN_REFUSED:
                 refusals += 1
                 if refusals > 1 or not callable(self._options.get("password")):
-                    self._enter("refused", NotAllowed(f"{url.netloc}: {reason}: check username and password"))
+                    self._enter("refused", NotAllowed(f"{url.netloc}: {reason}: {self._advice_for(code)}"))
             if all(self._problems.get(url.netloc) == FOREIGN for url in urls):
                 self._enter("refused", Refused(self._problem))
             if self.error:
@@ -154,6 +162,22 @@ class Link:
                 async with asyncio.timeout(0 if code in REDIRECTED else random.uniform(0, pause)):
                     await self._pause_ended.wait()
             pause = min(2 * pause, PAUSE_S_MAX)
+
+    def _advice_for(self, code: int) -> str:
+        if code != IDENTIFIER_REFUSED:
+            return "check username and password"
+        option = "session" if self.worker and self.worker.session_expiry_s else "client_id"
+        return f"set {option} to one of the user's client_ids, in place of {self._client_id}"
+
+    def _member_of(self, message: Received) -> Callable[[Received], object] | None:
+        """A group's copy of a message has no other identifier."""
+        return self.members.get(message.identifiers[0]) if message.identifiers else None
+
+    def _is_held(self, message: Received) -> bool:
+        return self._is_of_service or self._member_of(message) is not None
+
+    def _receive(self, message: Received) -> None:
+        (self._member_of(message) or self.messages.emit)(message)
 
     async def _attempt(self, url: SplitResult) -> Answer:
         """Returns when the connection has ended, with the cause."""
@@ -207,7 +231,7 @@ class Link:
     async def _prepare(self, url: SplitResult) -> Connection:
         password = await self._password()
         username = self._options.get("username") or ""
-        connection = Connection(url, self._client_id, self.messages.emit, self._worker)
+        connection = Connection(url, self._client_id, self._receive, self.worker, self._is_held)
         if callable(self._options.get("password")) and TOKEN.match(str(password)):
             connection.token = password
         elif username or password:
@@ -216,7 +240,7 @@ class Link:
             connection.tls_set_context(self._options.get("tls"))
         if prepare := self._options.get("mqtt"):
             prepare(connection)
-        if self._worker:
+        if self._is_of_service:
             connection.will_clear()
         return connection
 
@@ -287,13 +311,19 @@ class Link:
             self.state, self.error = state, error
             self.states.emit(state)
 
-    async def close(self) -> None:
+    def leave(self) -> None:
+        """Begins to close."""
         session, self.session = self.session, None
         self._enter("closed", Refused("the database is closed"))
         if session:
+            self._is_leaving = True
             # With a DISCONNECT, so that the node publishes no will.
             if not session.connection.handed_back:
                 session.connection.disconnect()
+
+    async def close(self) -> None:
+        self.leave()
+        if self._is_leaving:
             await asyncio.wait([self._task], timeout=1)
         self._task.cancel()
         await asyncio.wait([self._task])

@@ -183,7 +183,7 @@ def properties_of(pairs: list[tuple[str, str]]) -> Properties:
 
 
 def event_of(message: Received) -> Message[Any]:
-    properties = properties_of([pair for pair in message.pairs if pair[0] != "write-id"])
+    properties = properties_of([pair for pair in message.pairs if pair[0] != "write-id" and pair[0] not in OF_WORKERS])
     value = decode(message.payload, message.content_type)
     return Message(message.topic, value, message.payload, message.content_type, properties)
 
@@ -198,14 +198,13 @@ def served_of(message: Received, retries: int) -> ServedMessage[Any]:
     """For the connection of a worker, with Retain As Published. `retries` counts the worker's own repetitions."""
     event = event_of(message)
     cursor, seconds, publisher, user, *_ = map(dict(message.pairs).get, OF_WORKERS)
-    properties = {name: value for name, value in event.properties.items() if name not in OF_WORKERS}
     timestamp = datetime.fromtimestamp(float(seconds), UTC) if seconds else None
     return ServedMessage(
         event.topic,
         event.value,
         event.bytes,
         event.content_type,
-        properties,
+        event.properties,
         cursor,
         timestamp,
         publisher,

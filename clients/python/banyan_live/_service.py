@@ -1,4 +1,4 @@
-"""A worker. It has a connection of its own, so that its unacknowledged messages hold up no copy.
+"""A worker: runs the handler for the messages of its intake, and answers them.
 
 An ordered group takes back only the message whose failure is reported. The later ones of its key stay with the worker,
 which cannot wait for the failed one: from its third delivery on, the node sends it only to a worker that has no others.
@@ -12,16 +12,15 @@ import math
 import re
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Any, Literal, NamedTuple, Self
 
-from paho.mqtt.subscribeoptions import SubscribeOptions
-
-from ._connection import Answer, Connection, Received, Worker
-from ._errors import FAILURE_MIN, IMPLEMENTATION_SPECIFIC, BanyanError, Refused, refusal_of
-from ._link import CONNECT_TIMEOUT_S, Link
-from ._options import ConnectOptions, ServeOptions, check_options
+from ._connection import Connection, Received
+from ._errors import BanyanError, Refused
+from ._intake import Host, Intake
+from ._link import CONNECT_TIMEOUT_S
+from ._options import ServeOptions, check_options
 from ._records import ATTEMPT, ATTEMPTS_MAX, KEY, PROBLEM, ServedMessage, count_of, draft_of, served_of
 from ._requests import Publish
 from ._signals import Signal, in_thread
@@ -32,10 +31,8 @@ Handler = Callable[[ServedMessage[Any]], object]
 # A node assigns this many messages to a member of a group in any case.
 UNACKNOWLEDGED_MIN = 128
 CONCURRENCY_MAX = 4096
-# Only messages of QoS 0 can exceed it: nothing holds them back.
+# Only messages that await no acknowledgement can exceed it: nothing holds them back.
 JOBS_MAX = 100_000
-# The node shortens it to `session_expiry_max_s`.
-FOR_EVER_S = 2**32 - 1
 # The pauses of the worker's own retries double between these.
 PAUSE_S_MIN = 1
 PAUSE_S_MAX = 30
@@ -58,11 +55,9 @@ def _problem_of(error: Exception) -> dict[str, str]:
 
 
 class Parts(NamedTuple):
-    addresses: Sequence[str]
-    options: ConnectOptions
+    host: Host
     publish: Publish
     report: Callable[[Exception], object]
-    disconnected: Callable[[Any], object]
     closed: Callable[["Service"], object]
 
 
@@ -79,16 +74,17 @@ class Service:
             raise Refused("group must be a name without /, + and #")
         if session is not None and not (session and isinstance(session, str)):
             raise Refused("session must be a client identifier")
+        if session and session == parts.host.options.get("client_id"):
+            advice = "use another identifier, and add it to the user's client_ids"
+            raise Refused(f"session {session} would displace the connection of the database: {advice}")
         if not (isinstance(concurrency, int) and 0 < concurrency <= CONCURRENCY_MAX):
             raise Refused(f"concurrency must be 1 to {CONCURRENCY_MAX}")
         self._retry = options.get("retry", False)
         if not isinstance(self._retry, bool):
             raise Refused("retry must be True or False")
         self._filter, self._handler, self._parts, self._concurrency = filter, handler, parts, concurrency
-        self._subscription = f"$share/{group}/{filter}" if group else filter
         self._is_redelivered = bool(group or session)
         """Whether the cluster sends the messages of a lost connection again."""
-        self._is_subscribed = False
         self._error: BanyanError | None = None
         self._lines: dict[str, deque[Job]] = {}
         """By key, or else by topic; the first job is running or pauses, or its line is due."""
@@ -100,11 +96,10 @@ class Service:
         self._tasks: set[asyncio.Task[None]] = set()
         self._closed: asyncio.Task[None] | None = None
         self._steps = Signal[None]()
-        worker = Worker(max(UNACKNOWLEDGED_MIN, 2 * concurrency), FOR_EVER_S if session else 0)
-        self._link = link = Link(parts.addresses, parts.options | {"client_id": session or ""}, worker)
-        link.messages.on(self._receive)
-        link.disconnects.on(parts.disconnected)
-        link.states.on(self._follow_link)
+        self._intake = Intake(filter, group, session, max(UNACKNOWLEDGED_MIN, 2 * concurrency), parts.host)
+        self._intake.messages.on(self._receive)
+        self._intake.steps.on(self._follow_intake)
+        self._follow_intake(None)
 
     @property
     def ready(self) -> Awaitable[None]:
@@ -112,7 +107,7 @@ class Service:
         return self._until_ready()
 
     async def _until_ready(self) -> None:
-        await self._link.wait(self._steps.until(lambda: self._is_subscribed or self._closed), None)
+        await self._intake.link.wait(self._steps.until(lambda: self._intake.is_subscribed or self._closed), None)
         if self._closed:
             raise self._error or Refused("the service is closed")
 
@@ -138,13 +133,14 @@ class Service:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    def _follow_link(self, _: object) -> None:
-        if self._link.error:
-            self._end(self._link.error)
+    def _follow_intake(self, _: object) -> None:
+        if self._intake.error:
+            self._end(self._intake.error)
             return
-        self._subscribe()
-        self._leaving = None
+        if self._leaving and self._leaving.ended.done():
+            self._leaving = None
         self._advance()
+        self._steps.emit(None)
 
     def _end(self, error: BanyanError | None) -> asyncio.Task[None]:
         if not self._closed:
@@ -157,32 +153,15 @@ class Service:
         return self._closed
 
     async def _close(self) -> None:
-        if self._tasks and (await asyncio.wait(self._tasks, timeout=self._link.timeout))[1]:
+        if self._tasks and (await asyncio.wait(self._tasks, timeout=self._intake.link.timeout))[1]:
             self._parts.report(Refused(f"{self._filter}: closed while handlers were running"))
             for task in self._tasks:
                 task.cancel()
-        await self._link.close()
+        await self._intake.close()
         self._parts.closed(self)
 
-    def _subscribe(self) -> None:
-        self._is_subscribed = False
-        if session := self._link.session:
-            options = SubscribeOptions(qos=1, retainAsPublished=True, retainHandling=2)
-            _, packet_id = session.connection.subscribe(self._subscription, options=options)
-            session.connection.awaited[packet_id] = self._subscribed
-
-    def _subscribed(self, answer: Answer) -> None:
-        if answer.code == IMPLEMENTATION_SPECIFIC:
-            # The node has no quorum.
-            self._link.interrupt(answer.reason)
-        elif answer.code >= FAILURE_MIN:
-            self._end(refusal_of(self._subscription, answer.code, answer.reason))
-        else:
-            self._is_subscribed = True
-            self._steps.emit(None)
-
     def _receive(self, message: Received) -> None:
-        if not (session := self._link.session):
+        if not (session := self._intake.link.session):
             return
         if problem := self._problem_with(message):
             self._parts.report(Refused(f"{self._filter}: {problem}"))
@@ -202,7 +181,7 @@ class Service:
         if not matches(self._filter, message.topic):
             return f"a message of {message.topic} is discarded: give each filter its own session"
         if not message.packet_id and self._waiting >= JOBS_MAX:
-            return f"too many messages of QoS 0 wait, so one of {message.topic} is discarded"
+            return f"too many messages wait, so one of {message.topic} is discarded"
         return None
 
     def _advance(self) -> None:

@@ -75,8 +75,9 @@ function followResult(name, live) {
 const sourceOf = (name) => followed.get(name).source
 
 const steps = {
-  connect(urls, { keepAlive, ...options }) {
+  connect(urls, { keepAlive, clientId, ...options }) {
     if (keepAlive) options.mqtt = { keepalive: keepAlive }
+    if (clientId) options.mqtt = { clientId }
     db = library.connect(urls, options)
     overwrite(options)
     reports = { warning: [], error: [], disconnect: [] }
