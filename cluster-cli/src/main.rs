@@ -23,6 +23,7 @@ mod output;
 mod pace;
 mod progress;
 mod times;
+mod warnings;
 
 use std::ffi::OsString;
 use std::io::IsTerminal;

@@ -12,7 +12,6 @@ use ureq::http::Method;
 
 use super::link::{self, LinkOptions};
 use crate::client::{Call, Client};
-use crate::complain;
 use crate::error::CliError;
 use crate::output::{Output, count_text, duration, or_dash, printable, shorten};
 
@@ -90,9 +89,7 @@ impl Commands {
             Self::Run(Named { name }) => (call(Method::POST, name, "/run")?, "started"),
             Self::Remove(Named { name }) => (call(Method::DELETE, name, "")?, "removed"),
         };
-        if let Some(error) = &source.progress.error {
-            complain(&printable(&format!("warning: {error}")));
-        }
+        crate::warnings::print(source.warnings.iter().chain(&source.progress.error));
         match output.is_json() {
             true => output.json(&source),
             false => output.line(&printable(&format!("source {} {result}", source.name))),

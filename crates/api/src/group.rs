@@ -48,7 +48,7 @@ pub struct ScopedPolicy {
 pub struct PolicyChanged {
     /// The revision from which it applies.
     pub revision: u64,
-    /// Other users whom the policy concerns, unless it is `shared`.
+    /// Other users whom the policy concerns, unless it is `shared`. Without `dry_run`, also settings that are misspelled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -75,6 +75,9 @@ pub struct Job {
     /// Its progress, at most a second old while that node runs.
     #[serde(flatten)]
     pub progress: JobProgress,
+    /// Settings that are valid but probably do not do what is intended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// In the error of a job, only the part after this text may name a document.

@@ -33,6 +33,7 @@
 //! | [`counts`] | messages that were delivered, given up or dropped |
 //! | [`backlog`] | messages that wait for sessions and groups |
 //! | [`security`] | users, roles and tokens |
+//! | [`check`] | refusals and warnings for changes of definitions |
 //! | [`problem`] | errors, RFC 9457 |
 //! | [`schema`] | JSON schemas of texts with a syntax |
 //! | [`timestamp`] | times as text |
@@ -40,6 +41,7 @@
 
 pub mod backlog;
 pub mod changes;
+pub mod check;
 pub mod children;
 pub mod cluster;
 pub mod counts;

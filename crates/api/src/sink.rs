@@ -116,6 +116,9 @@ pub struct Sink {
     pub waiting_is_partial: bool,
     /// Estimated seconds until retention drops the first of them; `null` if none has waited for 10 s, and in the mode `state`.
     pub left_s: Option<u64>,
+    /// Settings that are valid but probably do not do what is intended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The progress of a sink.

@@ -47,6 +47,9 @@ pub struct Source {
     /// Its progress, at most a second old while that node runs.
     #[serde(flatten)]
     pub progress: SourceProgress,
+    /// Settings that are valid but probably do not do what is intended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The progress of a source.

@@ -50,6 +50,9 @@ pub struct Database {
     pub discarded: u64,
     /// Size of revisions and attachments, bytes.
     pub bytes: u64,
+    /// Settings that are valid but probably do not do what is intended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Answer to `GET /v1/sync/databases`.

@@ -71,12 +71,15 @@ impl ViewState {
 }
 
 /// Answer to `PUT /v1/views/{name}`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ViewDefined {
     /// The revision of the definition.
     pub revision: u64,
     /// `building`, unless the definition is unchanged.
     pub state: ViewState,
+    /// Settings that are valid but probably do not do what is intended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The progress of a build.

@@ -17,6 +17,7 @@
 //! | [`keeps`] | rules that turn messages into values |
 //! | [`jobs`], `scheduler`, [`local_node`] | the frame of all kinds of jobs; their nodes and alarms; the part of a node that they use |
 //! | [`sync_jobs`], [`sinks`], [`sources`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers |
+//! | [`warnings`] | definitions that do not do what they seem to do |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
 //! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
 //! | `survey` | one request to several members |
@@ -84,6 +85,7 @@ pub mod sys_topics;
 #[cfg(test)]
 mod testing;
 mod unacknowledged;
+pub mod warnings;
 pub mod writer;
 
 use std::path::{Path, PathBuf};

@@ -9,7 +9,7 @@ use banyan_core::control::ControlNames;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_core::topic::OrdinaryRoots;
-use banyan_origin::Reply;
+use banyan_origin::{ProposeError, Reply};
 use banyan_runtime::net::Net;
 use banyan_security::Access;
 use futures_util::future::BoxFuture;
@@ -64,6 +64,12 @@ impl Service {
     #[must_use]
     pub fn handle(&self) -> NodeHandle {
         Arc::new(self.clone())
+    }
+
+    /// As [`handle`](Self::handle), for checking a job against the definitions in `state`. It writes nothing.
+    #[must_use]
+    pub fn handle_at(&self, state: &StateSnapshot) -> NodeHandle {
+        Arc::new(NodeAt(self.handle(), state.clone()))
     }
 }
 
@@ -139,5 +145,79 @@ impl LocalNode for Service {
                 other => self.writer().write(&Access::free(), other).await,
             }
         })
+    }
+}
+
+/// A node with a fixed state.
+struct NodeAt(NodeHandle, StateSnapshot);
+
+impl LocalNode for NodeAt {
+    fn id(&self) -> u64 {
+        self.0.id()
+    }
+
+    fn cluster_id(&self) -> u64 {
+        self.0.cluster_id()
+    }
+
+    fn is_ready(&self) -> bool {
+        self.0.is_ready()
+    }
+
+    fn log_time_us(&self) -> u64 {
+        self.0.log_time_us()
+    }
+
+    fn now_us(&self) -> u64 {
+        self.0.now_us()
+    }
+
+    fn random(&self) -> u64 {
+        self.0.random()
+    }
+
+    fn net(&self) -> &dyn Net {
+        self.0.net()
+    }
+
+    fn control_names(&self) -> ControlNames {
+        self.0.control_names()
+    }
+
+    fn ordinary_roots(&self) -> &OrdinaryRoots {
+        self.0.ordinary_roots()
+    }
+
+    fn data_dir_and_floor(&self) -> (&Path, u64) {
+        self.0.data_dir_and_floor()
+    }
+
+    fn broker(&self) -> &Broker {
+        self.0.broker()
+    }
+
+    fn ages(&self) -> Ages {
+        self.0.ages()
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        self.0.feature_level()
+    }
+
+    fn definitions(&self) -> Definitions {
+        self.1.definitions().clone()
+    }
+
+    fn snapshot(&self) -> StateSnapshot {
+        self.1.clone()
+    }
+
+    fn read(&self) -> BoxFuture<'_, Result<StateSnapshot, ReadError>> {
+        Box::pin(std::future::ready(Ok(self.snapshot())))
+    }
+
+    fn write(&self, _: Operation) -> BoxFuture<'_, Reply> {
+        let refusal = ProposeError::Unavailable("a check writes nothing".to_owned());
+        Box::pin(std::future::ready(Err(refusal)))
     }
 }

@@ -60,6 +60,7 @@ pub fn describe(name: &str, source: &SourceJob) -> api::Source {
         node: node_of(source),
         received: source.input.received,
         progress,
+        warnings: Vec::new(),
     }
 }
 

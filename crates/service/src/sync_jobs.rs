@@ -36,6 +36,7 @@ pub fn describe(name: &str, job: &Job) -> api::Job {
         },
         node: node_of(job).filter(|_| progress.state != JobState::Done),
         progress,
+        warnings: Vec::new(),
     }
 }
 

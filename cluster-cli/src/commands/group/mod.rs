@@ -180,9 +180,7 @@ impl Scope {
         if warnings.is_empty() {
             return Ok(policy);
         }
-        for warning in &warnings {
-            complain(&printable(&format!("warning: {warning}")));
-        }
+        crate::warnings::print(&warnings);
         if !is_confirmed && !std::io::stdin().is_terminal() {
             complain(
                 &"warning: without --yes, dead letters that another group's members could read go to dead-letters/private",

@@ -15,7 +15,7 @@ use super::counts;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
-use crate::{ask, complain};
+use crate::{ask, complain, warnings};
 
 /// The time that `sink skip` waits for the sink to find the failing item, and the interval at which it reads the sink meanwhile.
 const SEARCH_TIME: Duration = Duration::from_secs(30);
@@ -87,6 +87,7 @@ impl Commands {
             Self::Add(add) => {
                 let (former, sink) = (fetch(&add.name).unwrap_or_default(), add.send(client)?);
                 counts::warn_of_left_letters(former.stored_letters, &former.letters_topic, &sink.letters_topic);
+                warnings::print(&sink.warnings);
                 (sink, "set; `banyanctl sink list` shows its progress")
             }
             Self::Pause(Named { name }) => (call(Method::POST, name, "/pause", Vec::new())?, "paused"),

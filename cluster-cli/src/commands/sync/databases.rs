@@ -45,6 +45,7 @@ impl Create {
             .for_each(|skip| skip.retain(|filter| !filter.is_empty()));
         let name = self.name.as_str();
         let database: Database = send(client, Method::PUT, &path("databases", name), &settings)?;
+        crate::warnings::print(&database.warnings);
         report(
             &database,
             &format!("database {name}: clients sync with /couch/{}", encode(name)),

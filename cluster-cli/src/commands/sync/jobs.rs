@@ -119,6 +119,7 @@ impl Commands {
                 )
             }
         };
+        crate::warnings::print(&job.warnings);
         report(&job, &format!("job {} {result}", job.name), output)
     }
 }

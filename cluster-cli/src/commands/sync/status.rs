@@ -127,6 +127,7 @@ fn row(
         settings,
         node,
         progress,
+        ..
     }: &Job,
     now: u64,
 ) -> [String; 10] {

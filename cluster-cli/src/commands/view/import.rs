@@ -194,7 +194,9 @@ impl Import {
         };
         view.notes = map.notes;
         if !self.dry_run {
-            view.revision = Some(client.fetch::<ViewDefined>(&call)?.revision);
+            let defined: ViewDefined = client.fetch(&call)?;
+            view.revision = Some(defined.revision);
+            view.notes.extend(defined.warnings);
             return Ok(());
         }
         let ViewTrial {

@@ -51,6 +51,7 @@ impl Put {
             return print_trial(&client.fetch(&call)?, output);
         }
         let defined: ViewDefined = client.fetch(&call)?;
+        crate::warnings::print(&defined.warnings);
         if !self.waiting.no_wait {
             return build::wait(client, &self.view, defined.revision, &self.waiting, output);
         }

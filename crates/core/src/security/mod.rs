@@ -10,7 +10,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `rule` | one rule and its text |
-//! | `warnings` | valid rules that do not mean what they seem to mean |
+//! | [`warnings`] | valid definitions that do not do what they seem to do |
 //! | `pattern` | filters with placeholders for the name of the user and the like |
 //! | `overlap` | what two filters have in common |
 //! | `rights` | the rules of a client, by which [`crate::authorize`] decides |
@@ -35,7 +35,7 @@ mod overlap;
 mod pattern;
 mod rights;
 mod rule;
-mod warnings;
+pub mod warnings;
 
 pub use account::{
     Bounds, COMMON_NAME, ClaimPaths, Issuer, LoginService, Mode, Role, Tenancy, Token, User, is_imported_hash,
@@ -49,4 +49,3 @@ pub use overlap::{are_covered, is_covered, meet};
 pub use pattern::{FilterPattern, Placeholder, Subject};
 pub use rights::{Rights, RuleSet, deciding_rule};
 pub use rule::{Action, Actions, ClusterRight, ClusterRights, Effect, Rule, RuleError};
-pub use warnings::warnings;

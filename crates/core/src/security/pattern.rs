@@ -62,16 +62,23 @@ impl FilterPattern {
         self.has_placeholders
     }
 
+    /// Its placeholders, in their order.
+    pub(super) fn placeholders(&self) -> impl Iterator<Item = Placeholder<'_>> {
+        let text = if self.has_placeholders {
+            self.filter.as_str()
+        } else {
+            ""
+        };
+        text.split(LEVEL_SEPARATOR).filter_map(Placeholder::parse)
+    }
+
     /// The name in the first placeholder that never has a value, because no attribute can have that name.
     #[must_use]
     pub fn impossible_attribute(&self) -> Option<&str> {
-        self.filter
-            .as_str()
-            .split(LEVEL_SEPARATOR)
-            .find_map(|level| match Placeholder::parse(level)? {
-                Placeholder::Attribute(name) if !is_name(name) => Some(name),
-                _ => None,
-            })
+        self.placeholders().find_map(|placeholder| match placeholder {
+            Placeholder::Attribute(name) if !is_name(name) => Some(name),
+            _ => None,
+        })
     }
 
     /// The filter for `subject`. Without a usable value, an `allow` matches nothing, which is `None`, and a `deny` matches
@@ -110,14 +117,29 @@ impl fmt::Display for FilterPattern {
 }
 
 impl Subject {
-    /// The value of `placeholder`, if it can be a level: a value such as `+` would match the topics of all others.
+    /// The value of `placeholder`, if it [can be a level](is_level).
     pub(crate) fn value(&self, placeholder: Placeholder<'_>) -> Option<&str> {
         let value = match placeholder {
             Placeholder::User => self.user.as_deref(),
             Placeholder::ClientId => self.client_id.as_deref(),
             Placeholder::Attribute(name) => self.attributes.get(name).map(String::as_str),
         };
-        value.filter(|value| !value.is_empty() && !value.starts_with('$') && !value.contains(['/', '+', '#']))
+        value.filter(|value| is_level(value))
+    }
+}
+
+/// Whether `value` can fill a placeholder: a value such as `+` would match the topics of all others.
+pub(super) fn is_level(value: &str) -> bool {
+    !value.is_empty() && !value.starts_with('$') && !value.contains(['/', '+', '#'])
+}
+
+impl fmt::Display for Placeholder<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::User => f.write_str("%u"),
+            Self::ClientId => f.write_str("%c"),
+            Self::Attribute(name) => write!(f, "%{{{name}}}"),
+        }
     }
 }
 

@@ -19,6 +19,7 @@ use banyan_service::jobs::{JobKind, encode};
 use banyan_service::local_node::LocalNode;
 use banyan_service::sinks::Secrets;
 use banyan_service::sources::{SourceDefinition, SourceKind, describe};
+use banyan_service::warnings::{self, Defined};
 
 use crate::http::access::Caller;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
@@ -50,32 +51,21 @@ impl ServedKind for SourceKind {
 
     async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Source>, Failure> {
         let sources = Self::select(snapshot.definitions(), only);
-        Ok(sources.map(|(name, source)| shown(http, name, source)).collect())
+        let warned = |(name, source): (&String, _)| api::Source {
+            warnings: warnings::of(snapshot, Defined::Source(name)),
+            ..shown(http, name, source)
+        };
+        Ok(sources.map(warned).collect())
     }
 }
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
     let (is_tried, name) = (target.query()?.flag("try", true)?, &target.name(&JOB_NAME)?);
-    let settings = json::parse_up_to(&body::read_object(&http, &headers, body).await?, BODY_BYTES_MAX)?;
+    let settings = parse(&body::read_object(&http, &headers, body).await?)?;
     require_level(&http.service, OperationKind::ChangeSource.need()).await?;
-    let snapshot = latest(&http).await?;
-    let source = snapshot.definitions().sources.get(name);
-    let former = source.map(|source| stored(&snapshot, name, source)).transpose()?;
-    let session = |definition: &SourceDefinition| (definition.settings.from.clone(), definition.client_id.clone());
-    let former_session = former.as_ref().map(|(definition, _)| session(definition));
-    let (definition, secrets) = combine(&http, settings, former)?;
-    let upstream = Upstream::new(
-        &http.service.handle(),
-        &http.settings.sink_targets,
-        name,
-        &definition,
-        secrets.clone(),
-    );
-    let (upstream, is_paused) = (
-        upstream.map_err(|advice| Failure::body(format!("{advice}.")))?,
-        definition.settings.paused,
-    );
-    if is_tried && !is_paused {
+    let (change, upstream) = plan(&http, name, settings, &latest(&http).await?)?;
+    let is_tried = is_tried && matches!(change.0.change, JobChange::Put { is_paused: false, .. });
+    if is_tried {
         let failed = |error| {
             Failure::new(
                 ProblemKind::BrokerFailed,
@@ -84,23 +74,50 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
         };
         Box::pin(upstream.try_once()).await.map_err(failed)?;
     }
-    let change = JobChange::Put {
-        definition: encode(&definition),
-        secret: Some(serde_json::to_vec(&secrets).unwrap_or_default().into()),
-        is_paused,
-        starts_over: former_session != Some(session(&definition)),
-    };
-    let revision = source.map_or(0, |source| source.revision);
-    let job = ChangeJob {
-        name: name.clone(),
-        revision,
-        change,
-    };
-    commit::<SourceKind>(&http, ChangeSource(job)).await?;
-    if is_tried && !is_paused {
+    let revision = change.0.revision;
+    commit::<SourceKind>(&http, change).await?;
+    if is_tried {
         await_start(&http, name).await;
     }
     answer_put::<SourceKind>(&http, name, revision).await
+}
+
+pub(super) fn parse(body: &[u8]) -> Result<SourceSettings, Failure> {
+    json::parse_up_to(body, BODY_BYTES_MAX)
+}
+
+/// The change that a `PUT` requests in `state`, and the broker, which is not contacted yet.
+pub(super) fn plan(
+    http: &Caller,
+    name: &str,
+    settings: SourceSettings,
+    state: &StateSnapshot,
+) -> Result<(ChangeSource, Upstream), Failure> {
+    let source = state.definitions().sources.get(name);
+    let former = source.map(|source| stored(state, name, source)).transpose()?;
+    let session = |definition: &SourceDefinition| (definition.settings.from.clone(), definition.client_id.clone());
+    let former_session = former.as_ref().map(|(definition, _)| session(definition));
+    let (definition, secrets) = combine(http, settings, former)?;
+    let upstream = Upstream::new(
+        &http.service.handle_at(state),
+        &http.settings.sink_targets,
+        name,
+        &definition,
+        secrets.clone(),
+    );
+    let upstream = upstream.map_err(|advice| Failure::body(format!("{advice}.")))?;
+    let change = JobChange::Put {
+        definition: encode(&definition),
+        secret: Some(serde_json::to_vec(&secrets).unwrap_or_default().into()),
+        is_paused: definition.settings.paused,
+        starts_over: former_session != Some(session(&definition)),
+    };
+    let job = ChangeJob {
+        name: name.to_owned(),
+        revision: source.map_or(0, |source| source.revision),
+        change,
+    };
+    Ok((ChangeSource(job), upstream))
 }
 
 /// Answers with the source as it was, and with an error if its session is left at the broker.

@@ -5,21 +5,34 @@ use std::sync::Arc;
 use axum::http::HeaderMap;
 use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
-use banyan_core::security::{Directory, Limits, Role, warnings};
+use banyan_core::security::warnings::Accounts;
+use banyan_core::security::{Directory, Limits, Role};
+use banyan_runtime::blocking;
+use banyan_service::warnings::{self, Defined};
 
 use super::{ACCOUNT_NAME, answer, apply, change, list_of, one_of, rules};
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
-use crate::http::respond::problem::Answer;
+use crate::http::respond::problem::{Answer, Failure};
 
 pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
-    list_of(&caller, &target, Directory::roles, render)
+    let directory = caller.service.authenticator().rules().directory();
+    blocking::read(true, || {
+        let accounts = Accounts::new(&directory);
+        list_of(&caller, &target, Directory::roles, |name, role| {
+            render(&accounts, name, role)
+        })
+    })
 }
 
 pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answer {
+    let directory = caller.service.authenticator().rules().directory();
     one_of(&caller, &target.name(&ACCOUNT_NAME)?, Directory::roles, |name, role| {
-        (role.revision, render(name, role))
+        (
+            role.revision,
+            blocking::read(true, || render(&Accounts::new(&directory), name, role)),
+        )
     })
 }
 
@@ -29,10 +42,22 @@ pub(in crate::http) async fn put(
     headers: HeaderMap,
     body: JsonBody<api::RoleSettings>,
 ) -> Answer {
+    let changed = apply(&caller, &headers, plan(&target, body).await?).await?;
+    let warnings = warnings::of(
+        &caller.service.reader().local(),
+        Defined::Role(&target.name(&ACCOUNT_NAME)?),
+    );
+    answer(&caller, &changed, warnings).await
+}
+
+/// The change that a `PUT` requests.
+pub(in crate::http) async fn plan(
+    target: &RequestTarget,
+    body: JsonBody<api::RoleSettings>,
+) -> Result<SecurityChange, Failure> {
     let name = Arc::from(target.name(&ACCOUNT_NAME)?);
     let settings = body.read().await?;
     let rules = rules(&settings.rules)?;
-    let warnings = warnings(&rules);
     let limits = settings.limits.map(|limits| Limits {
         sessions: limits.sessions,
         writes_per_s: limits.writes_per_s,
@@ -42,8 +67,7 @@ pub(in crate::http) async fn put(
         connects_per_s: limits.connects_per_s,
         subscribes_per_s: limits.subscribes_per_s,
     });
-    let changed = apply(&caller, &headers, SecurityChange::PutRole { name, rules, limits }).await?;
-    answer(&caller, &changed, warnings).await
+    Ok(SecurityChange::PutRole { name, rules, limits })
 }
 
 pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
@@ -51,7 +75,7 @@ pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, heade
     change(&caller, &headers, SecurityChange::DeleteRole(name)).await
 }
 
-fn render(name: &str, role: &Role) -> api::Role {
+fn render(accounts: &Accounts<'_>, name: &str, role: &Role) -> api::Role {
     api::Role {
         name: name.to_owned(),
         rules: role.rules.iter().map(ToString::to_string).collect(),
@@ -65,6 +89,6 @@ fn render(name: &str, role: &Role) -> api::Role {
             subscribes_per_s: role.limits.subscribes_per_s,
         }),
         revision: role.revision,
-        warnings: warnings(&role.rules),
+        warnings: accounts.of_role(name, role),
     }
 }

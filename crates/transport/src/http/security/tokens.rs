@@ -7,7 +7,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
-use banyan_core::security::{Token, warnings};
+use banyan_core::security::warnings::Accounts;
+use banyan_core::security::{Directory, Token};
 use banyan_security::TokenText;
 
 use super::users::bounds;
@@ -26,7 +27,7 @@ pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answ
     let directory = caller.service.authenticator().rules().directory();
     let is_selected = |token: &Arc<Token>| query.get("user").is_none_or(|user| *token.user == *user);
     page(&caller, &query, directory.tokens(), is_selected, |id, token| {
-        render(id, token)
+        render(&directory, id, token)
     })
 }
 
@@ -36,7 +37,10 @@ pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answe
     let token = directory.token(&id);
     require(&caller, token.map(|token| &*token.user))?;
     let token = token.ok_or_else(not_found)?;
-    Ok(tagged(token.revision, Json(render(&id, token)).into_response()))
+    Ok(tagged(
+        token.revision,
+        Json(render(&directory, &id, token)).into_response(),
+    ))
 }
 
 /// Creates a token, whose secret only this answer contains.
@@ -88,7 +92,7 @@ pub(super) async fn create(
     token: Token,
 ) -> Result<api::NewToken, Failure> {
     let expires_at_us = token.expires_at_us;
-    let warnings = warnings(&token.rules);
+    let warnings = Accounts::new(&caller.service.authenticator().rules().directory()).of_token(&token);
     let id = Arc::from(text.id.as_str());
     let changed = apply(caller, headers, SecurityChange::AddToken { id, token }).await?;
     // Its parent may expire earlier.
@@ -116,7 +120,7 @@ fn require(caller: &Caller, user: Option<&str>) -> Result<(), Failure> {
     required.map_err(|refused| Failure::refused(&caller.access, &refused))
 }
 
-fn render(id: &str, token: &Token) -> api::Token {
+fn render(directory: &Directory, id: &str, token: &Token) -> api::Token {
     api::Token {
         id: id.to_owned(),
         user: token.user.to_string(),
@@ -130,6 +134,6 @@ fn render(id: &str, token: &Token) -> api::Token {
         note: token.note.clone(),
         created_at: token.created_at_us,
         revision: token.revision,
-        warnings: warnings(&token.rules),
+        warnings: Accounts::new(directory).of_token(token),
     }
 }

@@ -16,6 +16,7 @@ use banyan_core::tenant::Qualified;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use banyan_service::Consistency;
 use banyan_service::groups::reach;
+use banyan_service::warnings::{self, Defined};
 
 use crate::http::access::Caller;
 use crate::http::dead_letters;
@@ -42,7 +43,7 @@ pub(super) fn group_name(target: &RequestTarget) -> Result<String, Failure> {
 }
 
 /// The text of the scope of the policy that a request is about.
-fn scope(target: &RequestTarget) -> Result<String, Failure> {
+pub(in crate::http) fn scope(target: &RequestTarget) -> Result<String, Failure> {
     let (name, query) = (&group_name(target)?, target.query()?);
     let filter = query.get("filter").map(TopicFilter::parse).transpose()?;
     let filter = filter.as_ref().map(TopicFilter::as_str);
@@ -58,6 +59,30 @@ fn scope(target: &RequestTarget) -> Result<String, Failure> {
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<group::GroupPolicy>) -> Answer {
     let (scope, is_dry_run) = (scope(&target)?, target.query()?.flag("dry_run", false)?);
+    let policy = plan(&http, &scope, body).await?;
+    let (snapshot, planned) = (http.service.reader().local(), (scope.clone(), policy.clone()));
+    let warnings = http.service.inspector().run(&snapshot, move |snapshot| {
+        reach::warnings(snapshot, PolicyScope::of(&planned.0), &planned.1)
+    });
+    let mut warnings = warnings.await;
+    let revision = match is_dry_run {
+        true => snapshot.revision,
+        false => set(&http, scope.clone(), Some(policy)).await?.revision,
+    };
+    // Clients take each warning of a dry run as a reason to confirm `shared`.
+    if !is_dry_run {
+        let state = http.service.reader().local();
+        warnings.extend(warnings::of(&state, Defined::Policy(PolicyScope::of(&scope))));
+    }
+    Ok(Json(PolicyChanged { revision, warnings }).into_response())
+}
+
+/// The policy that a `PUT` requests for `scope`.
+pub(in crate::http) async fn plan(
+    http: &Caller,
+    scope: &str,
+    body: JsonBody<group::GroupPolicy>,
+) -> Result<GroupPolicy, Failure> {
     let settings = body.read().await?;
     if settings
         .key_levels
@@ -80,17 +105,8 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
         idle_timeout_s: settings.idle_timeout_s,
         is_shared: settings.shared,
     };
-    dead_letter_topic(&policy, PolicyScope::of(&scope).name, MessagePosition::END)?;
-    let (snapshot, planned) = (http.service.reader().local(), (scope.clone(), policy.clone()));
-    let warnings = http.service.inspector().run(&snapshot, move |snapshot| {
-        reach::warnings(snapshot, PolicyScope::of(&planned.0), &planned.1)
-    });
-    let warnings = warnings.await;
-    let revision = match is_dry_run {
-        true => snapshot.revision,
-        false => set(&http, scope, Some(policy)).await?.revision,
-    };
-    Ok(Json(PolicyChanged { revision, warnings }).into_response())
+    dead_letter_topic(&policy, PolicyScope::of(scope).name, MessagePosition::END)?;
+    Ok(policy)
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {

@@ -14,6 +14,7 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::jobs::{JobKind, encode};
 use banyan_service::sinks::{SinkDefinition, SinkKind};
+use banyan_service::warnings::{self, Defined};
 
 use self::settings::Proposal;
 use crate::http::access::Caller;
@@ -50,8 +51,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let name = &target.name(&JOB_NAME)?;
     let body = body::read_object(&http, &headers, body).await?;
     require_level(&http.service, OperationKind::ChangeSink.need()).await?;
-    let proposal = Proposal::new(&http, name, &body, &latest(&http).await?)?;
-    require_level(&http.service, proposal.need).await?;
+    let proposal = plan(&http, name, &body, &latest(&http).await?).await?;
     if is_tried && !proposal.is_paused {
         let tried = Box::pin(proposal.target.try_once()).await;
         tried.map_err(|error| {
@@ -64,6 +64,13 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let revision = proposal.change.job.revision;
     commit::<SinkKind>(&http, proposal.change).await?;
     answer_put::<SinkKind>(&http, name, revision).await
+}
+
+/// The sink that a `PUT` requests in `state`. Its target is not contacted yet.
+pub(super) async fn plan(http: &Caller, name: &str, body: &[u8], state: &StateSnapshot) -> Result<Proposal, Failure> {
+    let proposal = Proposal::new(http, name, body, state)?;
+    require_level(&http.service, proposal.need).await?;
+    Ok(proposal)
 }
 
 pub(crate) async fn pause(http: Caller, target: RequestTarget) -> Answer {
@@ -150,6 +157,7 @@ async fn describe(http: &Caller, snapshot: &StateSnapshot, only: Option<String>)
     let reads_all =
         |filter: &String| TopicFilter::parse(filter).is_ok_and(|filter| http.access.among(&filter).is_none());
     for sink in &mut sinks {
+        sink.warnings = warnings::of(snapshot, Defined::Sink(&sink.name));
         let progress = &mut sink.progress;
         // A batch has failed, which may have any item of the sink.
         let is_of_any = progress.failing.is_none()

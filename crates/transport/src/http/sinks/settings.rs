@@ -28,8 +28,8 @@ const BODY_BYTES_MAX: usize = 64 * 1024;
 const HEADERS_MAX: usize = 32;
 
 /// A sink that is about to be set.
-pub(super) struct Proposal {
-    pub(super) change: ChangeSink,
+pub(in crate::http) struct Proposal {
+    pub(in crate::http) change: ChangeSink,
     pub(super) target: Target,
     pub(super) is_paused: bool,
     /// Earlier versions cannot read the settings that they do not know.
@@ -78,7 +78,7 @@ impl Proposal {
             ..former
         };
         let target = Target::new(
-            &http.service.handle(),
+            &http.service.handle_at(snapshot),
             &http.settings.sink_targets,
             name,
             &definition,

@@ -11,6 +11,7 @@ use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::warnings::{self, Defined};
 
 use super::sharing;
 use crate::http::access::{Caller, sentence};
@@ -38,16 +39,13 @@ pub async fn get(http: Caller, target: RequestTarget) -> Answer {
 }
 
 pub async fn put(http: Caller, target: RequestTarget, body: JsonBody<api::DatabaseSettings>) -> Answer {
-    let name = target.topic()?;
-    check_name(&name).map_err(|reason| Failure::new(ProblemKind::InvalidTopic, sentence(&reason)))?;
+    let name = name_of(&target)?;
     let request = body.read_optional().await?;
     let status = loop {
-        let (condition, former) = match consistency::snapshot(&http, &target).await?.databases().get(&name) {
-            Some(database) => (Condition::Revision(database.revision), database.settings.clone()),
-            None => (Condition::Absent, DatabaseSettings::default()),
-        };
-        let settings = updated(former.clone(), &request, &name)?;
-        if settings.shares_locals && !former.shares_locals {
+        let snapshot = consistency::snapshot(&http, &target).await?;
+        let (condition, settings) = plan(&name, &request, &snapshot)?;
+        let is_shared = |database: &Database| database.settings.shares_locals;
+        if settings.shares_locals && !snapshot.databases().get(&name).is_some_and(is_shared) {
             sharing::prepare(&http, &name).await?;
         }
         match store(&http, name.clone(), condition, settings).await? {
@@ -60,6 +58,26 @@ pub async fn put(http: Caller, target: RequestTarget, body: JsonBody<api::Databa
     };
     let snapshot = http.service.reader().local();
     Ok((status, Json(render(&snapshot, find(&snapshot, &name)?)?)).into_response())
+}
+
+/// The name in the path of a `PUT`.
+pub fn name_of(target: &RequestTarget) -> Result<TopicName, Failure> {
+    let name = target.topic()?;
+    check_name(&name).map_err(|reason| Failure::new(ProblemKind::InvalidTopic, sentence(&reason)))?;
+    Ok(name)
+}
+
+/// The settings that a `PUT` requests in `state`, with the condition that they are still based on it.
+pub fn plan(
+    name: &TopicName,
+    request: &api::DatabaseSettings,
+    state: &StateSnapshot,
+) -> Result<(Condition, DatabaseSettings), Failure> {
+    let (condition, former) = match state.databases().get(name) {
+        Some(database) => (Condition::Revision(database.revision), database.settings.clone()),
+        None => (Condition::Absent, DatabaseSettings::default()),
+    };
+    Ok((condition, updated(former, request, name)?))
 }
 
 /// Answers with the database as it was.
@@ -161,5 +179,6 @@ fn render(snapshot: &StateSnapshot, database: &Database) -> Result<api::Database
         conflicts: database.conflict_count,
         discarded: database.discarded_count,
         bytes: totals.bytes,
+        warnings: warnings::of(snapshot, Defined::Database(&database.name)),
     })
 }

@@ -6,12 +6,13 @@ use banyan_api::job::{self as api, JobSettings};
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::encode_base64;
 use banyan_api::url::RemoteUrl;
-use banyan_core::command::{ChangeJob, JobChange};
+use banyan_core::command::{ChangeJob, ChangeSync, JobChange};
 use banyan_core::keyspace::job::Job;
 use banyan_core::state::{StateSnapshot, SyncRefusal};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::jobs::{JobKind, encode};
 use banyan_service::sync_jobs::{SyncKind, describe};
+use banyan_service::warnings::{self, Defined};
 use bytes::Bytes;
 
 use super::databases;
@@ -39,17 +40,28 @@ impl ServedKind for SyncKind {
 
     async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Job>, Failure> {
         let jobs = Self::select(snapshot.definitions(), only);
-        Ok(jobs.map(|(name, job)| visible(http, name, job)).collect())
+        let warned = |(name, job): (&String, _)| api::Job {
+            warnings: warnings::of(snapshot, Defined::Job(name)),
+            ..visible(http, name, job)
+        };
+        Ok(jobs.map(warned).collect())
     }
 }
 
 pub async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
     let name = &target.name(&JOB_NAME)?;
-    let (settings, secret) = parse(&body::read_object(&http, &headers, body).await?)?;
-    let topic = TopicName::parse(&settings.database)?;
+    let body = body::read_object(&http, &headers, body).await?;
     let snapshot = consistency::snapshot(&http, &target).await?;
+    commit::<SyncKind>(&http, plan(name, &body, &snapshot)?).await?;
+    answer_put::<SyncKind>(&http, name, snapshot.jobs().get(name).map_or(0, |job| job.revision)).await
+}
+
+/// The change that a `PUT` requests in `snapshot`.
+pub fn plan(name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<ChangeSync, Failure> {
+    let (settings, secret) = parse(body)?;
+    let topic = TopicName::parse(&settings.database)?;
     if !settings.paused || !snapshot.jobs().contains_key(name) {
-        databases::find(&snapshot, &topic)?;
+        databases::find(snapshot, &topic)?;
     }
     let revision = snapshot.jobs().get(name).map_or(0, |job| job.revision);
     let former = snapshot
@@ -74,8 +86,7 @@ pub async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: 
         revision,
         change,
     };
-    commit::<SyncKind>(&http, SyncKind::complete(&topic, job)).await?;
-    answer_put::<SyncKind>(&http, name, revision).await
+    Ok(SyncKind::complete(&topic, job))
 }
 
 pub async fn run(http: Caller, target: RequestTarget) -> Answer {

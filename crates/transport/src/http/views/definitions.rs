@@ -9,12 +9,13 @@ use banyan_api::view::{ViewDefined, ViewList, ViewState};
 use banyan_api::write::DeleteAnswer;
 use banyan_core::command::{ChangeView, ViewChange};
 use banyan_core::feature::{HAS_DATABASE_VIEWS, INDEXES_ROOTS, Need};
-use banyan_core::state::Outcome;
-use banyan_core::topic::TopicName;
+use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_index::{Definition, InvalidDefinition};
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
+use banyan_service::warnings::{self, Defined};
 use banyan_views::ViewError;
+use bytes::Bytes;
 
 use super::VIEW_NAME;
 use crate::http::access::Caller;
@@ -46,25 +47,17 @@ pub(in crate::http) async fn put(http: Caller, target: RequestTarget, headers: H
     let name = target.name(&VIEW_NAME)?;
     let is_dry_run = target.query()?.flag("dry_run", false)?;
     let body = body::read_object(&http, &headers, body).await?;
-    let definition = blocking::compute(move || Definition::parse(&body)).await?;
-    let (views, refuse) = (http.service.views(), |error| Failure::of_view(&http.access, error));
-    if let Some(database) = &definition.database {
-        check_database(&http, database).await?;
-    }
-    if definition.filter.is_reserved() {
-        let checked = http.service.ordinary_roots().check(definition.filter.as_str());
-        checked.map_err(|reserved| InvalidDefinition::new("filter", reserved))?;
-        require_level(&http.service, Need::of(INDEXES_ROOTS, "a view of topics with $")).await?;
-    }
-    if is_dry_run {
+    let definition = parse(&http, body).await?;
+    let views = http.service.views();
+    if definition.database.is_some() || is_dry_run {
         let state = http.service.reader().read(Consistency::Linearizable).await?;
-        return Ok(Json(views.try_out(&http.access, definition, state).await.map_err(refuse)?).into_response());
+        check_database(&definition, &state)?;
+        if is_dry_run {
+            let tried = views.try_out(&http.access, definition, state).await;
+            return Ok(Json(tried.map_err(|error| Failure::of_view(&http.access, error))?).into_response());
+        }
     }
-    let put = ViewChange::Put {
-        text: definition.text.clone().into(),
-        has_function: definition.has_function(),
-    };
-    views.check(definition).await.map_err(refuse)?;
+    let put = compile(&http, definition).await?;
     let (status, revision) = match change(&http, &name, &headers, put).await? {
         Outcome::Applied {
             revision,
@@ -78,10 +71,15 @@ pub(in crate::http) async fn put(http: Caller, target: RequestTarget, headers: H
     } else {
         ViewState::Building
     };
+    let warnings = warnings::of(&http.service.reader().local(), Defined::View(&name));
     Ok((
         status,
         [(ETAG, entity_tag(revision, Form::Payload))],
-        Json(ViewDefined { revision, state }),
+        Json(ViewDefined {
+            revision,
+            state,
+            warnings,
+        }),
     )
         .into_response())
 }
@@ -98,14 +96,38 @@ pub(in crate::http) async fn delete(http: Caller, target: RequestTarget, headers
     }
 }
 
-async fn check_database(http: &Caller, name: &TopicName) -> Result<(), Failure> {
-    require_level(&http.service, Need::of(HAS_DATABASE_VIEWS, "a view of a database")).await?;
-    let state = http.service.reader().read(Consistency::Linearizable).await?;
-    if state.databases().enclosing(name).is_none() {
-        let advice = format!("{name} does not exist; create it with `banyanctl sync create`");
-        return Err(InvalidDefinition::new("database", advice).into());
+async fn parse(http: &Caller, body: Bytes) -> Result<Definition, Failure> {
+    let definition = blocking::compute(move || Definition::parse(&body)).await?;
+    if definition.database.is_some() {
+        require_level(&http.service, Need::of(HAS_DATABASE_VIEWS, "a view of a database")).await?;
     }
-    Ok(())
+    if definition.filter.is_reserved() {
+        let checked = http.service.ordinary_roots().check(definition.filter.as_str());
+        checked.map_err(|reserved| InvalidDefinition::new("filter", reserved))?;
+        require_level(&http.service, Need::of(INDEXES_ROOTS, "a view of topics with $")).await?;
+    }
+    Ok(definition)
+}
+
+fn check_database(definition: &Definition, state: &StateSnapshot) -> Result<(), Failure> {
+    match &definition.database {
+        Some(name) if state.databases().enclosing(name).is_none() => {
+            let advice = format!("{name} does not exist; create it with `banyanctl sync create`");
+            Err(InvalidDefinition::new("database", advice).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks the function of `definition`, if it has one.
+async fn compile(http: &Caller, definition: Definition) -> Result<ViewChange, Failure> {
+    let put = ViewChange::Put {
+        text: definition.text.clone().into(),
+        has_function: definition.has_function(),
+    };
+    let checked = http.service.views().check(definition).await;
+    checked.map_err(|error| Failure::of_view(&http.access, error))?;
+    Ok(put)
 }
 
 async fn read_all(http: &Caller, target: &RequestTarget) -> Result<ViewList, Failure> {

@@ -1,24 +1,48 @@
-//! Warnings for valid rules that do not mean what they seem to mean.
+//! Valid rules, filters and topics that do not mean what they seem to mean.
 //!
 //! Nearly every text is a topic filter, so a list of filters, or the wildcards of another system, make a rule about one odd topic.
 //! Such rules stay valid, because such topics can exist. Each [`Respelling`] recognizes one mistake and corrects it.
 
-use super::{Action, ClusterRight, Effect, Rule};
+use crate::security::{Action, ClusterRight, Effect, Placeholder, Rule};
+use crate::topic::TopicFilter;
 
 /// Corrects a filter; `None` if it does not have the mistake.
 type Respelling = fn(&str) -> Option<Vec<String>>;
 
-/// The mistakes in the order in which they are corrected, each with its explanation.
-const RESPELLINGS: [(Respelling, &str); 9] = [
+/// A mistake, with its explanation.
+type Mistake = (Respelling, &'static str);
+
+const QUOTED: Mistake = (quotes, "quotes and brackets are part of the filter");
+const URL: Mistake = (url, "a filter is not a URL");
+const BLANKS: Mistake = (blanks, "spaces and invisible characters are part of a level");
+const PLACEHOLDERS: Mistake = (placeholders, "the placeholders are `%u`, `%c` and `%{NAME}`");
+const WILDCARDS: Mistake = (wildcards, "the wildcards are `+` and `#`, each a whole level");
+const LAST_SLASH: Mistake = (last_slash, "a `/` at the end adds an empty level");
+const NO_PLACEHOLDERS: &str = "placeholders are not filled here";
+
+/// The mistakes in the filter of a rule, in the order in which they are corrected.
+const OF_RULES: [Mistake; 9] = [
     (keyword, "the filter is everything after the actions"),
-    (quotes, "quotes and brackets are part of the filter"),
+    QUOTED,
     (list, "a rule has one filter"),
-    (quotes, "quotes and brackets are part of the filter"),
-    (url, "a filter is not a URL"),
-    (blanks, "spaces and invisible characters are part of a level"),
-    (placeholders, "the placeholders are `%u`, `%c` and `%{NAME}`"),
-    (wildcards, "the wildcards are `+` and `#`, each a whole level"),
-    (last_slash, "a `/` at the end adds an empty level"),
+    QUOTED,
+    URL,
+    BLANKS,
+    PLACEHOLDERS,
+    WILDCARDS,
+    LAST_SLASH,
+];
+
+/// The same for a filter without placeholders.
+const OF_FILTERS: [Mistake; 8] = [
+    QUOTED,
+    (list, "this is one filter, not a list"),
+    QUOTED,
+    URL,
+    BLANKS,
+    (unfilled, NO_PLACEHOLDERS),
+    WILDCARDS,
+    LAST_SLASH,
 ];
 
 const QUOTES: [char; 11] = ['"', '\'', '`', '“', '”', '„', '‘', '’', '«', '»', '´'];
@@ -31,7 +55,7 @@ const FILTERS_MAX: usize = 16;
 
 /// One text for each of `rules` that probably does not do what its author intends, with the right spelling.
 #[must_use]
-pub fn warnings(rules: &[Rule]) -> Vec<String> {
+pub fn of_rules(rules: &[Rule]) -> Vec<String> {
     let is_admin = |rule: &Rule| matches!(rule, Rule::Cluster(rights) if rights.include(ClusterRight::Admin));
     let has_admin = rules.iter().any(is_admin);
     let warn = |(at, rule): (usize, &Rule)| {
@@ -77,20 +101,7 @@ fn misspelling(rule: &Rule) -> Option<String> {
         rest = after;
         reasons.push("a `/` at the beginning adds an empty level");
     }
-    let mut filters = vec![rest.to_owned()];
-    for (respell, reason) in RESPELLINGS {
-        let mut respelled = Vec::new();
-        for filter in filters {
-            // The rest of a list of whole rules.
-            let found = respell(&filter).filter(|_| filter.parse::<Rule>().is_err());
-            if found.is_some() && !reasons.contains(&reason) {
-                reasons.push(reason);
-            }
-            respelled.extend(found.unwrap_or_else(|| vec![filter]));
-        }
-        respelled.truncate(FILTERS_MAX);
-        filters = respelled;
-    }
+    let filters = respelled(rest, &OF_RULES, &mut reasons);
     if reasons.is_empty() {
         return None;
     }
@@ -98,15 +109,93 @@ fn misspelling(rule: &Rule) -> Option<String> {
         let rule = filter.parse::<Rule>().or_else(|_| format!("{head} {filter}").parse());
         rule.ok().map(|rule| format!("`{rule}`"))
     };
-    let spelled: Vec<_> = filters.iter().filter_map(spell).collect();
-    let advice = match spelled.is_empty() {
-        true => String::new(),
-        false => format!(" Write {}.", spelled.join(" and ")),
-    };
+    let advice = advice(filters.iter().filter_map(spell));
     Some(format!(
         "{verb} only topics with exactly this spelling: {}.{advice}",
         reasons.join("; ")
     ))
+}
+
+/// The warning about a filter in which no placeholders are filled, such as that of a sink.
+#[must_use]
+pub fn of_filter(filter: &str) -> Option<String> {
+    let mut reasons = Vec::new();
+    let filters = respelled(filter, &OF_FILTERS, &mut reasons);
+    let valid = filters.iter().filter(|filter| TopicFilter::parse(filter).is_ok());
+    let advice = advice(valid.map(|filter| format!("`{filter}`")));
+    let reasons = reasons.join("; ");
+    (!reasons.is_empty())
+        .then(|| format!("`{filter}` matches only topics with exactly this spelling: {reasons}.{advice}"))
+}
+
+/// The warning about the root of a subtree, such as that of a quota.
+#[must_use]
+pub fn of_subtree(root: &str) -> Option<String> {
+    let mut reasons = Vec::new();
+    let mistakes = [
+        (quotes as Respelling, "quotes are part of the topic"),
+        BLANKS,
+        (unfilled, NO_PLACEHOLDERS),
+        (wildcards, "a subtree is named by its root, without wildcards"),
+        LAST_SLASH,
+    ];
+    let roots = respelled(root, &mistakes, &mut reasons);
+    let roots = roots.iter().map(|root| root.trim_end_matches("/#"));
+    let plain = roots.filter(|root| !root.contains(['+', '#']));
+    let advice = advice(plain.map(|root| format!("`{root}`")));
+    let reasons = reasons.join("; ");
+    (!reasons.is_empty()).then(|| format!("`{root}` is taken literally: {reasons}.{advice}"))
+}
+
+/// The warning about a topic whose placeholders are filled, such as that of presence.
+#[must_use]
+pub fn of_template(template: &str) -> Option<String> {
+    let mut reasons = Vec::new();
+    let mistakes = [
+        BLANKS,
+        (numbered, "the levels of the message's topic are `%1`, `%2`, …"),
+        PLACEHOLDERS,
+        (wildcards, "a topic has no wildcards"),
+    ];
+    let templates = respelled(template, &mistakes, &mut reasons);
+    let plain = templates.iter().filter(|template| !template.contains(['+', '#']));
+    let advice = advice(plain.map(|template| format!("`{template}`")));
+    let reasons = reasons.join("; ");
+    (!reasons.is_empty()).then(|| format!("`{template}` has a level that is taken literally: {reasons}.{advice}"))
+}
+
+/// The warning about a name that is compared as it is written, such as a tenant or a client identifier.
+#[must_use]
+pub fn of_name(name: &str) -> Option<String> {
+    let has_placeholder = name.ends_with("%u") || ["%u-", "%u_", "%u*", "%{", "${"].iter().any(|it| name.contains(it));
+    (has_placeholder || name == "%c").then(|| format!("`{name}` is taken literally: {NO_PLACEHOLDERS}."))
+}
+
+/// The corrections of `text`. Adds the explanations of its `mistakes` to `reasons`.
+fn respelled(text: &str, mistakes: &[Mistake], reasons: &mut Vec<&'static str>) -> Vec<String> {
+    let mut filters = vec![text.to_owned()];
+    for (respell, reason) in mistakes {
+        let mut respelled = Vec::new();
+        for filter in filters {
+            // The rest of a list of whole rules.
+            let found = respell(&filter).filter(|_| filter.parse::<Rule>().is_err());
+            if found.is_some() && !reasons.contains(reason) {
+                reasons.push(reason);
+            }
+            respelled.extend(found.unwrap_or_else(|| vec![filter]));
+        }
+        respelled.truncate(FILTERS_MAX);
+        filters = respelled;
+    }
+    filters
+}
+
+fn advice(corrections: impl Iterator<Item = String>) -> String {
+    let corrections = Vec::from_iter(corrections);
+    match corrections.is_empty() {
+        true => String::new(),
+        false => format!(" Write {}.", corrections.join(" and ")),
+    }
 }
 
 /// The actions at the beginning of `put delete a/b`, and the rest.
@@ -221,6 +310,24 @@ fn placeholders(filter: &str) -> Option<Vec<String>> {
     })
 }
 
+/// `%u`, `%{site}`, `${username}`, `%1`, where none is filled.
+fn unfilled(filter: &str) -> Option<Vec<String>> {
+    respell_levels(filter, |level| {
+        let is_ours = Placeholder::parse(level).is_some() || level.contains("%{") || level.ends_with("%u");
+        // With two digits, it may be an encoded byte.
+        let is_of_keep = matches!(level.as_bytes(), [b'%', b'1'..=b'9' | b't']);
+        (is_ours || is_of_keep || placeholders(level).is_some()).then(|| "+".to_owned())
+    })
+}
+
+/// `$1`, `${1}`, `{1}`, `\1`
+fn numbered(template: &str) -> Option<Vec<String>> {
+    respell_levels(template, |level| {
+        let number = level.strip_prefix(['$', '{', '\\'])?.trim_matches(['{', '}']);
+        number.parse::<u8>().ok().map(|number| format!("%{number}"))
+    })
+}
+
 /// `a/*/b`, `a/**`, `a.>`, `^a/.*$`
 fn wildcards(filter: &str) -> Option<Vec<String>> {
     let is_wild = |level: &str| level.contains(['*', '?']) || matches!(level, ">" | "..." | "…" | "%");
@@ -257,7 +364,7 @@ mod tests {
     use super::*;
 
     fn warnings_of(texts: &[&str]) -> Vec<String> {
-        warnings(&texts.iter().map(|text| text.parse().unwrap()).collect::<Vec<_>>())
+        of_rules(&texts.iter().map(|text| text.parse().unwrap()).collect::<Vec<_>>())
     }
 
     #[test]
@@ -327,11 +434,47 @@ mod tests {
         }
     }
 
+    #[test]
+    fn filters_subtrees_and_templates_get_the_right_spelling() {
+        type Judge = fn(&str) -> Option<String>;
+        for (judge, written, end) in [
+            (of_filter as Judge, "fleet/*/*/alert", "Write `fleet/+/+/alert`."),
+            (of_filter, "fleet/**", "Write `fleet/#`."),
+            (of_filter, "fleet.>", "Write `fleet/#`."),
+            (of_filter, "fleet/%{customer}/%u/#", "Write `fleet/+/+/#`."),
+            (of_filter, "fleet/{id}/%1", "Write `fleet/+/+`."),
+            (of_filter, "a/b,c/d", "Write `a/b` and `c/d`."),
+            (of_subtree, "acme/*", "Write `acme`."),
+            (of_subtree, "acme/", "Write `acme`."),
+            (of_subtree, "%{tenant}", "placeholders are not filled here."),
+            (of_subtree, "fleet/*/state", "without wildcards."),
+            (of_template, "twins/${username}/$2", "Write `twins/%u/%2`."),
+            (of_template, "presence/*/%c", "a topic has no wildcards."),
+            (of_name, "%u-*", "placeholders are not filled here."),
+        ] {
+            let found = judge(written).unwrap_or_default();
+            assert!(found.ends_with(end), "{written}: {found}");
+        }
+        for filter in [
+            "#",
+            "$share/g/a/+",
+            "homie/+/$state",
+            "home/living room/#",
+            "p/%c3%a4/%25",
+        ] {
+            assert_eq!(of_filter(filter), None);
+        }
+        assert_eq!(of_subtree("fleet/a b"), None);
+        assert_eq!(of_template("$births/%t/%2/%u/%c/%{site}"), None);
+        assert_eq!(of_name("van-*"), None);
+    }
+
     proptest! {
         #[test]
         fn a_rule_has_at_most_one_warning(filter in "[a7/,;| \"“{}()$%*.>^\\[\\]]{1,12}") {
+            drop([of_filter, of_subtree, of_template].map(|judge| judge(&filter)));
             if let Ok(rule) = format!("deny put {filter}").parse::<Rule>() {
-                prop_assert!(warnings(&[rule]).len() <= 1);
+                prop_assert!(of_rules(&[rule]).len() <= 1);
             }
         }
     }
