@@ -132,6 +132,8 @@ problem_kinds! {
     JobPaused = "job-paused", 409, "The job is paused";
     /// The document has changed, or never had this revision.
     RevisionNotCurrent = "revision-not-current", 409, "The revision does not identify a current branch";
+    /// The request would bring back a former password of the user.
+    PasswordReplaced = "password-replaced", 409, "The password was replaced";
     /// Users have the role.
     RoleInUse = "role-in-use", 409, "The role is in use";
     /// A membership change would lose the quorum, or contradicts one in progress.

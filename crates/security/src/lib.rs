@@ -12,8 +12,10 @@
 //! | `login` | from credentials to an access |
 //! | `diagnosis` | the true reason of a refused login |
 //! | `proof` | the result of a login, and whether it still holds |
-//! | `password` | hashes of passwords, a few at a time |
-//! | `imported_hash`, `rehash` | the hashes of Mosquitto, and their replacement |
+//! | `password` | checks of passwords, a few at a time |
+//! | `password_hash`, `generated_password` | the slow hash, and the passwords that need none |
+//! | `new_password` | the hash of a new password, and whether the user has had it before |
+//! | `imported_hash`, `rehash` | the hashes of Mosquitto; the replacement of outdated hashes |
 //! | `rebinding` | the names under which browsers may reach an open node on loopback |
 //! | [`recovery`] | a way in through the data directory |
 //! | `refusals` | what was refused in the last hour |
@@ -26,7 +28,7 @@
 //! | `uses` | which tokens are in use |
 //! | `attempts` | limit for failed logins |
 //! | `keyed_semaphore` | limits the password checks of each address |
-//! | `password_cache` | the results of password checks |
+//! | `password_cache`, `password_file`, `password_key` | the results of password checks, their file, and its key |
 //! | [`certificates`] | a certificate authority, for `banyanctl cert` and the playground |
 
 mod access;
@@ -36,13 +38,18 @@ pub mod certificates;
 mod client_validities;
 mod credentials;
 mod diagnosis;
+mod generated_password;
 mod imported_hash;
 mod jwt;
 mod keyed_semaphore;
 mod login;
 pub mod login_service;
+mod new_password;
 mod password;
 mod password_cache;
+mod password_file;
+mod password_hash;
+mod password_key;
 mod proof;
 mod rates;
 mod rebinding;
@@ -58,13 +65,17 @@ pub use access::{Access, Ended, Permissions, Readable, Refused};
 pub use authorities::usable_authorities;
 pub use credentials::{Credentials, JOB_USER_PREFIX, is_reserved_name};
 pub use diagnosis::Diagnosis;
+pub use generated_password::generate_password;
 pub use imported_hash::is_usable_hash;
 pub use jwt::{is_jwt, usable_keys, verify as verify_jwt};
 pub use login::{Admitted, Authenticator, AuthenticatorSettings, Cluster, Login, LoginError};
-pub use password::{hash_now, hash_successor, hash_with_salt};
+pub use new_password::{NewPassword, Succession};
+pub use password::Passwords;
+pub use password_cache::{PasswordCache, PasswordCacheCursor};
+pub use password_file::PasswordFile;
+pub use password_hash::{hash_now, hash_with_salt};
+pub use password_key::PasswordKey;
 pub use rebinding::OwnNames;
 pub use refusals::{Occurrence, Refusal, Refusals};
 pub use rules::Rules;
 pub use token::{TokenText, random_text};
-
-pub use self::password_cache::PasswordCacheCursor;

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use banyan_api::security::{CheckedJwt, CheckedLogin};
 use banyan_core::command::Rehash;
-use banyan_core::security::{Credential, Directory, EVERYONE, Mode, USER_NAME_BYTES_MAX, is_imported_hash};
+use banyan_core::feature::FeatureLevel;
+use banyan_core::security::{Credential, Directory, EVERYONE, Mode, USER_NAME_BYTES_MAX};
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::net::tls::certificate::ClientCertificate;
 use banyan_runtime::net::tls::validity::Validity;
 use banyan_runtime::random::Random;
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -28,7 +28,7 @@ use crate::proof::{Means, Proved};
 use crate::rehash::RehashQueue;
 use crate::token::check_token;
 use crate::uses::Uses;
-use crate::{Credentials, PasswordCacheCursor, Refusal, Rules, authorities};
+use crate::{Credentials, Refusal, Rules, authorities};
 
 /// A client that connects, or sends a request.
 #[derive(Debug, Clone)]
@@ -123,7 +123,7 @@ impl Authenticator {
         Self {
             rules: rules.clone(),
             settings,
-            passwords: Passwords::new(settings.password_checks_max, random),
+            passwords: Passwords::new(settings.password_checks_max, settings.are_peers_private, random),
             attempts: Attempts::default(),
             pairs: KeyedSemaphore::new(1),
             failures: AtomicU64::new(0),
@@ -141,6 +141,12 @@ impl Authenticator {
     #[must_use]
     pub fn rules(&self) -> &Rules {
         &self.rules
+    }
+
+    /// The checks of stored users' passwords.
+    #[must_use]
+    pub const fn passwords(&self) -> &Passwords {
+        &self.passwords
     }
 
     /// The services that check the passwords of issuers' users.
@@ -228,9 +234,9 @@ impl Authenticator {
         self.services.explain(login).await
     }
 
-    /// Waits until users with imported hashes have logged in, and returns the hashes to store instead.
-    pub async fn next_rehashes(&self, random: &dyn Random) -> Vec<Rehash> {
-        self.rehashes.next(&self.rules, &self.passwords, random).await
+    /// Waits until users with outdated hashes have logged in, and returns the hashes to store instead at the cluster's `level`.
+    pub async fn next_rehashes(&self, level: impl Fn() -> FeatureLevel) -> Vec<Rehash> {
+        self.rehashes.next(&self.rules, &self.passwords, level).await
     }
 
     /// Whether another node may know what the client has presented.
@@ -284,22 +290,10 @@ impl Authenticator {
         proved.is_ok_and(|proved| *proved.credential.user == *user && matches!(proved.means, Means::Password(_)))
     }
 
-    /// Whether nodes tell each other which passwords are right. Without accounts there are none.
+    /// Whether nodes send each other the answers of login services. Without accounts there are none.
     #[must_use]
-    pub fn shares_password_checks(&self) -> bool {
+    pub fn shares_login_answers(&self) -> bool {
         self.settings.are_peers_private && self.rules.directory().revision() > 0
-    }
-
-    /// Right passwords that this node has learnt of after `cursor`, for another node.
-    #[must_use]
-    pub fn password_checks_after(&self, cursor: PasswordCacheCursor) -> Option<Bytes> {
-        self.shares_password_checks()
-            .then(|| self.passwords.verdicts().page(cursor))
-    }
-
-    /// Learns from a page of another node. Returns where the next one begins, and whether there is more.
-    pub fn import_password_checks(&self, page: Bytes) -> Option<(PasswordCacheCursor, bool)> {
-        self.passwords.verdicts().learn(page)
     }
 
     /// Whether wrong credentials are refused.
@@ -346,9 +340,7 @@ impl Authenticator {
                         "credentials have arrived without TLS from another machine: others may have read them; use mqtts and https"
                     );
                 }
-                if let (Means::Password(hash), Some(password)) = (&proved.means, &login.credentials.password)
-                    && is_imported_hash(hash)
-                {
+                if let (Means::Password(hash), Some(password)) = (&proved.means, &login.credentials.password) {
                     self.rehashes.add(&proved.credential.user, hash, password);
                 }
                 Principal::User(proved)
@@ -421,7 +413,7 @@ impl Authenticator {
             .pairs
             .take((presented.address.to_canonical(), presented.name.to_owned()))
             .await;
-        if let Some(verdict) = self.passwords.remembered(presented) {
+        if let Some(verdict) = self.passwords.verdict_now(presented) {
             return Ok(verdict);
         }
         if attempt == Attempt::First {
@@ -481,7 +473,7 @@ impl Authenticator {
                     password,
                     hash: user.and_then(|user| user.password.as_deref()),
                 };
-                match self.passwords.remembered(presented) {
+                match self.passwords.verdict_now(presented) {
                     Some(true) => Proof::Settled(Proved::by_password(directory, name)),
                     Some(false) => Proof::Settled(None),
                     None => Proof::Password(presented),

@@ -14,15 +14,13 @@ use banyan_runtime::random::Random;
 use banyan_storage::disk::Disk;
 use serde::{Deserialize, Serialize};
 
-use crate::password::hash_now;
-use crate::random_text;
+use crate::{generate_password, hash_now};
 
 /// The name of the file in the data directory.
 pub const FILE: &str = "recover-user";
 /// Files that together identify a member.
 const IDENTITY: [&str; 2] = ["node-id", "cluster-id"];
 const VALID_US: u64 = 3_600 * 1_000_000;
-const PASSWORD_LENGTH: usize = 24;
 
 /// The file. It is of no use to any other node or cluster.
 #[derive(Debug, Serialize, Deserialize)]
@@ -43,7 +41,7 @@ pub struct Request {
 /// `data_dir` is not the directory of a member, or cannot be written.
 pub fn request(data_dir: &Path, user: &str, now_us: u64, random: &dyn Random) -> io::Result<String> {
     let read = |name: &str| fs::read_to_string(data_dir.join(name));
-    let password = random_text(random, PASSWORD_LENGTH);
+    let password = generate_password(random);
     let request = Request {
         user: user.to_owned(),
         password: hash_now(&password, random),
@@ -107,7 +105,7 @@ mod tests {
             fs::write(path.join(name), "7\n").unwrap();
         }
         let password = request(path, "ann", 5, &SystemRandom).unwrap();
-        assert_eq!(password.len(), PASSWORD_LENGTH);
+        assert!(crate::generated_password::is_generated(password.as_bytes()));
         let text = fs::read_to_string(path.join(FILE)).unwrap();
         assert!(!text.contains(&password));
         let taken = take(&SystemDisk, path).unwrap().unwrap();

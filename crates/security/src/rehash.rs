@@ -1,20 +1,22 @@
-//! Replaces imported password hashes after a login. The client does not wait for that, so a fleet connects as fast as before its move.
+//! Replaces outdated password hashes after a login: imported ones, and slow ones of generated passwords. The client does not wait for
+//! that, so a fleet connects as fast as before its move.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use banyan_core::command::Rehash;
-use banyan_runtime::random::Random;
+use banyan_core::feature::FeatureLevel;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::Rules;
 use crate::password::Passwords;
+use crate::password_hash::HashKind;
 
 /// Hashes in one command. After each command, all nodes examine their connections.
 const BATCH: usize = 64;
 
-/// The right passwords of users with an imported hash, by user.
+/// The right passwords of users with an outdated hash, by user.
 #[derive(Default)]
 pub(crate) struct RehashQueue {
     waiting: Mutex<BTreeMap<Arc<str>, Verified>>,
@@ -27,7 +29,11 @@ struct Verified {
 }
 
 impl RehashQueue {
+    /// Notes a login, if its hash is outdated at some feature level.
     pub(crate) fn add(&self, name: &Arc<str>, hash: &Arc<str>, password: &[u8]) {
+        if !HashKind::of(password, FeatureLevel::KNOWN).supersedes(hash) {
+            return;
+        }
         let verified = Verified {
             hash: Arc::clone(hash),
             password: password.to_vec(),
@@ -36,8 +42,13 @@ impl RehashQueue {
         self.added.notify_one();
     }
 
-    /// Waits for passwords, and hashes some of them.
-    pub(crate) async fn next(&self, rules: &Rules, passwords: &Passwords, random: &dyn Random) -> Vec<Rehash> {
+    /// Waits for passwords, and hashes some of them as the cluster's `level` permits.
+    pub(crate) async fn next(
+        &self,
+        rules: &Rules,
+        passwords: &Passwords,
+        level: impl Fn() -> FeatureLevel,
+    ) -> Vec<Rehash> {
         let mut batch = Vec::<Rehash>::new();
         while batch.len() < BATCH {
             let Some((name, Verified { hash, password })) = self.waiting.lock().pop_first() else {
@@ -47,10 +58,12 @@ impl RehashQueue {
                 self.added.notified().await;
                 continue;
             };
+            let kind = HashKind::of(&password, level());
             let user = rules.directory().user(&name).cloned();
             if let Some(user) = user.filter(|user| user.password.as_ref() == Some(&hash))
+                && kind.supersedes(&hash)
                 && batch.iter().all(|done| done.name != name)
-                && let Some(hash) = passwords.rehash(&name, password, &hash, random).await
+                && let Some(hash) = passwords.rehash(&name, password, &hash, kind).await
             {
                 batch.push(Rehash {
                     name,

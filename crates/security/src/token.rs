@@ -7,7 +7,7 @@ use banyan_runtime::random::Random;
 
 const PREFIX: &str = "bnyn_";
 const ID_LETTERS: &[u8] = b"abcdefghijkmnpqrstuvwxyz23456789";
-const SECRET_LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+pub(crate) const SECRET_LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 const ID_LENGTH: usize = 8;
 /// About 178 bits.
 const SECRET_LENGTH: usize = 30;

@@ -9,7 +9,6 @@ use banyan_consensus::Replica;
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_peer::wire::WireError;
 use banyan_peer::{Codec, Peers, Request, kinds};
-use banyan_runtime::random::Random;
 use banyan_security::login_service::{AnswersCursor, AnswersPage, CallService};
 use banyan_security::{Access, Authenticator, Occurrence, PasswordCacheCursor, Refusal};
 use bytes::Bytes;
@@ -30,7 +29,7 @@ pub(crate) const PASSWORD_CHECKS: Request<PasswordCacheCursor, Bytes> = Request:
     kinds::PASSWORD_CHECKS,
     Codec {
         encode: |cursor| cursor.encode(),
-        decode: |body| PasswordCacheCursor::decode(&mut body.clone()).ok_or_else(|| WireError::new("no cursor")),
+        decode: |body| PasswordCacheCursor::decode(body).ok_or_else(|| WireError::new("no cursor")),
     },
     Codec::RAW,
 );
@@ -47,7 +46,6 @@ pub struct Logins {
     peers: Peers,
     alarms: Alarms,
     writer: Writer,
-    random: Arc<dyn Random>,
     authenticator: Arc<Authenticator>,
 }
 
@@ -58,7 +56,6 @@ impl Logins {
             peers: layers.peers.clone(),
             alarms: layers.alarms.clone(),
             writer: Writer::new(layers),
-            random: Arc::clone(&layers.components.random),
             authenticator: Arc::clone(authenticator),
         }
     }
@@ -79,7 +76,8 @@ impl Logins {
     /// Replaces the imported hashes of the users who log in at this node; never returns.
     pub(crate) async fn replace_imported_hashes(self: Arc<Self>) {
         loop {
-            let change = SecurityChange::Rehash(self.authenticator.next_rehashes(&*self.random).await);
+            let change =
+                SecurityChange::Rehash(self.authenticator.next_rehashes(|| self.replica.feature_level()).await);
             if let Err(error) = self.writer.write(&Access::free(), Operation::from(change)).await {
                 tracing::info!(%error, "imported password hashes stay until their next login");
             }
@@ -107,7 +105,7 @@ impl Logins {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tick.tick().await;
-            if !self.authenticator.shares_password_checks() {
+            if !self.authenticator.shares_login_answers() {
                 continue;
             }
             let members = self.replica.members();
@@ -141,7 +139,7 @@ impl Logins {
         while let Ok(page) = PASSWORD_CHECKS
             .send(&self.peers, node_id, cursor, PASSWORDS_INTERVAL)
             .await
-            && let Some((next, has_more)) = self.authenticator.import_password_checks(page)
+            && let Some((next, has_more)) = self.authenticator.passwords().cache().learn(page)
         {
             *cursor = next;
             if !has_more {

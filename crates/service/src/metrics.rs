@@ -244,6 +244,7 @@ impl Service {
         families.add([
             counter("banyan_refusals", refusals, "Requests that the rules have refused, or would refuse while the cluster observes them."),
             counter("banyan_login_failures", authenticator.failure_count(), "Logins with wrong credentials that were refused."),
+            counter("banyan_password_hashes", authenticator.passwords().slow_check_count(), "Logins whose password had to be hashed: wrong guesses, and chosen passwords without a cached check."),
             counter("banyan_issuer_unknown_keys", authenticator.unknown_key_count(), "JSON Web Tokens that were refused because their issuer has no such key."),
             counter("banyan_issuer_fetch_failures", self.issuer_keys().failure_count(), "Failed attempts to fetch the keys of an issuer."),
         ]);

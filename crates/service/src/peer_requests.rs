@@ -90,7 +90,9 @@ impl ServiceRequests {
                 PASSWORD_CHECKS.answer(body, async move |cursor| {
                     Ok(service
                         .authenticator()
-                        .password_checks_after(cursor)
+                        .passwords()
+                        .cache()
+                        .page(cursor)
                         .unwrap_or_default())
                 })
             }),
@@ -98,7 +100,7 @@ impl ServiceRequests {
                 LOGIN_ANSWERS.answer(body, async move |cursor| {
                     let authenticator = service.authenticator();
                     Ok(authenticator
-                        .shares_password_checks()
+                        .shares_login_answers()
                         .then(|| authenticator.services().page(cursor)))
                 })
             }),

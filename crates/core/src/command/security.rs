@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use super::body::Body;
 use super::{Condition, Operation};
-use crate::feature::{DENIES_JOINING, HAS_CA_ISSUERS, HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_TENANTS, Need};
+use crate::feature::{
+    DENIES_JOINING, HAS_CA_ISSUERS, HAS_FORMER_PASSWORDS, HAS_GENERATED_PASSWORDS, HAS_IMPORTED_USERS, HAS_PROVIDERS,
+    HAS_TENANTS, Need,
+};
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
 };
@@ -102,7 +105,7 @@ pub enum SecurityChange {
         /// The text of a JSON Web Key Set.
         keys: String,
     },
-    /// Replaces imported hashes by stronger ones of the same passwords. Takes no revision.
+    /// Replaces imported hashes by stronger ones, and slow hashes of generated passwords by fast ones. Takes no revision.
     Rehash(Vec<Rehash>),
 }
 
@@ -122,7 +125,14 @@ impl SecurityChange {
     fn need(&self) -> Option<Need> {
         const ISSUER: &str = "an issuer with `ca`, `deny`, `keys_url` or its own claims";
         const IMPORTED_USER: Need = Need::of(HAS_IMPORTED_USERS, "a user with such a name, or with `password_hash`");
+        const FAST_HASH: Need = Need::of(HAS_GENERATED_PASSWORDS, "the fast hash of a generated password");
         Some(match self {
+            Self::PutUser { user, .. } if user.password.as_deref().is_some_and(User::is_fast_hash) => FAST_HASH,
+            Self::SetPassword { password, .. } if User::is_fast_hash(password) => FAST_HASH,
+            Self::Rehash(users) if users.iter().any(|user| User::is_fast_hash(&user.hash)) => FAST_HASH,
+            Self::PutUser { user, .. } if !user.former_passwords.is_empty() => {
+                Need::of(HAS_FORMER_PASSWORDS, "a user with former passwords")
+            }
             Self::PutUser {
                 user: User { tenant: Some(_), .. },
                 ..

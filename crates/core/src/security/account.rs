@@ -38,6 +38,8 @@ pub struct User {
     pub disabled: bool,
     /// The hash of its password, as text in the PHC format, or [imported](is_imported_hash).
     pub password: Option<Arc<str>>,
+    /// The hashes of some passwords that were replaced or removed, the oldest first. Apply maintains them.
+    pub former_passwords: Vec<Arc<str>>,
     /// Revision at which it was created.
     pub created: u64,
     /// Revision of its last change.
@@ -264,7 +266,30 @@ pub fn password_series(hash: &str) -> &str {
     salt.and_then(|salt| salt.get(..SERIES_CHARACTERS)).unwrap_or(hash)
 }
 
+/// Number of former passwords that a user has at most. The first half are its oldest: a file of secrets typically has one of those,
+/// and a thief must not push it out by changing the password again and again.
+const FORMER_PASSWORDS_MAX: usize = 8;
+
 impl User {
+    /// The beginning of the hash of a generated password, up to its salt: a salted SHA-256 in the PHC format.
+    pub const FAST_HASH_PREFIX: &str = "$sha256$v=1$i=1$";
+
+    /// Whether `hash` is that of a generated password, which needs no slow hash.
+    #[must_use]
+    pub fn is_fast_hash(hash: &str) -> bool {
+        hash.starts_with(Self::FAST_HASH_PREFIX)
+    }
+
+    /// Its former passwords after a change that gives it the hash `password`.
+    pub(crate) fn former_passwords_with(&self, password: Option<&Arc<str>>) -> Vec<Arc<str>> {
+        let all = self.former_passwords.iter().chain(&self.password);
+        let mut former = Vec::from_iter(all.filter(|hash| password != Some(hash)).cloned());
+        if former.len() > FORMER_PASSWORDS_MAX {
+            former.remove(FORMER_PASSWORDS_MAX / 2);
+        }
+        former
+    }
+
     /// The [series](password_series) of its password.
     #[must_use]
     pub fn password_series(&self) -> Option<&str> {

@@ -12,6 +12,7 @@ const CERTIFICATE: u8 = 0b001;
 const DISABLED: u8 = 0b010;
 const PASSWORD: u8 = 0b100;
 const TENANT: u8 = 0b1000;
+const FORMER_PASSWORDS: u8 = 0b1_0000;
 const EXPIRES: u8 = 0b0_0001;
 const PARENT: u8 = 0b0_0010;
 const MINTED: u8 = 0b0_0100;
@@ -42,7 +43,8 @@ impl User {
             flag(self.certificate, CERTIFICATE)
                 | flag(self.disabled, DISABLED)
                 | flag(self.password.is_some(), PASSWORD)
-                | flag(self.tenant.is_some(), TENANT),
+                | flag(self.tenant.is_some(), TENANT)
+                | flag(!self.former_passwords.is_empty(), FORMER_PASSWORDS),
         );
         out.extend_from_slice(&self.created.to_be_bytes());
         out.extend_from_slice(&self.revision.to_be_bytes());
@@ -52,10 +54,13 @@ impl User {
         for text in [&self.password, &self.tenant].into_iter().flatten() {
             put_field(out, text.as_bytes());
         }
+        if !self.former_passwords.is_empty() {
+            put_texts(out, &self.former_passwords);
+        }
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(CERTIFICATE | DISABLED | PASSWORD | TENANT)?;
+        let flags = reader.flags(CERTIFICATE | DISABLED | PASSWORD | TENANT | FORMER_PASSWORDS)?;
         let (created, revision) = (reader.u64()?, reader.u64()?);
         let bounds = Bounds::decode(reader)?;
         let (roles, attributes) = (reader.names()?, reader.attributes()?);
@@ -66,6 +71,12 @@ impl User {
         Ok(Self {
             roles,
             tenant: reader.name_if(flags & TENANT)?,
+            former_passwords: match flags & FORMER_PASSWORDS {
+                0 => Vec::new(),
+                _ => Some(reader.list(|reader| reader.text().map(Arc::from))?)
+                    .filter(|hashes| !hashes.is_empty())
+                    .ok_or(DecodeError::Flags(flags))?,
+            },
             attributes,
             bounds,
             certificate: flags & CERTIFICATE != 0,

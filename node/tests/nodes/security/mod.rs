@@ -13,6 +13,7 @@
 //! | [`escapes`] | clients' text in the log and on a terminal |
 //! | [`failover`] | rules that change while leaders are killed |
 //! | [`first_administrator`] | nodes that admit no client without credentials |
+//! | [`former_passwords`] | passwords that must not come back |
 //! | [`forwarded`] | addresses of clients behind a reverse proxy |
 //! | [`history`] | earlier values within the present rules |
 //! | [`lagging`] | nodes that do not have the latest rules |
@@ -50,6 +51,7 @@ mod ends;
 mod escapes;
 mod failover;
 mod first_administrator;
+mod former_passwords;
 mod forwarded;
 mod guest;
 mod history;

@@ -10,8 +10,8 @@
 //!
 //! ```text
 //! every value begins with its format version, 1
-//! user    flags u8: bit 0 certificate, 1 disabled, 2 password, 3 tenant | created u64 | revision u64 | bounds | role*
-//!         | (attribute | value)* | password if bit 2 | tenant if bit 3
+//! user    flags u8: bit 0 certificate, 1 disabled, 2 password, 3 tenant, 4 former passwords | created u64 | revision u64 | bounds
+//!         | role* | (attribute | value)* | password if bit 2 | tenant if bit 3 | former password* if bit 4
 //! role    revision u64 | rule* | limits, if it has any
 //! limits  sessions u64 | writes a second u64 | bytes a second u64; 0: none
 //!         | if one is set: subscriptions u64 | groups u64 | connects a second u64 | subscribes a second u64
@@ -161,6 +161,7 @@ mod tests {
             certificate: true,
             disabled: false,
             password: Some("$argon2id$…".into()),
+            former_passwords: vec!["$6$…".into()],
             created: 5,
             revision: 7,
         };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::SecurityRefusal;
 use crate::command::SecurityChange;
-use crate::feature::{ENDS_LOGINS, FeatureLevel, SHARES_TOKENS};
+use crate::feature::{ENDS_LOGINS, FeatureLevel, HAS_FORMER_PASSWORDS, SHARES_TOKENS};
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
 use crate::limits::{
     RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX, SECURITY_ISSUERS_MAX, SECURITY_ROLES_MAX, SECURITY_TOKENS_MAX,
@@ -81,7 +81,7 @@ impl Directory {
         if !change.is_within_limits() {
             return Err(SecurityRefusal::TooLong);
         }
-        let planned = match change {
+        let mut planned = match change {
             SecurityChange::SetMode(mode) => SecurityRow::Settings(SecuritySettings {
                 mode: *mode,
                 ..self.settings()
@@ -201,10 +201,24 @@ impl Directory {
                 return Ok(None);
             }
         };
+        if level >= HAS_FORMER_PASSWORDS {
+            self.add_former_passwords(&mut planned.rows);
+        }
         Ok(Some(match level >= ENDS_LOGINS {
             true => self.end_logins(planned),
             false => planned,
         }))
+    }
+
+    /// Gives each user that `rows` write its former passwords, whatever the command has contained.
+    fn add_former_passwords(&self, rows: &mut [SecurityRow]) {
+        for row in rows {
+            if let SecurityRow::User(name, Some(user)) = row {
+                let before = self.user(name);
+                let former = before.map(|before| before.former_passwords_with(user.password.as_ref()));
+                Arc::make_mut(user).former_passwords = former.unwrap_or_default();
+            }
+        }
     }
 
     /// If `planned` ends a password or the logins with a certificate, it takes rights away, and the sign-in tokens end too.

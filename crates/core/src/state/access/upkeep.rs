@@ -55,8 +55,9 @@ impl Directory {
     }
 
     fn rehashed(&self, Rehash { name, revision, hash }: &Rehash) -> Option<SecurityRow> {
+        let is_outdated = |stored: &str| is_imported_hash(stored) || User::is_fast_hash(hash);
         let is_meant =
-            |user: &&Arc<User>| user.revision == *revision && user.password.as_deref().is_some_and(is_imported_hash);
+            |user: &&Arc<User>| user.revision == *revision && user.password.as_deref().is_some_and(is_outdated);
         let user = User {
             password: Some(Arc::clone(hash)),
             ..User::clone(self.user(name).filter(is_meant)?)

@@ -28,6 +28,7 @@ mod delivery_outcomes;
 mod empty_retained;
 mod entries;
 mod expiry;
+mod former_passwords;
 mod founding;
 mod levels;
 mod lookups;

@@ -22,6 +22,11 @@ const KEEP_CONNECTIONS: Parameter = query(
     Flag,
     "Rotates the password: connections, streams and sign-in tokens of the former one continue. Otherwise they end.",
 );
+const UNLESS_REPLACED: Parameter = query(
+    "unless_replaced",
+    Flag,
+    "Refuses a password that the user has had before, and that was since replaced or removed.",
+);
 
 pub(super) fn routes() -> Vec<Route> {
     let beneath = [checks(), of_caller(), accounts(), of_tokens()].into_iter().flatten();
@@ -81,7 +86,8 @@ fn accounts() -> Vec<Route> {
     const ISSUER: &str = "/v1/security/issuers/{name}";
     let named = |id, summary| change(id, summary).with(&[NAME]).with(CONDITIONS);
     let put_user = named("put_user", "Set a user")
-        .with(&[KEEP_CONNECTIONS])
+        .with(&[KEEP_CONNECTIONS, UNLESS_REPLACED])
+        .fails(&[PasswordReplaced])
         .body::<UserSettings>(r#"{"roles":["gardener"],"password":"PASSWORD"}"#);
     let put_role = named("put_role", "Set a role").body::<RoleSettings>(r#"{"rules":["allow read plants/#"]}"#);
     let put_issuer = named("put_issuer", "Set an issuer of JWTs, client certificates or logins")

@@ -97,7 +97,7 @@ pub(in crate::http) async fn set_password(
     if !caller.service.authenticator().is_password_of(&login, &name).await {
         return Err(Failure::new(ProblemKind::Forbidden, "The old password is wrong."));
     }
-    let change = PasswordChange::begin(&caller, &query, &name).await?;
+    let mut change = PasswordChange::begin(&caller, &query, &name).await?;
     let password = change.hash(new).await?;
     change
         .finish(&headers, SecurityChange::SetPassword { name, password })

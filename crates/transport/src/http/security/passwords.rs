@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use axum::http::HeaderMap;
+use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Condition, Operation, SecurityChange};
 use banyan_core::security::User;
-use banyan_security::{Access, TokenText, hash_successor, is_jwt};
+use banyan_security::{Access, NewPassword, Succession, TokenText, is_jwt, is_usable_hash};
 use banyan_service::Consistency;
 
 use super::{Changed, answer, apply_if, invalid};
@@ -14,17 +15,24 @@ use crate::http::extract::conditions;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::query::Query;
 
+/// Attempts of a request with `unless_replaced` while others change the same user.
+const ATTEMPTS_MAX: usize = 8;
+
 /// A request that may replace or remove the password of a user.
 pub(super) struct PasswordChange<'a> {
     caller: &'a Caller,
     name: Arc<str>,
     former: Option<Arc<User>>,
     keeps_connections: bool,
+    unless_replaced: bool,
+    /// The new password, if it must not be a replaced one.
+    guarded: Option<NewPassword>,
 }
 
 impl<'a> PasswordChange<'a> {
     pub(super) async fn begin(caller: &'a Caller, query: &Query, name: &Arc<str>) -> Result<Self, Failure> {
         let keeps_connections = query.flag("keep_connections", false)?;
+        let unless_replaced = query.flag("unless_replaced", false)?;
         // The new hash depends on the present one.
         caller.service.reader().read(Consistency::Linearizable).await?;
         Ok(Self {
@@ -32,6 +40,8 @@ impl<'a> PasswordChange<'a> {
             name: Arc::clone(name),
             former: caller.service.authenticator().rules().directory().user(name).cloned(),
             keeps_connections,
+            unless_replaced,
+            guarded: None,
         })
     }
 
@@ -41,26 +51,85 @@ impl<'a> PasswordChange<'a> {
     }
 
     /// The hash to store for `password`.
-    pub(super) async fn hash(&self, password: String) -> Result<Arc<str>, Failure> {
+    pub(super) async fn hash(&mut self, password: String) -> Result<Arc<str>, Failure> {
         if password.is_empty() {
             return Err(invalid("The password is empty. To remove it, write null."));
         }
         if TokenText::is_meant(&password) || is_jwt(&password) {
             return Err(invalid("A password must not begin like a token (bnyn_, eyJ)."));
         }
-        let former = self.former.as_ref().and_then(|former| former.password.clone());
-        let random = self.caller.service.randomness();
-        Ok(hash_successor(password, former, self.keeps_connections, random).await)
+        self.accept(NewPassword::Text(password)).await
+    }
+
+    /// The hash to store for `hash` of Mosquitto.
+    pub(super) async fn import(&mut self, hash: String) -> Result<Arc<str>, Failure> {
+        if !is_usable_hash(&hash) {
+            return Err(invalid(
+                "password_hash: write a whole hash of Mosquitto, with at most a million iterations.",
+            ));
+        }
+        self.accept(NewPassword::Imported(hash.into())).await
+    }
+
+    async fn accept(&mut self, password: NewPassword) -> Result<Arc<str>, Failure> {
+        if self.unless_replaced {
+            self.refuse_if_replaced(&password).await?;
+        }
+        let service = &self.caller.service;
+        let (succession, level) = (self.succession(&password), service.levels().current());
+        let hash = succession
+            .hash(self.keeps_connections, level, service.randomness())
+            .await;
+        self.guarded = self.unless_replaced.then_some(password);
+        Ok(hash)
+    }
+
+    fn succession<'s>(&'s self, password: &'s NewPassword) -> Succession<'s> {
+        Succession {
+            passwords: self.caller.service.authenticator().passwords(),
+            name: &self.name,
+            user: self.former(),
+            password,
+        }
+    }
+
+    async fn refuse_if_replaced(&self, password: &NewPassword) -> Result<(), Failure> {
+        let detail = "The user has had this password before, and it was replaced or removed. Send its current password or a new one. \
+                      To bring this one back, leave out unless_replaced.";
+        match self.succession(password).is_replaced().await {
+            true => Err(Failure::new(ProblemKind::PasswordReplaced, detail)),
+            false => Ok(()),
+        }
+    }
+
+    /// Applies `change` to the user as the guard has seen it. After a concurrent change, it checks the password again.
+    async fn apply_guarded(&mut self, condition: Condition, change: SecurityChange) -> Result<Changed, Failure> {
+        if let (Some(password), Condition::None | Condition::Present) = (self.guarded.take(), condition) {
+            for attempt in 1..=ATTEMPTS_MAX {
+                let Some(revision) = self.former().map(|former| former.revision) else {
+                    break;
+                };
+                match apply_if(self.caller, Condition::Revision(revision), change.clone()).await {
+                    Err(Failure(problem))
+                        if problem.kind() == Some(ProblemKind::ConditionFailed) && attempt < ATTEMPTS_MAX => {}
+                    result => return result,
+                }
+                let directory = self.caller.service.authenticator().rules().directory();
+                self.former = directory.user(&self.name).cloned();
+                self.refuse_if_replaced(&password).await?;
+            }
+        }
+        apply_if(self.caller, condition, change).await
     }
 
     /// Carries out `change` of the user.
-    pub(super) async fn finish(self, headers: &HeaderMap, change: SecurityChange) -> Answer {
+    pub(super) async fn finish(mut self, headers: &HeaderMap, change: SecurityChange) -> Answer {
         let condition = match (conditions::of_change(headers)?, &self.former) {
             // Otherwise it could revive the connections that a concurrent change has ended.
             (Condition::None, Some(former)) if self.keeps_connections => Condition::Revision(former.revision),
             (condition, _) => condition,
         };
-        let mut changed = apply_if(self.caller, condition, change).await?;
+        let mut changed = self.apply_guarded(condition, change).await?;
         let directory = self.caller.service.authenticator().rules().directory();
         let users = self.former.as_ref().zip(directory.user(&self.name));
         if users.is_some_and(|(former, user)| user.ends_logins_of(former)) {

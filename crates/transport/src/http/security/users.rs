@@ -9,7 +9,7 @@ use banyan_core::command::{Kick, Operation, SecurityChange};
 use banyan_core::security::{Bounds, Credential, Directory, User, is_imported_hash, is_name, is_user_name};
 use banyan_runtime::net::network::Network;
 use banyan_runtime::tasks;
-use banyan_security::{Access, is_reserved_name, is_usable_hash};
+use banyan_security::{Access, is_reserved_name};
 use banyan_service::Service;
 
 use super::passwords::PasswordChange;
@@ -64,7 +64,7 @@ pub(in crate::http) async fn put(
         return Err(invalid(&format!("`{wrong}` is not a valid name.")));
     }
     let bounds = bounds(settings.client_ids, settings.networks)?;
-    let password_change = PasswordChange::begin(&caller, &query, &name).await?;
+    let mut password_change = PasswordChange::begin(&caller, &query, &name).await?;
     let tenant = match settings.tenant {
         Some(tenant) => tenant.as_deref().map(tenant_named).transpose()?,
         None => password_change.former().and_then(|former| former.tenant.clone()),
@@ -73,12 +73,7 @@ pub(in crate::http) async fn put(
         (None, None) => (true, None),
         (Some(None), None) => (false, None),
         (Some(Some(password)), None) => (false, Some(password_change.hash(password).await?)),
-        (None, Some(hash)) if is_usable_hash(&hash) => (false, Some(hash.into())),
-        (None, Some(_)) => {
-            return Err(invalid(
-                "password_hash: write a whole hash of Mosquitto, with at most a million iterations.",
-            ));
-        }
+        (None, Some(hash)) => (false, Some(password_change.import(hash).await?)),
         (Some(_), Some(_)) => return Err(invalid("Give either password or password_hash.")),
     };
     let user = User {
@@ -89,8 +84,7 @@ pub(in crate::http) async fn put(
         certificate: settings.certificate,
         disabled: settings.disabled,
         password,
-        created: 0,
-        revision: 0,
+        ..User::default()
     };
     let put = SecurityChange::PutUser {
         name,
