@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::party::PartyMember;
+use banyan_core::party::{Party, PartyMember};
 use banyan_document::{Condition, SyntaxError};
 use banyan_runtime::blocking;
 use parking_lot::Mutex;
 
-use crate::FairSemaphore;
+use crate::{FairSemaphore, PermitPool, PoolPermit};
 
-/// Memory of all compiled conditions, bytes. One takes up to 2 MiB.
+/// Memory of all compiled conditions before the [reserve](banyan_core::share), bytes. One takes up to 2 MiB.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Up to this size, conditions that no client uses are kept for the next request, bytes.
-const UNUSED_BYTES_MAX: usize = 8 * 1024 * 1024;
+const UNUSED_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// Longest wait for a permit. Ordinary expressions compile in less than a millisecond.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
@@ -24,10 +24,11 @@ pub struct Conditions {
     compiled: Arc<Mutex<Compiled>>,
 }
 
-#[derive(Default)]
 struct Compiled {
-    by_text: BTreeMap<String, Condition>,
-    bytes: usize,
+    /// Each condition counts for the party that has sent it first.
+    by_text: BTreeMap<String, (Condition, PoolPermit)>,
+    /// One permit for each byte.
+    memory: PermitPool,
 }
 
 /// Why a condition was refused.
@@ -45,7 +46,7 @@ impl Default for Conditions {
     fn default() -> Self {
         Self {
             semaphore: FairSemaphore::new(1),
-            compiled: Arc::default(),
+            compiled: Arc::new(Mutex::new(Compiled::new(BYTES_MAX))),
         }
     }
 }
@@ -68,7 +69,13 @@ impl Conditions {
         if !Condition::may_compile(text) {
             return Condition::parse_of_query(text).map_err(ConditionError::Invalid);
         }
-        let known = || self.compiled.lock().by_text.get(text).cloned();
+        let known = || {
+            self.compiled
+                .lock()
+                .by_text
+                .get(text)
+                .map(|(condition, _)| condition.clone())
+        };
         if let Some(condition) = known() {
             return Ok(condition);
         }
@@ -77,28 +84,49 @@ impl Conditions {
         if let Some(condition) = known() {
             return Ok(condition);
         }
-        let (text, compiled) = (text.to_owned(), Arc::clone(&self.compiled));
+        let (text, party, compiled) = (text.to_owned(), client.party(), Arc::clone(&self.compiled));
         blocking::run(move || {
             // Held by the thread, which continues if the client disconnects.
             let _permit = permit;
             let condition = Condition::parse_of_query(&text).map_err(ConditionError::Invalid)?;
-            compiled.lock().insert(text, condition)
+            compiled.lock().insert(text, condition, party)
         })
         .await
     }
 }
 
 impl Compiled {
-    fn insert(&mut self, text: String, condition: Condition) -> Result<Condition, ConditionError> {
-        if self.bytes > UNUSED_BYTES_MAX {
-            self.by_text.retain(|_, condition| condition.has_clones());
-            self.bytes = self.by_text.values().map(Condition::bytes).sum();
+    fn new(bytes_max: usize) -> Self {
+        Self {
+            by_text: BTreeMap::new(),
+            memory: PermitPool::new(bytes_max),
         }
-        if self.bytes + condition.bytes() > BYTES_MAX {
-            return Err(ConditionError::Busy);
+    }
+
+    fn insert(&mut self, text: String, condition: Condition, party: Party) -> Result<Condition, ConditionError> {
+        if self.memory.taken_count() > UNUSED_BYTES_MAX {
+            self.by_text.retain(|_, (condition, _)| condition.has_clones());
         }
-        self.bytes += condition.bytes();
-        self.by_text.insert(text, condition.clone());
+        let memory = self.memory.try_take_many(&party, condition.bytes());
+        let memory = memory.ok_or(ConditionError::Busy)?;
+        self.by_text.insert(text, (condition.clone(), memory));
         Ok(condition)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_party_with_all_memory_leaves_some_to_others() {
+        let condition = |number: u64| Condition::parse(&format!("match(topic, 'a.*') && $.n == {number}")).unwrap();
+        let mut compiled = Compiled::new(16 * condition(100).bytes());
+        let held = [1, 2].map(|party| {
+            let conditions = (100 * party..).map(condition);
+            let insert = |new: Condition| compiled.insert(new.as_str().to_owned(), new, Party::User(party)).ok();
+            Vec::from_iter(conditions.map_while(insert))
+        });
+        assert_eq!(held.each_ref().map(Vec::len), [16, 4]);
     }
 }

@@ -47,6 +47,15 @@ impl PermitPool {
         }
     }
 
+    /// Only the reserve of a limit of `count_max`, for clients that have found the limit used up. The limit itself is counted elsewhere
+    /// and without parties, so a party's share depends only on what it holds of the reserve.
+    #[must_use]
+    pub fn reserve_of(count_max: usize) -> Self {
+        let pool = Self::new(count_max);
+        pool.taken.lock().count = pool.count_max;
+        pool
+    }
+
     /// The number of permits that are taken.
     #[must_use]
     pub fn taken_count(&self) -> u64 {
@@ -63,12 +72,18 @@ impl PermitPool {
     /// Takes a permit for `client`, if its party may have another.
     #[must_use]
     pub fn try_take(&self, client: &impl PartyMember) -> Option<PoolPermit> {
+        self.try_take_many(client, 1)
+    }
+
+    /// Takes `count` permits for `client`, if its party may have so many more.
+    #[must_use]
+    pub fn try_take_many(&self, client: &impl PartyMember, count: usize) -> Option<PoolPermit> {
         let mut permit = PoolPermit {
             pool: self.clone(),
             party: client.party(),
             size: 0,
         };
-        permit.try_resize(1).then_some(permit)
+        permit.try_resize(count).then_some(permit)
     }
 }
 
@@ -119,5 +134,15 @@ mod tests {
         assert!(!second.try_resize(30) && second.try_resize(25));
         drop(first);
         assert_eq!(pool.taken_count(), 25);
+    }
+
+    #[test]
+    fn each_party_leaves_half_of_a_separate_reserve() {
+        let pool = PermitPool::reserve_of(64);
+        let take_all = |party| Vec::from_iter(std::iter::from_fn(|| pool.try_take_many(&party, 2)));
+        let held = [1, 2, 3].map(|number| take_all(Party::User(number)));
+        assert_eq!(held.each_ref().map(Vec::len), [8, 4, 2]);
+        drop(held);
+        assert_eq!(take_all(Party::User(3)).len(), 8);
     }
 }
