@@ -1,15 +1,19 @@
 //! The latest ends of connections at one node, within bounds that no client can exceed.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use banyan_core::cause::Cause;
+use banyan_core::share::Usage;
 use banyan_core::tenant::Qualified;
 use banyan_runtime::secrets;
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
+/// Beyond it, the tenant with most entries loses its oldest.
 const ENTRIES_MAX: usize = 20_000;
 /// Attempts without a client identifier count as one client for each address.
 const ENTRIES_PER_CLIENT_MAX: usize = 8;
@@ -50,6 +54,12 @@ impl End {
 
     pub(super) fn client(&self) -> Option<Qualified<'_>> {
         self.client_id.as_deref().map(Qualified::of)
+    }
+
+    /// A hash of the client's tenant. All clients without one share their entries: entries never expire, so those of many single users
+    /// would leave almost none to a tenant.
+    fn tenant_key(&self) -> Option<u64> {
+        self.client()?.tenant.map(|tenant| xxh3_64(tenant.as_bytes()))
     }
 
     fn client_key(&self) -> ClientKey {
@@ -112,6 +122,7 @@ pub(super) struct Journal {
     /// The entries of each client, the oldest first.
     by_client: BTreeMap<ClientKey, Vec<u64>>,
     attempts_by_address: BTreeMap<IpAddr, BTreeSet<u64>>,
+    by_tenant: Usage<Option<u64>, Reverse<u64>>,
     /// The entries that wait for a log line, by the time of their last one.
     unlogged: BTreeSet<(Option<Instant>, u64)>,
     /// The ends that were displaced before their log line, since the last call of [`Self::take_lines`].
@@ -176,8 +187,9 @@ impl Journal {
         }
         self.unlogged
             .extend((entry.unlogged > 0).then_some((entry.logged_at, number)));
+        self.by_tenant.add(entry.end.tenant_key(), Reverse(number), 1);
         self.entries.insert(number, entry);
-        let oldest = self.entries.keys().next().copied();
+        let oldest = self.by_tenant.largest_first().next().map(|(.., oldest)| oldest.0);
         self.displace(excess.or(oldest.filter(|_| self.entries.len() > ENTRIES_MAX)));
     }
 
@@ -189,6 +201,7 @@ impl Journal {
     fn remove(&mut self, number: u64) -> Option<Entry> {
         let entry = self.entries.remove(&number)?;
         self.unlogged.remove(&(entry.logged_at, number));
+        self.by_tenant.remove(entry.end.tenant_key(), &Reverse(number), 1);
         let key = entry.end.client_key();
         if let Some(numbers) = self.by_client.get_mut(&key) {
             numbers.retain(|other| *other != number);

@@ -1,3 +1,5 @@
+use banyan_core::tenant::qualify;
+
 use super::*;
 
 fn lost(client_id: &str, host: u32) -> End {
@@ -73,6 +75,15 @@ fn one_client_cannot_displace_the_others() {
             .map(|entry| entry.last_us)
             .eq((49_993..=50_000).rev().chain([0]))
     );
+}
+
+#[test]
+fn the_tenant_with_most_entries_loses_its_oldest() {
+    let ends = |tenant, count| (0..count).map(move |number: u32| lost(&qualify(tenant, &number.to_string()), 0));
+    let quiet = ends(Some("quiet"), 100).chain(ends(None, 100));
+    let journal = journal_of(quiet.chain(ends(Some("busy"), 21_000)));
+    let kept = (1_400..21_200).rev().chain((0..200).rev());
+    assert!(journal.entries().map(|entry| entry.last_us).eq(kept));
 }
 
 #[test]
