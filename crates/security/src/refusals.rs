@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use banyan_core::share::has_room;
 use banyan_runtime::secrets;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-/// Largest number of different refusals that are kept, and logged, in an hour.
+/// Largest number of different refusals that are kept, and logged, in an hour, before the [reserve](banyan_core::share).
 const KINDS_MAX: usize = 10_000;
 /// The same for one address, so that it cannot displace those of others.
 const KINDS_PER_ADDRESS_MAX: usize = 1_000;
@@ -48,13 +49,37 @@ pub struct Occurrence {
 struct Entry {
     occurrence: Occurrence,
     logged: u64,
+    /// The party for which it counts.
+    party: PartyKey,
+}
+
+/// The [party](banyan_core::security::Credential::party) of a client. All clients without valid credentials are one.
+type PartyKey = Option<u64>;
+
+/// A number of entries, and the part of each party.
+#[derive(Debug, Default)]
+struct Count {
+    all: u64,
+    by_party: BTreeMap<PartyKey, u64>,
+}
+
+impl Count {
+    fn add(&mut self, party: PartyKey) {
+        self.all += 1;
+        *self.by_party.entry(party).or_default() += 1;
+    }
+
+    fn has_room(&self, party: PartyKey, max: usize) -> bool {
+        has_room(self.by_party.get(&party).copied().unwrap_or(0), self.all, max as u64)
+    }
 }
 
 #[derive(Debug, Default)]
 struct Known {
     entries: BTreeMap<Refusal, Entry>,
-    /// Number of entries of each address.
-    of_address: BTreeMap<String, usize>,
+    of_node: Count,
+    /// Behind a proxy, several parties have one address.
+    of_address: BTreeMap<String, Count>,
 }
 
 /// The refusals of one node.
@@ -66,7 +91,7 @@ pub struct Refusals {
 
 impl Refusals {
     /// Counts a refusal, and logs it if it is the first of its kind. `has_effect`: the client was refused indeed.
-    pub(crate) fn record(&self, mut refusal: Refusal, now_us: u64, has_effect: bool) {
+    pub(crate) fn record(&self, mut refusal: Refusal, party: PartyKey, now_us: u64, has_effect: bool) {
         self.total.fetch_add(1, Ordering::Relaxed);
         let optional = [&mut refusal.client, &mut refusal.user, &mut refusal.topic]
             .into_iter()
@@ -76,16 +101,20 @@ impl Refusals {
             text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
         }
         let mut known = self.known.lock();
-        if !known.entries.contains_key(&refusal) && (known.is_full(&refusal) || known.has_many_alike(&refusal)) {
+        if !known.entries.contains_key(&refusal) && (known.is_full(&refusal, party) || known.has_many_alike(&refusal)) {
             refusal.client = None;
         }
         if !known.entries.contains_key(&refusal) {
-            if known.is_full(&refusal) {
+            if known.is_full(&refusal, party) {
                 return;
             }
-            *known.of_address.entry(refusal.address.clone()).or_default() += 1;
+            known.of_node.add(party);
+            known.of_address.entry(refusal.address.clone()).or_default().add(party);
         }
-        let entry = known.entries.entry(refusal.clone()).or_default();
+        let entry = known.entries.entry(refusal.clone()).or_insert_with(|| Entry {
+            party,
+            ..Entry::default()
+        });
         entry.occurrence.count += 1;
         entry.occurrence.last = now_us;
         if entry.logged == 0 {
@@ -99,7 +128,12 @@ impl Refusals {
     pub(crate) fn summarize(&self, now_us: u64, has_effect: bool) {
         let mut repeated = Vec::new();
         let mut known = self.known.lock();
-        let Known { entries, of_address } = &mut *known;
+        let Known {
+            entries,
+            of_node,
+            of_address,
+        } = &mut *known;
+        (*of_node, *of_address) = Default::default();
         entries.retain(|refusal, entry| {
             let more = entry.occurrence.count - entry.logged;
             if more > 0 {
@@ -107,12 +141,12 @@ impl Refusals {
                 entry.logged = entry.occurrence.count;
             }
             let is_kept = entry.occurrence.last.saturating_add(KEPT_US) > now_us;
-            if !is_kept && let Some(count) = of_address.get_mut(&refusal.address) {
-                *count -= 1;
+            if is_kept {
+                of_node.add(entry.party);
+                of_address.entry(refusal.address.clone()).or_default().add(entry.party);
             }
             is_kept
         });
-        of_address.retain(|_, count| *count > 0);
         drop(known);
         for (refusal, more) in repeated {
             log(&refusal, more, has_effect);
@@ -138,9 +172,10 @@ impl Refusals {
 }
 
 impl Known {
-    fn is_full(&self, refusal: &Refusal) -> bool {
-        let of_address = self.of_address.get(&refusal.address).copied().unwrap_or(0);
-        self.entries.len() >= KINDS_MAX || of_address >= KINDS_PER_ADDRESS_MAX
+    fn is_full(&self, refusal: &Refusal, party: PartyKey) -> bool {
+        let of_address = self.of_address.get(&refusal.address);
+        !self.of_node.has_room(party, KINDS_MAX)
+            || of_address.is_some_and(|count| !count.has_room(party, KINDS_PER_ADDRESS_MAX))
     }
 
     /// Whether the same was refused to many other clients of this address.
@@ -193,7 +228,7 @@ mod tests {
     fn refusals_are_counted_for_an_hour() {
         let refusals = Refusals::default();
         for at in [1, 2] {
-            refusals.record(refusal("a"), at, true);
+            refusals.record(refusal("a"), None, at, true);
         }
         assert_eq!(refusals.recent(), [(refusal("a"), Occurrence { count: 2, last: 2 })]);
         refusals.summarize(KEPT_US, true);
@@ -208,7 +243,7 @@ mod tests {
         let refusals = Refusals::default();
         for number in 0..100 {
             let client = Some(format!("auto-{number}"));
-            refusals.record(Refusal { client, ..refusal("a") }, 1, true);
+            refusals.record(Refusal { client, ..refusal("a") }, None, 1, true);
         }
         let recent = refusals.recent();
         assert_eq!(recent.len(), CLIENTS_ALIKE_MAX + 1);
@@ -220,7 +255,7 @@ mod tests {
     fn clients_cannot_fill_the_memory() {
         let refusals = Refusals::default();
         for number in 0..KINDS_PER_ADDRESS_MAX + 10 {
-            refusals.record(refusal(&format!("{number}{}", "ä".repeat(1_000))), 1, true);
+            refusals.record(refusal(&format!("{number}{}", "ä".repeat(1_000))), None, 1, true);
         }
         let recent = refusals.recent();
         assert_eq!(recent.len(), KINDS_PER_ADDRESS_MAX);
@@ -230,5 +265,27 @@ mod tests {
                 .all(|(refusal, _)| refusal.topic.as_ref().unwrap().len() <= TEXT_BYTES_MAX)
         );
         assert_eq!(refusals.total(), KINDS_PER_ADDRESS_MAX as u64 + 10);
+    }
+
+    #[test]
+    fn a_party_with_all_entries_leaves_some_to_others() {
+        let refusals = Refusals::default();
+        let added = |party: u64, address_count: usize, tried_count: usize, now_us| {
+            let before = refusals.recent().len();
+            for number in 0..tried_count {
+                let address = (number % address_count).to_string();
+                let refusal = Refusal {
+                    address,
+                    ..refusal(&format!("{party}/{number}"))
+                };
+                refusals.record(refusal, Some(party), now_us, true);
+            }
+            refusals.recent().len() - before
+        };
+        assert_eq!([added(1, 1, 1_100, 0), added(2, 1, 300, 0)], [1_000, 250]);
+        refusals.summarize(KEPT_US, true);
+        assert_eq!(added(1, 1_000, 11_000, KEPT_US), KINDS_MAX);
+        refusals.summarize(KEPT_US, true);
+        assert_eq!([1, 2].map(|party| added(party, 999, 3_000, KEPT_US)), [0, 2_500]);
     }
 }

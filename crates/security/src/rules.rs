@@ -108,9 +108,16 @@ impl Rules {
         &self.0.connect_debts
     }
 
-    /// Counts a refusal.
+    /// Counts the refusal of a login.
     pub(crate) fn refuse(&self, refusal: Refusal) {
-        self.refusals().record(refusal, self.log_time_us(), self.are_enforced());
+        self.refuse_client(refusal, None);
+    }
+
+    /// Counts the refusal of a client that has `credential`.
+    pub(crate) fn refuse_client(&self, refusal: Refusal, credential: Option<&Credential>) {
+        let party = credential.map(Credential::party);
+        self.refusals()
+            .record(refusal, party, self.log_time_us(), self.are_enforced());
     }
 
     /// Logs repeated refusals. To be called once a minute.

@@ -483,14 +483,15 @@ impl Access {
     }
 
     fn record(&self, rules: &Rules, action: String, topic: Option<String>, reason: String) {
-        rules.refuse(Refusal {
+        let refusal = Refusal {
             address: self.address.map(|address| address.to_string()).unwrap_or_default(),
             client: Some(self.client_id.clone()).filter(|client_id| !client_id.is_empty()),
             user: self.user().as_deref().map(str::to_owned),
             action,
             topic,
             reason: self.with_advice(reason),
-        });
+        };
+        rules.refuse_client(refusal, self.credential().as_ref());
     }
 
     /// Adds to the `reason` of a refusal the setting that may have cost the client a role.
