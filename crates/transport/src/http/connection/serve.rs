@@ -30,12 +30,12 @@ use super::linger::{LingeringStream, Unread};
 use crate::http::budget::WaitingPlace;
 use crate::http::respond::problem::Failure;
 
-/// Largest number of connections; further ones wait in the listener's backlog.
-const CONNECTIONS_MAX: usize = 10_000;
+/// Largest number of connections; further ones wait in the listener's backlog. A connection has no party before its first request, so
+/// this exceeds the feeds and streams that one party may hold, with the share of a second party.
+const CONNECTIONS_MAX: usize = 15_000;
 
 /// Largest number of open HTTP/2 requests of all connections. Each can hold as much memory as a connection of HTTP/1.1.
-/// More than the feeds of a node, so that those cannot lock out all other requests.
-const STREAMS_MAX: usize = CONNECTIONS_MAX + 2_000;
+const STREAMS_MAX: usize = CONNECTIONS_MAX;
 
 /// Largest number of open requests of one HTTP/2 connection; RFC 9113 §6.5.2 recommends at least 100.
 const STREAMS_PER_CONNECTION_MAX: u32 = 100;
@@ -222,5 +222,20 @@ fn complete_headers(response: &mut Response) {
         && let Ok(allowed) = HeaderValue::from_str(&format!("{allowed},OPTIONS"))
     {
         headers.insert(ALLOW, allowed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::HttpSettings;
+
+    #[test]
+    fn the_streams_of_one_party_leave_connections_for_the_reserve() {
+        const VIEW_FOLLOWERS_MAX: usize = 1_000;
+        let settings = HttpSettings::default();
+        let of_one =
+            settings.feeds_max + 2 * settings.list_streams_max + settings.message_streams_max + VIEW_FOLLOWERS_MAX;
+        assert!(of_one + of_one / 4 < CONNECTIONS_MAX.min(STREAMS_MAX));
     }
 }
