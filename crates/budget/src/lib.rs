@@ -49,6 +49,8 @@ pub struct Budgets {
     pub output: Budget,
     /// Parsed request bodies that are needed until their response or feed ends.
     pub parameters: Budget,
+    /// The reserve beyond [`parameters`](Self::parameters), one permit for each byte. A feed holds its part without a limit of time.
+    pub parameters_reserve: PermitPool,
     /// For reading and encoding a page, until [`output`](Self::output) counts it.
     pub pages: FairSemaphore,
     /// The same for feeds and subscriptions, so that they do not wait for long searches.
@@ -74,6 +76,7 @@ impl Default for Budgets {
             input: Budget::new(BYTES_MAX),
             output: Budget::new(BYTES_MAX),
             parameters: Budget::new(BYTES_MAX),
+            parameters_reserve: PermitPool::reserve_of(BYTES_MAX),
             pages: FairSemaphore::new(permits),
             feeds: FairSemaphore::new(permits),
             queries: PermitPool::new(2 * permits),

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_budget::{FairSemaphore, Permit};
+use banyan_budget::{FairSemaphore, Permit, PermitPool};
 use banyan_mqtt::connection::effect::Authenticated;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_security::{Access, Admitted, Diagnosis, Login};
@@ -49,6 +49,8 @@ pub(super) struct HeldConnects(Arc<Inner>);
 struct Inner {
     /// One permit per byte.
     room: Arc<Semaphore>,
+    /// The same for CONNECTs that wait for the rate of their user. They leave `room`, which one party could otherwise fill.
+    slowed: PermitPool,
     log: LogLimit,
 }
 
@@ -56,6 +58,7 @@ impl Default for HeldConnects {
     fn default() -> Self {
         Self(Arc::new(Inner {
             room: Arc::new(Semaphore::new(HELD_BYTES_MAX)),
+            slowed: PermitPool::new(HELD_BYTES_MAX),
             log: LogLimit::default(),
         }))
     }
@@ -79,8 +82,8 @@ impl HeldConnects {
     ) -> Option<Held> {
         let room = self.room_for(authenticated.content_bytes() + login.credentials.content_bytes())?;
         let (service, permits, began) = (service.clone(), permits.clone(), Instant::now());
+        let slowed = self.0.slowed.clone();
         Some(Box::pin(async move {
-            let _room = room;
             if let Err(reason) = service.readiness().wait(HOLD_MAX).await {
                 return Decided::Unavailable(reason);
             }
@@ -91,11 +94,18 @@ impl HeldConnects {
                 None => return Decided::Unavailable("this node lags, and may not know the credentials yet".to_owned()),
             };
             // Otherwise each new connection would have a will and a message for free.
-            match access.charge_connect(RATE_WAIT_MAX) {
+            let _share = match access.charge_connect(RATE_WAIT_MAX) {
                 None => return Decided::TooFast(access),
-                Some(Duration::ZERO) => {}
-                Some(wait) => tokio::time::sleep(wait).await,
-            }
+                Some(Duration::ZERO) => None,
+                Some(wait) => {
+                    let Some(share) = slowed.try_take_many(&access, room.num_permits()) else {
+                        return Decided::TooFast(access);
+                    };
+                    drop(room);
+                    tokio::time::sleep(wait).await;
+                    Some(share)
+                }
+            };
             match timeout(left, permits.take(&access)).await {
                 Ok(permit) => Decided::Admitted(authenticated, access, permit),
                 Err(_) => Decided::Unavailable("more clients connect than connects_pending_max permits".to_owned()),

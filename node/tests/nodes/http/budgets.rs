@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use banyan_core::party::Party;
 use banyan_testing::client::{ANSWER_TIMEOUT, SubscribeOptions};
 use banyan_testing::packets::{payload_of, topic_of};
 use banyan_testing::wait;
@@ -83,8 +84,11 @@ fn open_feeds_hold_their_ids_within_a_budget() {
         request.send_json(serde_json::json!({ name: ids }))
     };
     let follow = || post("_changes?feed=continuous&heartbeat=100&filter=_doc_ids", "doc_ids");
-    // Leaves room for one such feed.
+    // Leaves room for one such feed, and for none in the reserve.
     let _taken = node.service().budgets().parameters.count(94 * 1024 * 1024);
+    let reserve = &node.service().budgets().parameters_reserve;
+    let take = |number| reserve.try_take_many(&Party::User(number), 256 * 1024);
+    let _of_others = Vec::from_iter((0..).map_while(take));
     let first = follow().unwrap();
     assert!(matches!(follow(), Err(ureq::Error::StatusCode(429))));
     post("_all_docs", "keys").expect("feeds leave room for other requests");

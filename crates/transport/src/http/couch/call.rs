@@ -5,15 +5,16 @@ use axum::extract::Request;
 use axum::http::header::AsHeaderName;
 use axum::http::{HeaderMap, Method, Uri};
 use banyan_api::problem::ProblemKind;
-use banyan_budget::{Busy, Reservation};
 use banyan_core::sync::Rev;
 use banyan_couch::Shown;
 use banyan_outbound::spool::{Folder, Patience, Spool, SpoolError};
 use serde::de::DeserializeOwned;
 
 use super::error::{CouchError, Result};
+use super::memory::Memory;
 use super::scope::Scope;
 use crate::http::Http;
+use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;
 use crate::request::query::{NOT_DECODABLE, Query, percent_decode};
 use crate::request::refuse_array;
@@ -58,16 +59,6 @@ fn count_commas(json: &[u8]) -> usize {
         }
     }
     count
-}
-
-/// Counts the memory that a request holds until it is answered.
-pub(super) fn reserve(http: &Http, bytes: usize) -> Result<Reservation> {
-    let budgets = http.service.budgets();
-    budgets.parameters.try_reserve_urgently(bytes).ok_or_else(|| {
-        // Clients that do not read their responses may hold it.
-        budgets.output.note_refusal();
-        Failure::from(Busy).into()
-    })
 }
 
 impl Call {
@@ -154,8 +145,8 @@ impl Call {
         self.receive(http, Err(too_large)).await
     }
 
-    /// Receives a JSON body with parameters. An empty one is `{}`. Keep the reservation as long as the result.
-    pub(super) async fn json<T: DeserializeOwned>(&self, http: &Http) -> Result<(T, Reservation)> {
+    /// Receives a JSON body with parameters. An empty one is `{}`. Keep the memory as long as the result.
+    pub(super) async fn json<T: DeserializeOwned>(&self, http: &Caller) -> Result<(T, Memory)> {
         let too_large = Failure::new(
             ProblemKind::PayloadTooLarge,
             "The request has more than 8 MiB, or 100,000 values. Split it.",
@@ -167,7 +158,7 @@ impl Call {
             return Err(too_large.into());
         }
         refuse_array(&bytes)?;
-        let memory = reserve(http, bytes.len() + values * VALUE_BYTES)?;
+        let memory = Memory::for_request(http, bytes.len() + values * VALUE_BYTES)?;
         match serde_json::from_slice(if bytes.is_empty() { b"{}" } else { &bytes }) {
             Ok(parsed) => Ok((parsed, memory)),
             Err(error) => Err(CouchError::bad_request(format!("invalid JSON: {error}"))),

@@ -6,7 +6,6 @@ use std::time::Duration;
 use banyan_api::EVENT_STREAM;
 use banyan_api::job::PENDING_MAX;
 use banyan_api::problem::ProblemKind;
-use banyan_budget::Busy;
 use banyan_core::position::MessagePosition;
 use banyan_core::store::Direction;
 use banyan_couch::{Parts, Seq};
@@ -19,6 +18,7 @@ use super::call::Call;
 use super::change_reader::{self, DocumentFeed};
 use super::error::{Answer, CouchError, Result};
 use super::filter::Filter;
+use super::memory::Memory;
 use super::output::{self, JSON, Output};
 use super::scope::{Scope, ScopeSnapshot};
 use crate::http::respond::problem::Failure;
@@ -75,12 +75,7 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
         )
     };
     let stream_permit = http.feeds.try_take(&http.access).ok_or_else(too_many)?;
-    let memory = http
-        .service
-        .budgets()
-        .parameters
-        .try_reserve(feed.reader.filter.bytes());
-    let memory = memory.ok_or_else(|| Failure::from(Busy))?;
+    let memory = Memory::for_feed(&http, feed.reader.filter.bytes())?;
     if feed.kind != Kind::Normal && http.service.drain().state() != DrainState::Serving {
         return Err(CouchError::stopping());
     }

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use banyan_budget::Reservation;
 use banyan_couch::{Find, FindRequest, Shown, id};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::call::{Call, reserve};
+use super::call::Call;
 use super::error::{Answer, CouchError, Result};
 use super::lines;
+use super::memory::Memory;
 use super::output::{self, JSON};
 use super::scope::{Scope, ScopeSnapshot};
-use crate::http::Http;
+use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;
 
 const SCAN_TIME_MAX: Duration = Duration::from_secs(10);
@@ -23,7 +23,7 @@ struct Scan {
     find: Find,
     snapshot: ScopeSnapshot,
     shown: Shown,
-    memory: Vec<Reservation>,
+    memory: Vec<Memory>,
 }
 
 pub(super) async fn post(scope: Scope, call: Call) -> Answer {
@@ -62,7 +62,7 @@ pub(super) async fn post(scope: Scope, call: Call) -> Answer {
 }
 
 impl Scan {
-    async fn run(&mut self, http: &Http) -> Result<()> {
+    async fn run(&mut self, http: &Caller) -> Result<()> {
         let mut order = self.find.order();
         self.count_memory(http)?;
         while let Some(ids) = order.step(&self.snapshot)? {
@@ -82,9 +82,9 @@ impl Scan {
         Ok(())
     }
 
-    fn count_memory(&mut self, http: &Http) -> Result<()> {
+    fn count_memory(&mut self, http: &Caller) -> Result<()> {
         while self.memory.len() * STEP_BYTES < self.find.bytes() {
-            self.memory.push(reserve(http, STEP_BYTES)?);
+            self.memory.push(Memory::for_request(http, STEP_BYTES)?);
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 //!
 //! | file | responsibility |
 //! |---|---|
-//! | `call` | a request |
+//! | `call`, `memory` | a request; the memory of its parameters |
 //! | `error`, `output` | errors in CouchDB's form; responses of any size |
 //! | `scope` | the subtree that a client has opened, and its rights there |
 //! | `server`, `databases` | the server; one database |
@@ -28,6 +28,7 @@ mod filter;
 mod find;
 mod list_options;
 mod local;
+mod memory;
 mod output;
 mod read;
 mod scope;

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::error::{Answer, CouchError, Result};
+use super::memory::Memory;
 use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;
 use crate::http::respond::stream;
@@ -30,7 +31,7 @@ pub(super) struct Output {
     /// Limits the number of streams, which may hold a snapshot of the state. A feed brings its own.
     pub(super) stream_permit: Option<PoolPermit>,
     /// The memory of the request's body, if the response is produced from it.
-    pub(super) parameters: Option<Reservation>,
+    pub(super) parameters: Option<Memory>,
 }
 
 /// Responds with what `produce` writes.

@@ -4,14 +4,17 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::time::Instant;
 
-use banyan_mqtt::packet::QoS;
+use banyan_core::party::Party;
+use banyan_mqtt::packet::{Packet, QoS};
 use banyan_mqtt::reason::ReasonCode;
-use banyan_testing::client::{ANSWER_TIMEOUT, SubscribeOptions, message};
+use banyan_runtime::net::open_files::ClientFiles;
+use banyan_testing::client::{ANSWER_TIMEOUT, Client, SubscribeOptions, message};
 use banyan_testing::wait::until;
 use serde_json::{Value, json};
 
-use super::super::basic;
-use super::{A, ADMIN, B, PASSWORD, RULES, Shared, login, unacknowledged};
+use super::super::clients::with_will;
+use super::super::{add_user, basic, put, secured};
+use super::{A, ADMIN, B, By, PASSWORD, RULES, Shared, login, unacknowledged};
 
 impl Shared {
     fn limit(&self, limits: &Value) {
@@ -76,6 +79,62 @@ fn a_user_with_all_streams_leaves_some_to_others() {
     };
     let streams = ["b", "a", "admin"].map(|user| Vec::from_iter(std::iter::from_fn(|| open(user))));
     assert_eq!(streams.each_ref().map(Vec::len), [128, 32, 32]);
+}
+
+#[test]
+fn a_user_with_all_memory_for_ids_leaves_some_to_others() {
+    let node = secured();
+    for user in ["a", "b"] {
+        add_user(&node, user, &RULES);
+        put(&node, ADMIN, &format!("/v1/sync/databases/{user}"), &json!({})).ok();
+    }
+    // Stands for earlier feeds, which leave 2 MiB of the reserve.
+    let budgets = node.service().budgets();
+    let _taken = budgets.parameters.count(96 << 20);
+    let take = |number| budgets.parameters_reserve.try_take_many(&Party::User(number), 1 << 19);
+    let _of_others = Vec::from_iter((0..124).map(|number| take(number).unwrap()));
+    let ids = Vec::from_iter((0..1_000).map(|number| format!("{number:0100}")));
+    let body = json!({ "doc_ids": ids }).to_string();
+    let open = |user: &str| {
+        let mut socket = TcpStream::connect(node.server().http_addresses()[0]).unwrap();
+        let (login, length) = (basic(user, PASSWORD), body.len());
+        let head = format!("Host: localhost\r\nAuthorization: {login}\r\nContent-Length: {length}");
+        let path = format!("/couch/{user}/_changes?feed=continuous&heartbeat=100&filter=_doc_ids");
+        write!(socket, "POST {path} HTTP/1.1\r\n{head}\r\n\r\n{body}").unwrap();
+        let mut status = String::new();
+        BufReader::new(&socket).read_line(&mut status).unwrap();
+        assert!(status.contains("200") || status.contains("429"), "{status}");
+        status.contains("200").then_some(socket)
+    };
+    let feeds = ["b", "a"].map(|user| Vec::from_iter(std::iter::from_fn(|| open(user))));
+    assert_eq!(feeds.each_ref().map(Vec::len), [6, 3]);
+}
+
+#[test]
+fn connects_that_wait_for_their_rate_leave_room_for_others() {
+    let _files = ClientFiles::raise_limit();
+    let shared = Shared::start(&[]);
+    shared.limit(&json!({ "writes_per_s": 1 }));
+    let large = |user: &'static str| {
+        let mut options = with_will(login("", By::User(user)), &format!("{user}/will"));
+        options.connect.will.as_mut().unwrap().payload = vec![0; 32_000].into();
+        options
+    };
+    // Ten seconds of the rate are free, so each CONNECT of `b` then waits for 19 s.
+    let puts =
+        Vec::from_iter((0..29).map(|number| json!({ "put": { "topic": format!("b/{number}"), "payload": "1" } })));
+    shared.ask(B, "POST", "/v1/transactions", &json!({ "then": puts })).ok();
+    let connect = large("b").connect;
+    let _waiting = Vec::from_iter((0..1_900).map(|_| {
+        let mut client = Client::open(shared.cluster.mqtt(0), connect.version).unwrap();
+        client.send(&Packet::Connect(Box::new(connect.clone()))).unwrap();
+        client
+    }));
+    until("a CONNECT without room", 6 * ANSWER_TIMEOUT, || {
+        shared.get("/v1/disconnects")["items"].get(0).cloned()
+    });
+    // The first login of a user waits for the check of its password.
+    Client::connect(shared.cluster.mqtt(0), &large("a")).unwrap();
 }
 
 #[test]
