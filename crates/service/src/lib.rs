@@ -47,6 +47,8 @@ pub mod documents;
 pub mod drain;
 pub mod drainer;
 mod enforcer;
+#[cfg(test)]
+mod enforcer_test;
 pub mod events;
 pub mod expiry;
 pub mod feature;
