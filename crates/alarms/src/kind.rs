@@ -1,10 +1,10 @@
 //! The kinds of alarms, with their meaning and remedy.
 
 use self::AlarmKind::{
-    ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, InsecurePeers, Lagging,
-    LoginService, MessagesDropped, NetworkSlow, NoQuorum, NotKept, OtherCluster, RunningOut, SettingsDiffer,
-    SinkBehind, SinkGap, SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable, ViewBehind,
-    WritesRefused,
+    ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
+    InsecurePeers, Lagging, LoginService, MessagesDropped, NetworkSlow, NoQuorum, NotKept, OtherCluster, RunningOut,
+    SettingsDiffer, SinkBehind, SinkGap, SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable,
+    ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -64,13 +64,15 @@ pub enum AlarmKind {
     GroupStuck,
     /// Clients with the same identifier keep displacing each other.
     Takeovers,
+    /// The size of a history cuts it short of its `keep_s`.
+    HistoryShort,
     /// A sync job waits after an error.
     SyncFailing,
 }
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -98,6 +100,7 @@ impl AlarmKind {
         ViewBehind,
         GroupStuck,
         Takeovers,
+        HistoryShort,
         SyncFailing,
     ];
 
@@ -105,7 +108,7 @@ impl AlarmKind {
     /// are in neither the metric nor the topics of alarms.
     #[must_use]
     pub const fn is_notice(self) -> bool {
-        matches!(self, SyncFailing)
+        matches!(self, HistoryShort | SyncFailing)
     }
 
     /// The stable name of the kind.
@@ -139,6 +142,7 @@ impl AlarmKind {
             ViewBehind => "view-behind",
             GroupStuck => "group-stuck",
             Takeovers => "takeovers",
+            HistoryShort => "history-short",
             SyncFailing => "sync-failing",
         }
     }
@@ -258,6 +262,10 @@ impl AlarmKind {
                 "Several MQTT clients use the same client identifier. Each connection ends the one before it, so these \
                  clients keep reconnecting, and miss messages. Other clients are not affected."
             }
+            HistoryShort => {
+                "A history is full, so it drops earlier values before they reach the age of keep_s. It drops the oldest of all its \
+                 topics, whichever subtree has filled it."
+            }
             SyncFailing => {
                 "The last attempt of a sync job has failed, and the job waits for its next one. Both sides keep working, and converge \
                  when the job works again."
@@ -373,6 +381,10 @@ impl AlarmKind {
             Takeovers => {
                 "Find their addresses with banyanctl session ends --cause taken-over, and give each its own identifier. The \
                  alarm clears by itself a minute after the last takeover."
+            }
+            HistoryShort => {
+                "Raise the size with banyanctl history set, or give each customer a history of its own. If the size is the intended \
+                 bound, set --keep to a shorter time, or to unlimited. The notice then clears by itself."
             }
             SyncFailing => {
                 "banyanctl sync job show NAME has the error. Repair the connection, the login or the other side, or pause the job. \

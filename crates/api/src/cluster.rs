@@ -23,7 +23,6 @@ pub struct ClusterStatus {
     pub alarms: Vec<Alarm>,
     /// Problems that leave the cluster healthy. Earlier versions of `banyanctl` would take them for alarms, so they have their own list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(skip)]
     pub notices: Vec<Alarm>,
     /// When one of the answering members last sent a complete backup, microseconds since the Unix epoch.
     #[serde(default)]

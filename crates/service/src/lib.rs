@@ -352,6 +352,7 @@ impl Service {
             Arc::clone(&parts.sinks).keep_counting(Arc::clone(&parts.groups)),
         );
         tasks.spawn("alarm of keep rules", parts.keeps.clone().keep_watching());
+        tasks.spawn("notice of histories", past::shortfall::keep_watching(layers.clone()));
         tasks.spawn("views", Arc::clone(&parts.views).run());
     }
 

@@ -26,7 +26,8 @@ export function open(root, _route, signal) {
     const [cluster, history] = await Promise.all([get('/v1/cluster', {}, signal), get('/v1/cluster/history', {}, signal)])
     return [
       summaryOf(cluster),
-      cluster.alarms.length > 0 && section('Alarms', cluster.alarms.map(alarmOf)),
+      alarmsOf('Alarms', 'bad', cluster.alarms),
+      alarmsOf('Notices', 'warn', cluster.notices ?? []),
       section('Members', membersOf(cluster)),
       section('The last 15 minutes', chartsOf(history)),
     ]
@@ -65,12 +66,25 @@ function summaryOf({ members, quorum, alarms, node_id, last_backup_at }) {
   ])
 }
 
-/** @param {Api['Alarm']} alarm */
-function alarmOf({ kind, node_id, since, detail, meaning, action }) {
+/**
+ * @param {string} title
+ * @param {'bad' | 'warn'} tone
+ * @param {Api['Alarm'][]} alarms
+ */
+function alarmsOf(title, tone, alarms) {
+  const cards = alarms.map((alarm) => alarmOf(alarm, tone))
+  return cards.length > 0 && section(title, cards)
+}
+
+/**
+ * @param {Api['Alarm']} alarm
+ * @param {'bad' | 'warn'} tone
+ */
+function alarmOf({ kind, node_id, since, detail, meaning, action }, tone) {
   const title = h(
     'div',
     'row',
-    badge('bad', kind),
+    badge(tone, kind),
     h('strong', '', `Node ${node_id}`),
     h('span', 'muted', `for ${format.age(since)}`),
   )

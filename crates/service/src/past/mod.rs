@@ -5,6 +5,7 @@
 //! | `moment` | the state at an earlier revision or time |
 //! | `page`, `steps` | one page of earlier values; their numbers by steps of time |
 //! | `revert` | the changes that bring an earlier state back |
+//! | `shortfall` | the notice about histories that are cut short |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
 #![cfg_attr(
@@ -17,6 +18,7 @@ mod page;
 #[cfg(test)]
 mod past_test;
 mod revert;
+pub(crate) mod shortfall;
 mod steps;
 
 use banyan_api::changes::ChangeItem;

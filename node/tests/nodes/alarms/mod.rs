@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`disks`] | full or slow disks, simulated |
 //! | [`divergence`] | a state that differs on one node |
+//! | [`histories`] | a history that its size cuts short |
 //! | [`quorum`] | a node without a quorum |
 //! | [`resources`] | a node near its limit of open files |
 //! | [`settings`] | a node whose settings differ |
@@ -11,6 +12,7 @@
 
 mod disks;
 mod divergence;
+mod histories;
 mod quorum;
 mod real_disks;
 mod resources;
