@@ -40,7 +40,7 @@ pub struct Keep {
     pub settings: KeepSettings,
     /// The number of messages that it has kept.
     pub kept: u64,
-    /// The numbers of those that were only delivered, by cause: `empty`, `not-an-object`, `too-large`, `no-topic` or `quota`.
+    /// The numbers of those that were only delivered, by cause: `empty`, `not-an-object`, `too-large`, `no-topic`, `quota` or `denied`.
     pub not_kept: BTreeMap<String, u64>,
     /// The topic of the last of those that was not empty.
     pub last_not_kept: Option<String>,

@@ -24,25 +24,15 @@ pub enum Denied {
     Cluster(ClusterRight),
 }
 
-/// What a permitted writer may learn from the answer.
+/// The terms on which a request is permitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Visibility {
-    /// Everything.
+pub enum Permit {
+    /// Without any.
     Full,
-    /// It may not read the topic: the answer must not depend on its value.
+    /// The writer may not read the topic: the answer must not depend on its value.
     WriteOnly,
-}
-
-impl Action {
-    /// What the publication of `will` does.
-    #[must_use]
-    pub fn of_will(will: &Will) -> Self {
-        match (will.retain, will.payload.is_empty()) {
-            (false, _) => Self::Event,
-            (true, true) => Self::Delete,
-            (true, false) => Self::Put,
-        }
-    }
+    /// A `deny put` matches the topic of the event: no keep rule may store the event there.
+    EventOnly,
 }
 
 impl Rights {
@@ -50,28 +40,26 @@ impl Rights {
     ///
     /// # Errors
     /// The right that is missing.
-    pub fn authorize(&self, operation: &Operation, user: Option<&str>) -> Result<Visibility, Denied> {
+    pub fn authorize(&self, operation: &Operation, user: Option<&str>) -> Result<Permit, Denied> {
         match operation {
             Operation::Put(put) => self.authorize_write(Action::Put, &put.topic, put.condition),
             Operation::Delete(delete) => self.authorize_write(Action::Delete, &delete.topic, delete.condition),
-            Operation::Event(event) => self.authorize_write(Action::Event, &event.topic, Condition::None),
+            Operation::Event(event) => self.authorize_event(&event.topic),
             Operation::DeleteFilter(delete) => self.authorize_all(&[Action::Read, Action::Delete], &delete.filter),
             Operation::Revert(revert) => {
                 self.authorize_all(&[Action::Read, Action::Put, Action::Delete], &revert.filter)
             }
             Operation::Connect(connect) => match &connect.will {
                 // The answer to CONNECT says nothing about the topic of the will.
-                Some(will) => self
-                    .authorize_write(Action::of_will(will), &will.topic, Condition::None)
-                    .map(|_| Visibility::Full),
-                None => Ok(Visibility::Full),
+                Some(will) => self.authorize_will(will).map(|_| Permit::Full),
+                None => Ok(Permit::Full),
             },
             Operation::Subscribe(subscribe) => {
                 let shared = subscribe.subscriptions.iter().map(|subscription| &subscription.filter);
                 for filter in shared {
                     self.authorize_shared(filter)?;
                 }
-                Ok(Visibility::Full)
+                Ok(Permit::Full)
             }
             Operation::Transaction(transaction) => self.authorize_transaction(transaction),
             Operation::SetDefaults(_)
@@ -95,18 +83,42 @@ impl Rights {
                 LetterOwner::Group(_) => ClusterRight::Operate,
             }),
             Operation::Security(change) => match change.is_about(user) {
-                true => Ok(Visibility::Full),
+                true => Ok(Permit::Full),
                 false => self.require(ClusterRight::Admin),
             },
             Operation::WriteOnly(operation) => self.authorize(operation, user),
-            Operation::Attributed(_) if planted(Bug::UnauthorizedCopy) => Ok(Visibility::Full),
+            Operation::Attributed(_) if planted(Bug::UnauthorizedCopy) => Ok(Permit::Full),
             Operation::Attributed(attributed) => self.authorize(&attributed.message, user),
             Operation::Disconnect(_)
             | Operation::Unsubscribe(_)
             | Operation::Redirect(_)
             | Operation::Release(_)
             | Operation::Progress(_)
-            | Operation::CaughtUp(_) => Ok(Visibility::Full),
+            | Operation::CaughtUp(_) => Ok(Permit::Full),
+        }
+    }
+
+    /// Authorizes the publication of `will`.
+    ///
+    /// # Errors
+    /// The right that is missing.
+    pub fn authorize_will(&self, will: &Will) -> Result<Permit, Denied> {
+        match (will.retain, will.payload.is_empty()) {
+            (false, _) => self.authorize_event(&will.topic),
+            (true, true) => self.authorize_write(Action::Delete, &will.topic, Condition::None),
+            (true, false) => self.authorize_write(Action::Put, &will.topic, Condition::None),
+        }
+    }
+
+    /// Authorizes an event. A keep rule needs no `allow put` of the publisher, but it must not defeat a `deny`.
+    ///
+    /// # Errors
+    /// The client may not publish events of `topic`.
+    pub fn authorize_event(&self, topic: &TopicName) -> Result<Permit, Denied> {
+        match self.decide(topic) {
+            (permitted, _) if !permitted.contains(Action::Event) => Err(denied(Action::Event, topic)),
+            (_, denied) if denied.contains(Action::Put) => Ok(Permit::EventOnly),
+            _ => Ok(Permit::Full),
         }
     }
 
@@ -142,26 +154,26 @@ impl Rights {
 
     /// # Errors
     /// The client does not have `right`.
-    pub fn require(&self, right: ClusterRight) -> Result<Visibility, Denied> {
+    pub fn require(&self, right: ClusterRight) -> Result<Permit, Denied> {
         match self.include(right) {
-            true => Ok(Visibility::Full),
+            true => Ok(Permit::Full),
             false => Err(Denied::Cluster(right)),
         }
     }
 
     /// Authorizes every part of both branches, so that a refusal does not depend on the state.
-    fn authorize_transaction(&self, transaction: &Transaction) -> Result<Visibility, Denied> {
+    fn authorize_transaction(&self, transaction: &Transaction) -> Result<Permit, Denied> {
         let read = |topic: &TopicName| match self.permit(Action::Read, topic) {
             true => Ok(()),
             false => Err(denied(Action::Read, topic)),
         };
         transaction.tests.iter().try_for_each(|test| read(&test.topic))?;
-        let mut visibility = Visibility::Full;
+        let mut permit = Permit::Full;
         for step in transaction.steps() {
             match step {
                 Step::Write(write) => {
-                    if self.authorize(write, None)? == Visibility::WriteOnly {
-                        visibility = Visibility::WriteOnly;
+                    if self.authorize(write, None)? == Permit::WriteOnly {
+                        permit = Permit::WriteOnly;
                     }
                 }
                 Step::Get(topic) => read(topic)?,
@@ -179,23 +191,23 @@ impl Rights {
                 }
             }
         }
-        Ok(visibility)
+        Ok(permit)
     }
 
     /// An edit needs the right to read too, since its outcome depends on the stored revisions.
-    fn authorize_sync(&self, ChangeSync { topic, change }: &ChangeSync) -> Result<Visibility, Denied> {
+    fn authorize_sync(&self, ChangeSync { topic, change }: &ChangeSync) -> Result<Permit, Denied> {
         let authorize = |action| self.authorize_write(action, topic, Condition::Present);
         match change {
             SyncChange::PutDatabase { .. }
             | SyncChange::DropDatabase { .. }
             | SyncChange::Revise { .. }
             | SyncChange::Job(_) => self.require(ClusterRight::Admin),
-            SyncChange::PutLocal { .. } => self.authorize_some_write(topic).map(|()| Visibility::Full),
+            SyncChange::PutLocal { .. } => self.authorize_some_write(topic).map(|()| Permit::Full),
             SyncChange::Write { write, .. } if !matches!(write, DocumentWrite::Resolve { .. }) => {
                 for revision in write.revs() {
                     authorize(if revision.is_live { Action::Put } else { Action::Delete })?;
                 }
-                Ok(Visibility::Full)
+                Ok(Permit::Full)
             }
             SyncChange::Write { .. } | SyncChange::PutPiece { .. } => authorize(Action::Put),
         }
@@ -211,22 +223,22 @@ impl Rights {
         }
     }
 
-    fn authorize_all(&self, actions: &[Action], filter: &TopicFilter) -> Result<Visibility, Denied> {
+    fn authorize_all(&self, actions: &[Action], filter: &TopicFilter) -> Result<Permit, Denied> {
         let lacking = actions.iter().find(|action| !self.permit_all(**action, filter));
-        lacking.map_or(Ok(Visibility::Full), |action| Err(denied(*action, filter)))
+        lacking.map_or(Ok(Permit::Full), |action| Err(denied(*action, filter)))
     }
 
-    fn authorize_write(&self, action: Action, topic: &TopicName, condition: Condition) -> Result<Visibility, Denied> {
+    fn authorize_write(&self, action: Action, topic: &TopicName, condition: Condition) -> Result<Permit, Denied> {
         let permitted: Actions = self.actions(topic);
         let may_read = permitted.contains(Action::Read);
         if !permitted.contains(action) {
             Err(denied(action, topic))
         } else if condition != Condition::None && !may_read {
             Err(denied(Action::Read, topic))
-        } else if may_read || action == Action::Event {
-            Ok(Visibility::Full)
+        } else if may_read {
+            Ok(Permit::Full)
         } else {
-            Ok(Visibility::WriteOnly)
+            Ok(Permit::WriteOnly)
         }
     }
 }

@@ -112,6 +112,8 @@ pub enum Bug {
     RetryAcrossTenants,
     /// A message is not authorized if a keep rule needs the placeholders of its client.
     UnauthorizedCopy,
+    /// A keep rule stores an event under a topic that a `deny` excludes for its publisher.
+    KeepDespiteDeny,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -511,6 +511,7 @@ impl Driver {
         let (now, log_now_us) = (Instant::now(), self.replica.log_time_us());
         // Read before the authorization: if the rules change in between, the batch goes back.
         let rules = self.directory.borrow().revoked();
+        self.stream.set_level(self.replica.feature_level());
         while let Some(batch) = self.stream.next_batch(now, log_now_us, rules) {
             if !self.hand_over(leader, term, batch) {
                 break;

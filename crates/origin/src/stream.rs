@@ -4,8 +4,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::authorize::Visibility;
+use banyan_core::authorize::Permit;
 use banyan_core::command::{Batch, BatchBuilder, BatchId, Operation};
+use banyan_core::feature::{DENIES_KEEPING, FeatureLevel};
 use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
@@ -89,6 +90,8 @@ pub struct Stream {
     nonce: u64,
     state: StreamState,
     next_sequence: u64,
+    /// The feature level of the cluster, as far as this node has applied it.
+    level: FeatureLevel,
     /// The commands that wait to be packed.
     queue: PriorityQueue,
     /// Commands that came back to be authorized again. They go before all others, once no more can come back.
@@ -114,6 +117,7 @@ impl Stream {
             nonce,
             state: StreamState::Closed,
             next_sequence: 0,
+            level: FeatureLevel::FIRST,
             queue: PriorityQueue::new(state_view),
             returned: VecDeque::new(),
             in_flight: VecDeque::new(),
@@ -133,6 +137,11 @@ impl Stream {
 
     pub fn is_fenced(&self) -> bool {
         self.state == StreamState::Fenced
+    }
+
+    /// Lets later batches contain what members at `level` can decode.
+    pub const fn set_level(&mut self, level: FeatureLevel) {
+        self.level = level;
     }
 
     /// Adds commands to the waiting ones.
@@ -186,11 +195,13 @@ impl Stream {
             let mut waiter = Waiter::new(&command.operation, completion, received);
             match access
                 .as_ref()
-                .map_or(Ok(Visibility::Full), |access| access.authorize(&command.operation))
+                .map_or(Ok(Permit::Full), |access| access.authorize(&command.operation))
             {
-                Ok(Visibility::Full) => {}
-                Ok(Visibility::WriteOnly) if planted(Bug::P53) => {}
-                Ok(Visibility::WriteOnly) => command.operation = Operation::WriteOnly(Box::new(command.operation)),
+                Ok(Permit::Full) => {}
+                Ok(Permit::WriteOnly) if planted(Bug::P53) => {}
+                Ok(Permit::WriteOnly) => command.operation = Operation::WriteOnly(Box::new(command.operation)),
+                Ok(Permit::EventOnly) if self.level < DENIES_KEEPING => {}
+                Ok(Permit::EventOnly) => command.operation = command.operation.event_only(),
                 Err(refused) => {
                     waiter.give_up(ProposeError::Refused(refused), &self.counts);
                     continue;
@@ -241,8 +252,10 @@ impl Stream {
         let batch = Batch::parse(returned.batch).expect("this node has sealed it");
         let mut waiters = returned.waiters.into_iter();
         for mut command in batch.commands().flatten().skip(first) {
-            if let Operation::WriteOnly(operation) = command.operation {
-                command.operation = *operation;
+            match command.operation {
+                Operation::WriteOnly(operation) => command.operation = *operation,
+                Operation::Attributed(ref mut attributed) => attributed.is_event_only = false,
+                _ => {}
             }
             // Without a waiter the client was notified that the outcome is unknown. The deadline has passed, so the command
             // is dropped like any other.

@@ -288,9 +288,19 @@ fn operations() -> Vec<Operation> {
                 client_id: None,
                 attributes: [("plant".to_owned(), "north".to_owned())].into(),
             },
+            is_event_only: false,
             message: put().into(),
         }
         .into(),
+        Operation::from(Event {
+            topic: put().topic,
+            payload: put().payload,
+            metadata: put().metadata,
+            publisher: put().publisher,
+            qos: 1,
+            expiry_s: None,
+        })
+        .event_only(),
         ChangeSource(ChangeJob {
             name: name.clone(),
             revision: 1,

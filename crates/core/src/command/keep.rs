@@ -2,15 +2,20 @@
 //!
 //! ```text
 //! SetKeep     name | flag u8 | rule if it is 1, see `crate::keep`
-//! Attributed  flag u8 | user if it is 1 | flag u8 | client_id if it is 1 | count u16 | (name | value)* | kind u8 | body of a Put or Event
+//! Attributed  flag u8 | user if it is 1 | flag u8 | client_id if it is 1 | count u16 | (name | value)* |
+//!             0 u8 if it must stay an event | kind u8 | body of a Put or Event
 //! ```
 
 use super::body::Body;
 use super::{Operation, OperationKind};
+use crate::feature::{DENIES_KEEPING, FeatureLevel};
 use crate::keep::KeepRule;
 use crate::limits::JOB_NAME_BYTES_MAX;
 use crate::security::Subject;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_option};
+
+/// Precedes the kind of a message that must stay an event. No operation has this number.
+const EVENT_ONLY: u8 = 0;
 
 /// Sets or removes a keep rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,13 +26,33 @@ pub struct SetKeep {
     pub rule: Option<KeepRule>,
 }
 
-/// A put or an event whose copy needs the placeholders of its client. The state lacks those of HTTP clients, and the claims of sessions.
+/// A put or an event with the facts about its client that keep rules need. The state lacks those of HTTP clients, and the claims of
+/// sessions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attributed {
     /// The values that the rules of the proposing node need.
     pub subject: Subject,
+    /// Whether a `deny` excludes that the message becomes the value of its topic.
+    pub is_event_only: bool,
     /// The put or the event.
     pub message: Operation,
+}
+
+impl Operation {
+    /// The same event, which no keep rule may store under its topic.
+    #[must_use]
+    pub fn event_only(self) -> Self {
+        let (subject, message) = match self {
+            Self::Attributed(attributed) => (attributed.subject, attributed.message),
+            message => (Subject::default(), message),
+        };
+        Attributed {
+            subject,
+            is_event_only: true,
+            message,
+        }
+        .into()
+    }
 }
 
 impl Body for SetKeep {
@@ -62,6 +87,7 @@ impl Body for Attributed {
             put_text(name, out);
             put_text(value, out);
         }
+        out.extend(self.is_event_only.then_some(EVENT_ONLY));
         self.message.encode(out);
     }
 
@@ -72,7 +98,9 @@ impl Body for Attributed {
             return Err(DecodeError::Name);
         }
         let attributes = attributes.into_iter().collect();
+        let is_event_only = reader.skip(EVENT_ONLY);
         Ok(Self {
+            is_event_only,
             subject: Subject {
                 user,
                 client_id,
@@ -88,5 +116,13 @@ impl Body for Attributed {
 
     fn subject(&self) -> String {
         self.message.subject()
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        self.is_event_only.then_some(DENIES_KEEPING)
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        self.is_event_only &= level >= DENIES_KEEPING;
     }
 }

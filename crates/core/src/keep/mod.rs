@@ -5,6 +5,7 @@ mod template;
 use std::collections::BTreeMap;
 
 pub use self::template::{TemplateError, TopicTemplate};
+use crate::security::Subject;
 use crate::topic::{TopicFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_option};
 
@@ -51,6 +52,8 @@ pub enum Unkept {
     NoTopic = 3,
     /// A quota is full.
     Quota = 4,
+    /// A `deny` excludes that its publisher writes the value of the topic.
+    Denied = 5,
 }
 
 /// The messages that a rule has matched since it was set.
@@ -66,7 +69,14 @@ pub struct KeepCounts {
 
 impl Unkept {
     /// All causes.
-    pub const ALL: [Self; 5] = [Self::Empty, Self::NotObject, Self::TooLarge, Self::NoTopic, Self::Quota];
+    pub const ALL: [Self; 6] = [
+        Self::Empty,
+        Self::NotObject,
+        Self::TooLarge,
+        Self::NoTopic,
+        Self::Quota,
+        Self::Denied,
+    ];
 
     /// The name in answers and metrics.
     #[must_use]
@@ -77,7 +87,14 @@ impl Unkept {
             Self::TooLarge => "too-large",
             Self::NoTopic => "no-topic",
             Self::Quota => "quota",
+            Self::Denied => "denied",
         }
+    }
+
+    /// Whether an operator must act. Otherwise the cluster has done what its definitions say.
+    #[must_use]
+    pub const fn is_failure(self) -> bool {
+        !matches!(self, Self::Empty | Self::Denied)
     }
 }
 
@@ -92,6 +109,13 @@ impl KeepRules {
 }
 
 impl KeepRule {
+    /// Whether it makes a message of `topic`, from a client with `subject`, the value of that same topic.
+    #[must_use]
+    pub fn stores_under(&self, topic: &TopicName, subject: &Subject) -> bool {
+        let is_same = |to: &TopicTemplate| to.fill(topic, subject).as_ref() == Some(topic);
+        self.form != KeptAs::Event && self.to.as_ref().is_none_or(is_same)
+    }
+
     /// ```text
     /// filter | count u16 | skipped filter* | flag u8 | template if it is 1 | form u8 | flag u8 | expiry_s u32 if it is 1
     /// ```

@@ -2,7 +2,7 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | name | version 1 u8; the [`KeepRule`]; kept u64; a u64 for each [cause](crate::keep::Unkept); flag u8; the last unkept topic if it is 1 |
+//! | name | version 1 u8; the [`KeepRule`]; kept u64; a u64 for each [cause](Unkept) but the last; flag u8; the last unkept topic if it is 1; a u64 for the cause `denied` unless it is 0 |
 
 use std::sync::Arc;
 
@@ -10,10 +10,12 @@ use bytes::Bytes;
 
 use super::record::read_versioned;
 use super::{DefinitionKind, DefinitionRow, FormatError, KeyKind};
-use crate::keep::{KeepCounts, KeepRule};
+use crate::keep::{KeepCounts, KeepRule, Unkept};
 use crate::wire::{put_field, put_numbers, put_option};
 
 const VERSION: u8 = 1;
+/// The place of the only count that rows below feature level 7 lack.
+const DENIED: usize = Unkept::Denied as usize;
 
 /// A rule with its counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,10 +34,13 @@ impl DefinitionRow for KeepRow {
         let mut out = vec![VERSION];
         self.rule.encode(&mut out);
         put_numbers(&mut out, &[self.counts.kept]);
-        put_numbers(&mut out, &self.counts.unkept);
+        put_numbers(&mut out, &self.counts.unkept[..DENIED]);
         put_option(&mut out, self.counts.last_unkept.as_ref(), |topic, out| {
             put_field(out, topic.as_bytes());
         });
+        if self.counts.unkept[DENIED] > 0 {
+            put_numbers(&mut out, &self.counts.unkept[DENIED..]);
+        }
         out.into()
     }
 
@@ -44,10 +49,13 @@ impl DefinitionRow for KeepRow {
         let name = name.ok_or(FormatError::new("keep rule", "has a malformed key"))?;
         read_versioned(value, VERSION, "keep rule", |reader| {
             let (rule, mut counts) = (Arc::new(KeepRule::decode(reader)?), KeepCounts::default());
-            for count in [&mut counts.kept].into_iter().chain(&mut counts.unkept) {
+            for count in [&mut counts.kept].into_iter().chain(&mut counts.unkept[..DENIED]) {
                 *count = reader.u64()?;
             }
             counts.last_unkept = reader.option(|reader| Ok(reader.topic()?.detach()))?;
+            if !reader.is_at_end() {
+                counts.unkept[DENIED] = reader.u64()?;
+            }
             Ok((name.to_owned(), Self { rule, counts }))
         })
     }

@@ -93,16 +93,17 @@ impl RuleSet {
         self.cluster.include(ClusterRight::Admin)
     }
 
-    fn actions(&self, topic: &TopicName) -> Actions {
+    /// The actions that are permitted with `topic`, and those that a `deny` names.
+    fn decide(&self, topic: &TopicName) -> (Actions, Actions) {
         if self.is_admin() {
-            return Actions::ALL;
+            return (Actions::ALL, Actions::default());
         }
         let (mut allowed, mut denied) = (Actions::default(), Actions::default());
         self.allowed
             .for_each_match(topic, &mut |_, actions| allowed = allowed.with(*actions));
         self.denied
             .for_each_match(topic, &mut |_, actions| denied = denied.with(*actions));
-        allowed.without(denied)
+        (allowed.without(denied), denied)
     }
 
     fn permits_all(&self, action: Action, filter: &TopicFilter) -> bool {
@@ -150,8 +151,15 @@ impl Rights {
     /// What the client may do with `topic`.
     #[must_use]
     pub fn actions(&self, topic: &TopicName) -> Actions {
-        self.sets()
-            .fold(Actions::ALL, |actions, set| actions.and(set.actions(topic)))
+        self.decide(topic).0
+    }
+
+    /// What the client may do with `topic`, and what a `deny` of its roles or tokens names. Other actions only lack an `allow`.
+    pub(crate) fn decide(&self, topic: &TopicName) -> (Actions, Actions) {
+        let decisions = self.sets().map(|set| set.decide(topic));
+        decisions.fold((Actions::ALL, Actions::default()), |all, one| {
+            (all.0.and(one.0), all.1.with(one.1))
+        })
     }
 
     /// Whether the client may do everything.

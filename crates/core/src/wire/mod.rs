@@ -67,6 +67,13 @@ impl<'a> FieldReader<'a> {
         self.array::<1>().map(|[byte]| byte)
     }
 
+    /// Reads the next byte if it is `byte`, and returns whether it was.
+    pub(crate) fn skip(&mut self, byte: u8) -> bool {
+        let is_next = !self.is_at_end() && self.source[self.at] == byte;
+        self.at += usize::from(is_next);
+        is_next
+    }
+
     pub(crate) fn u16(&mut self) -> Result<u16, DecodeError> {
         self.array().map(u16::from_be_bytes)
     }

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use banyan_core::authorize::{Denied, Visibility};
+use banyan_core::authorize::{Denied, Permit};
 use banyan_core::command::{Operation, SecurityChange};
+use banyan_core::keep::KeepRules;
 use banyan_core::keyspace::Scan;
 use banyan_core::party::{Party, PartyMember};
 use banyan_core::planted::{Bug, planted};
@@ -537,6 +538,25 @@ impl Access {
         }
     }
 
+    /// Records that a `deny` would prevent `keeps` from storing an event of `topic`, while the cluster observes its rules.
+    pub fn observe_keeping(&self, topic: &TopicName, keeps: &KeepRules) {
+        if self.rules.as_ref().is_some_and(|rules| rules.mode() == Mode::Observe) {
+            let is_kept = || {
+                keeps
+                    .matching(topic)
+                    .any(|(_, rule)| rule.stores_under(topic, &self.subject()))
+            };
+            // It has no effect.
+            let _ = self.decide((), |rights| match rights.authorize_event(topic) {
+                Ok(Permit::EventOnly) if is_kept() => Err(Denied::Topic {
+                    action: Action::Put,
+                    topic: topic.to_string(),
+                }),
+                _ => Ok(()),
+            });
+        }
+    }
+
     /// Records that a client that is connected already would be refused, while the cluster observes its rules.
     pub fn observe_login(&self) {
         let has_rights = |rules: &Rules| {
@@ -559,13 +579,13 @@ impl Access {
     ///
     /// # Errors
     /// It is refused.
-    pub fn authorize(&self, operation: &Operation) -> Result<Visibility, Refused> {
+    pub fn authorize(&self, operation: &Operation) -> Result<Permit, Refused> {
         if matches!(operation, Operation::Security(_)) {
             self.authorize_security(operation)?;
-            return Ok(Visibility::Full);
+            return Ok(Permit::Full);
         }
         // The user matters for changes of security alone.
-        self.decide(Visibility::Full, |rights| rights.authorize(operation, None))
+        self.decide(Permit::Full, |rights| rights.authorize(operation, None))
     }
 
     /// Once there is an administrator, the rules for changes of security apply in every mode: otherwise a client could

@@ -8,6 +8,7 @@
 mod listeners;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::AlarmKind;
@@ -36,6 +37,9 @@ pub(crate) fn attributed(operation: Operation, rules: &KeepRules, access: &Acces
     let (Operation::Put(Put { topic, .. }) | Operation::Event(Event { topic, .. })) = &operation else {
         return operation;
     };
+    if matches!(operation, Operation::Event(_)) {
+        access.observe_keeping(topic, rules);
+    }
     let templates = rules.matching(topic).filter_map(|(_, rule)| rule.to.as_ref());
     let needed = Vec::from_iter(templates.flat_map(TopicTemplate::placeholders));
     if needed.is_empty() {
@@ -47,6 +51,7 @@ pub(crate) fn attributed(operation: Operation, rules: &KeepRules, access: &Acces
         .retain(|name, _| needed.contains(&Placeholder::Attribute(name)));
     Attributed {
         subject,
+        is_event_only: false,
         message: operation,
     }
     .into()
@@ -86,6 +91,12 @@ impl Keeps {
         Self { layers: layers.clone() }
     }
 
+    /// The rules, if there are any.
+    #[must_use]
+    pub fn rules(&self) -> Option<Arc<KeepRules>> {
+        self.layers.replica.keep_rules()
+    }
+
     /// A filter `ROOT/#` for some of the first levels in which this node has seen events, and for which there is no rule.
     #[must_use]
     pub fn unkept_filters(&self) -> Vec<TopicFilter> {
@@ -114,7 +125,8 @@ impl Keeps {
                 .unwrap_or_default();
             let former = std::mem::take(&mut seen);
             for (name, KeepRow { counts, .. }) in table.iter() {
-                let failures = counts.unkept.iter().sum::<u64>() - counts.unkept[Unkept::Empty as usize];
+                let causes = Unkept::ALL.into_iter().filter(|cause| cause.is_failure());
+                let failures: u64 = causes.map(|cause| counts.unkept[cause as usize]).sum();
                 let rose_at = match former.get(name) {
                     Some((count, _)) if failures > *count => Some(Instant::now()),
                     Some((count, rose_at)) if failures == *count => *rose_at,

@@ -60,6 +60,7 @@ fn commands() -> Vec<Command> {
         .into(),
         Attributed {
             subject: banyan_core::security::Subject::default(),
+            is_event_only: false,
             message: event.clone(),
         }
         .into(),

@@ -16,6 +16,7 @@
 //! | [`former_passwords`] | passwords that must not come back |
 //! | [`forwarded`] | addresses of clients behind a reverse proxy |
 //! | [`history`] | earlier values within the present rules |
+//! | [`keeps`] | a `deny` holds against keep rules |
 //! | [`lagging`] | nodes that do not have the latest rules |
 //! | [`limits`] | the sessions and rates that roles permit |
 //! | [`login_service`] | passwords that the team's own service checks |
@@ -55,6 +56,7 @@ mod former_passwords;
 mod forwarded;
 mod guest;
 mod history;
+mod keeps;
 mod lagging;
 mod limits;
 pub(crate) mod login_service;

@@ -2,6 +2,7 @@
 //! they stand, and a copy is not matched again.
 //!
 //! Invariant: a rule never costs a message its delivery, and the publisher of an event learns nothing about the value that it replaces.
+//! An event whose publisher has a `deny put` for its topic does not become the value of that topic.
 
 use std::sync::Arc;
 
@@ -98,8 +99,9 @@ impl Subtrees {
         topics: &Topics,
         rule: &KeepRule,
         event: Event,
+        is_event_only: bool,
     ) -> Result<(Operation, KeepResult), ApplyError> {
-        Ok(match self.payload_to_keep(rows, topics, rule, &event)? {
+        Ok(match self.payload_to_keep(rows, topics, rule, &event, is_event_only)? {
             Ok(payload) => (kept_form(rule, Event { payload, ..event }, None), Ok(())),
             Err(cause) => (
                 Event {
@@ -119,10 +121,12 @@ impl Subtrees {
         topics: &Topics,
         rule: &KeepRule,
         message: &Event,
+        is_denied: bool,
     ) -> Result<KeepResult<Bytes>, ApplyError> {
         let payload = match rule.form {
             KeptAs::Event => return Ok(Ok(message.payload.clone())),
             _ if message.payload.is_empty() => Err(Unkept::Empty),
+            _ if is_denied && !planted(Bug::KeepDespiteDeny) => Err(Unkept::Denied),
             KeptAs::Value => Ok(message.payload.clone()),
             KeptAs::Merged => merged(rows, topics, message)?,
         };
@@ -167,9 +171,9 @@ impl Writer<'_> {
             Operation::WriteOnly(within) => (true, *within),
             other => (false, other),
         };
-        let (subject, operation) = match operation {
-            Operation::Attributed(attributed) => (attributed.subject, attributed.message),
-            other => (Subject::default(), other),
+        let (subject, is_event_only, operation) = match operation {
+            Operation::Attributed(attributed) => (attributed.subject, attributed.is_event_only, attributed.message),
+            other => (Subject::default(), false, other),
         };
         let rules = Arc::clone(&self.subtrees.keeps.rules);
         let matching = match &operation {
@@ -184,7 +188,10 @@ impl Writer<'_> {
         let has_copies = matching.iter().any(|(_, rule)| rule.to.is_some());
         let original = has_copies.then(|| original_of(&operation)).flatten();
         let (operation, kept) = match (in_place, operation) {
-            (Some(rule), Operation::Event(event)) => self.subtrees.in_place(self.rows, self.topics, rule, event)?,
+            (Some(rule), Operation::Event(event)) => {
+                self.subtrees
+                    .in_place(self.rows, self.topics, rule, event, is_event_only)?
+            }
             (Some(rule), Operation::Put(put)) => (
                 Put {
                     qos: put.qos.max(1),
@@ -209,7 +216,7 @@ impl Writer<'_> {
         }
         for (name, rule) in matching {
             let kept = match (&rule.to, &original) {
-                (Some(to), Some(original)) => self.copy(rule, to, original, &subject, applied)?,
+                (Some(to), Some(original)) => self.copy(rule, to, original, (&subject, is_event_only), applied)?,
                 _ if rule.form == KeptAs::Event => Ok(()),
                 _ => kept,
             };
@@ -229,18 +236,22 @@ impl Writer<'_> {
         rule: &KeepRule,
         to: &TopicTemplate,
         (message, timestamp_us): &(Event, Option<u64>),
-        subject: &Subject,
+        (subject, is_event_only): (&Subject, bool),
         applied: &mut Applied,
     ) -> Result<KeepResult, ApplyError> {
         self.rows.add_work(ROW_WORK + message.payload.len());
         let Some(topic) = to.fill(&message.topic, subject) else {
             return Ok(Err(Unkept::NoTopic));
         };
+        let is_denied = is_event_only && topic == message.topic;
         let copy = Event {
             topic,
             ..message.clone()
         };
-        let payload = match self.subtrees.payload_to_keep(self.rows, self.topics, rule, &copy)? {
+        let payload = match self
+            .subtrees
+            .payload_to_keep(self.rows, self.topics, rule, &copy, is_denied)?
+        {
             Ok(payload) => payload,
             Err(cause) => return Ok(Err(cause)),
         };

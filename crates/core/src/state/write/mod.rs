@@ -31,11 +31,18 @@ use super::rows::{Rows, StoredRecord, TopicKey};
 use super::subtrees::Subtrees;
 use super::topics::{Current, Topics};
 use super::{Applied, ApplyError, Outcome};
-use crate::authorize::Visibility;
 use crate::command::Operation;
 use crate::keyspace::history::Version;
 use crate::keyspace::{Tombstone, TopicRecord};
 use crate::topic::TopicName;
+
+/// What a writer may learn from the outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Visibility {
+    Full,
+    /// It may not read the topic: the outcome must not depend on its value.
+    WriteOnly,
+}
 
 /// The parts of the state that the write of a topic changes, borrowed together.
 pub(super) struct Writer<'a> {

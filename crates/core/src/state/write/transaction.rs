@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use super::Visibility;
 use super::Writer;
 use super::put::MissingExpiry;
-use crate::authorize::Visibility;
 use crate::command::{Condition, Delete, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
 use crate::feature::{BOUNDS_WORK, DELETES_WHOLE};
 use crate::json::Json;

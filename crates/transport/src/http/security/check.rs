@@ -3,7 +3,9 @@
 use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::security::{Check, Checked};
-use banyan_core::security::{Action, COMMON_NAME, Claims, Credential, Directory, Rule, Subject, deciding_rule};
+use banyan_core::authorize::Permit;
+use banyan_core::keep::KeepRules;
+use banyan_core::security::{Action, COMMON_NAME, Claims, Credential, Directory, Rights, Rule, Subject, deciding_rule};
 use banyan_core::topic::TopicName;
 
 use super::me::rules_by_role;
@@ -79,14 +81,37 @@ pub(in crate::http) async fn post(caller: Caller, body: JsonBody<Check>) -> Answ
         .flatten();
     let rights = directory.rights(credential.as_ref(), &client_id);
     let role = rule.and_then(|rule| by_role.iter().find(|(_, rules)| rules.contains(rule)));
+    let keeping = rights
+        .as_ref()
+        .zip(caller.service.keeps().rules())
+        .and_then(|(rights, keeps)| keeping(rights, &keeps, &subject, action, &topic));
+    let notes = Vec::from_iter(note.map(str::to_owned).into_iter().chain(keeping));
     let checked = Checked {
         allowed: rights.is_some_and(|rights| rights.permit(action, &topic)),
         role: role.map(|(name, _)| name.to_string()),
         rule: rule.map(ToString::to_string),
         token_rule: token_rule.map(ToString::to_string),
-        note: note.map(str::to_owned),
+        note: (!notes.is_empty()).then(|| notes.join("; ")),
     };
     Ok(Json(checked).into_response())
+}
+
+/// What a keep rule does with the client's events of `topic`, if the answer about `action` depends on that.
+fn keeping(rights: &Rights, keeps: &KeepRules, subject: &Subject, action: Action, topic: &TopicName) -> Option<String> {
+    let (name, _) = keeps
+        .matching(topic)
+        .find(|(_, rule)| rule.stores_under(topic, subject))?;
+    let permit = rights.authorize_event(topic).ok()?;
+    Some(match (action, permit) {
+        (Action::Event, Permit::EventOnly) => {
+            format!("the keep rule {name} does not store it, because a rule denies put")
+        }
+        (Action::Event, _) => format!("the keep rule {name} stores it as the value"),
+        (Action::Put, Permit::Full) if !rights.permit(action, topic) => {
+            format!("but the keep rule {name} stores the user's events as the value, unless a rule denies put")
+        }
+        _ => return None,
+    })
 }
 
 /// The credential that `user` would get from its issuer now. Sets `note` if it may lack claims.

@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 
+use crate::authorize::Permit;
 use crate::command::{Attributed, Condition, Delete, Event, Operation, Put, Redirect, Will};
-use crate::feature::{DELIVERS_EMPTY_RETAINED, SIGNS_MESSAGES};
+use crate::feature::{DELIVERS_EMPTY_RETAINED, DENIES_KEEPING, SIGNS_MESSAGES};
 use crate::keyspace::session::seconds_after;
 use crate::keyspace::will::{encode_will, parse_will, will_key};
 use crate::keyspace::{FormatError, Session};
 use crate::planted::{Bug, planted};
 use crate::publisher;
-use crate::security::{Action, Credential, Mode};
+use crate::security::{Credential, Mode};
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
 use crate::state::write::{Author, Writer};
@@ -37,17 +38,15 @@ impl Writer<'_> {
         will: Will,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
-        if self.access.directory().mode() == Mode::Enforce && !planted(Bug::P27) {
-            let client_id = Qualified::of_bytes(&client_id).name;
-            let action = Action::of_will(&will);
-            if !self
-                .access
-                .directory()
-                .permits(credential, client_id, action, &will.topic)
-            {
-                return Ok(());
-            }
-        }
+        let (directory, name) = (self.access.directory(), Qualified::of_bytes(&client_id).name);
+        let permit = match directory.mode() == Mode::Enforce && !planted(Bug::P27) {
+            true => directory
+                .rights(credential, name)
+                .and_then(|rights| rights.authorize_will(&will).ok()),
+            false => Some(Permit::Full),
+        };
+        let Some(permit) = permit else { return Ok(()) };
+        let is_event_only = permit == Permit::EventOnly && self.rows.level() >= DENIES_KEEPING;
         let Will {
             topic,
             payload,
@@ -57,10 +56,8 @@ impl Writer<'_> {
             delay_s: _,
             expiry_s,
         } = will;
-        let subject = self.subtrees.keeps().rules.matching(&topic).next().map(|_| {
-            let client_id = Qualified::of_bytes(&client_id).name;
-            self.access.directory().subject(credential, client_id)
-        });
+        let rule = self.subtrees.keeps().rules.matching(&topic).next();
+        let subject = rule.map(|_| directory.subject(credential, name));
         let publisher = match self.rows.level() >= SIGNS_MESSAGES {
             true => publisher::sign(&client_id, credential.map(|credential| &*credential.user)),
             false => client_id,
@@ -96,7 +93,12 @@ impl Writer<'_> {
             }),
         };
         let operation = match (subject, operation) {
-            (Some(subject), message) => Attributed { subject, message }.into(),
+            (Some(subject), message) => Attributed {
+                subject,
+                is_event_only,
+                message,
+            }
+            .into(),
             (None, message) => message,
         };
         let author = Author::User(credential.map(|credential| credential.user.clone()));
