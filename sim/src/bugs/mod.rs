@@ -800,6 +800,14 @@ pub const BUGS: &[PlantedBug] = &[
         budget: 30,
         needs: &[],
     },
+    PlantedBug {
+        id: "keep+deny",
+        planted_in: &[PlantedIn::Code(Bug::KeepDespiteDeny)],
+        what: "a keep rule stores an event under a topic that a deny rule excludes for its publisher",
+        invariants: &["I-52"],
+        budget: 30,
+        needs: &[],
+    },
 ];
 
 /// Finds a bug by its id.

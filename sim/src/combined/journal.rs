@@ -32,6 +32,8 @@ pub(super) struct Logged {
     pub(super) bytes: u64,
     pub(super) qos: u8,
     pub(super) expires: bool,
+    /// The user that a value names.
+    pub(super) user: Option<String>,
     /// If the value is a dead letter, the topic of its message.
     pub(super) dead_topic: Option<String>,
 }
@@ -85,6 +87,7 @@ impl Logged {
             bytes: 0,
             qos: 0,
             expires: false,
+            user: None,
             dead_topic: None,
         };
         match &change.kind {
@@ -94,6 +97,7 @@ impl Logged {
                 bytes: (plain.topic.len() + record.metadata_bytes().len() + record.payload_bytes().len()) as u64,
                 qos: *qos,
                 expires: record.expires_at_us().is_some(),
+                user: record.user().map(str::to_owned),
                 dead_topic: record.metadata().user_property("dead-topic").map(str::to_owned),
                 ..plain
             },
@@ -222,6 +226,11 @@ pub(super) fn unwrapped(operation: &Operation) -> &Operation {
         Operation::Attributed(attributed) => unwrapped(&attributed.message),
         other => other,
     }
+}
+
+/// Whether the node of `operation` has found that no keep rule may store it under its topic.
+pub(super) fn is_event_only(operation: &Operation) -> bool {
+    matches!(operation, Operation::Attributed(attributed) if attributed.is_event_only)
 }
 
 /// A put or an event, as its client has sent it.

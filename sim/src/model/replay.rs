@@ -385,6 +385,8 @@ impl Replay {
                 }
                 (outcome, timestamp_us)
             }
+            // No scenario of this model has keep rules.
+            Operation::Attributed(attributed) => self.operation(index, attributed.message),
             other => unreachable!("operation without a description: {other:?}"),
         }
     }
@@ -713,6 +715,7 @@ fn describe(operation: &Operation) -> Option<(String, Request)> {
             )
         }
         Operation::WriteOnly(operation) => return describe(operation),
+        Operation::Attributed(attributed) => return describe(&attributed.message),
         _ => return None,
     })
 }

@@ -117,6 +117,18 @@ impl Rules {
             })
     }
 
+    /// Whether a `deny` in a role of the user `name` excludes `action` with `topic`. Placeholders count as any level.
+    #[must_use]
+    pub fn deny(&self, name: &str, action: &str, topic: &str) -> bool {
+        let rules = self.rules_of(self.users.get(name).into_iter().flat_map(|user| &user.roles));
+        let everything = format!("allow {action} {topic}");
+        let denials = rules
+            .into_iter()
+            .filter(|rule| rule.starts_with("deny") || is_admin(rule));
+        let rules = Vec::from_iter(denials.chain([everything.as_str()]));
+        self.is_enforced && !is_allowed(&rules, |_| None, action, topic)
+    }
+
     /// The user, if it and the token are valid.
     fn account(&self, who: &Principal) -> Option<&User> {
         let user = self.users.get(&who.user)?;

@@ -8,8 +8,9 @@ use crate::combined::customer::RESTRICTED;
 use crate::combined::world::World;
 
 const CHANGES: &str = "changes of deny rules";
-const RULES: [&[&str]; 4] = [
+const RULES: [&[&str]; 5] = [
     &["deny put,delete +/+/limits"],
+    &["deny put,delete +/d2/state"],
     &["deny write +/+/limits"],
     &["deny write +/d1/#", "deny event +/+/raw"],
     &[],

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{Feature, Kind};
 use crate::combined::Breach;
-use crate::combined::journal::{Entry, Form, Journal, Logged, Published};
+use crate::combined::journal::{Entry, Form, Journal, Logged, Published, is_event_only};
 use crate::combined::world::World;
 use crate::model::matches;
 
@@ -61,6 +61,8 @@ struct Message<'a> {
     published: Published,
     /// The user of its connection, if its node has added the placeholders. A node that has not applied the rule yet adds none.
     user: Option<&'a str>,
+    /// Whether its node has marked it for a `deny`. The feature `rights` checks these marks.
+    is_event_only: bool,
     /// Its own change, and the later ones of its entry.
     changes: &'a [Logged],
 }
@@ -121,6 +123,7 @@ impl Feature for KeepRules {
                 let connection = sender.and_then(|sender| journal.connection(sender.fence));
                 let message = Message {
                     user: connection.and_then(|connection| Some(connection.who.as_ref()?.user.as_str())),
+                    is_event_only: is_event_only(&command.operation),
                     changes: &changes[place..],
                     published,
                 };
@@ -142,7 +145,7 @@ impl Feature for KeepRules {
 fn is_attributed(operation: &Operation) -> bool {
     match operation {
         Operation::WriteOnly(within) => is_attributed(within),
-        other => matches!(other, Operation::Attributed(_)),
+        other => matches!(other, Operation::Attributed(attributed) if attributed.subject.user.is_some()),
     }
 }
 
@@ -167,7 +170,7 @@ impl Message<'_> {
             .iter()
             .filter(|(name, filter, _)| active.contains(*name) && matches(filter, topic));
         let has = |effect| rules.clone().any(|(_, _, other)| *other == effect);
-        let is_kept = has(Effect::Value) && !is_retained;
+        let is_kept = has(Effect::Value) && !is_retained && !self.is_event_only;
         let is_full = is_kept && journal.lacks_room(topic, *bytes, own.revision - 1);
         let form = if *is_retained || is_kept && !is_full {
             Form::Value

@@ -1,8 +1,10 @@
 //! The customers exist, and the rules hold on every way by which their users write (I-52) and read (I-50).
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 
 use banyan_core::command::{Command, Operation, Step};
+use banyan_core::feature::DENIES_KEEPING;
 use banyan_core::publisher;
 use banyan_core::state::Outcome;
 use banyan_mqtt::QoS;
@@ -14,27 +16,51 @@ use super::{Feature, Kind};
 use crate::client::mqtt::{Incoming, MqttError, SessionOptions};
 use crate::combined::Breach;
 use crate::combined::customer::Customer;
-use crate::combined::journal::{Entry, Journal, unwrapped};
+use crate::combined::journal::{Entry, Form, Journal, Logged, is_event_only, unwrapped};
 use crate::combined::world::{CLEAN, Client, TIMEOUT, World};
 use crate::fleet::subscribe;
 use crate::model::{Principal, Rules};
 use crate::reference::is_passed_over;
 
 const JUDGED: &str = "writes judged by the rules";
+const UNKEPT: &str = "events that a deny rule excludes from keeping";
 const WATCHED: &str = "narrowed deliveries";
 
 pub(super) const KIND: Kind = Kind {
     name: "rights",
     share: 1.0,
-    events: &[JUDGED, WATCHED],
+    events: &[JUDGED, UNKEPT, WATCHED],
     adapt: |_| {},
     create: |_| Box::<Rights>::default(),
 };
 
 #[derive(Default)]
 struct Rights {
-    /// The model of the rules after the last checked command.
-    rules: RefCell<Rules>,
+    /// The model of the rules, by the revision from which they apply.
+    versions: RefCell<BTreeMap<u64, Rules>>,
+    /// The last revision at which the feature level let keep rules ignore a `deny`.
+    lenient_through: Cell<u64>,
+}
+
+impl Rights {
+    /// Checks that no `deny` excludes the value `change` for its user, whichever feature has written it.
+    fn check_value(&self, change: &Logged) -> Result<(), Breach> {
+        let Logged { topic, revision, .. } = change;
+        let is_of_cluster = change.dead_topic.is_some() || topic.ends_with("/twin") || topic.ends_with("/last");
+        let versions = self.versions.borrow();
+        // A node may seal a batch before it has applied the new level, but not after a later loss of rights.
+        let rules = versions.range(..revision).next_back().map(|(_, rules)| rules);
+        match rules
+            .filter(|rules| rules.revoked() > self.lenient_through.get())
+            .zip(change.user.as_ref())
+        {
+            Some((rules, user)) if !is_of_cluster && rules.deny(user, "put", topic) => Err((
+                "I-52",
+                format!("revision {revision} has a value of {user}, although a rule denies it to put {topic}"),
+            )),
+            _ => Ok(()),
+        }
+    }
 }
 
 impl Feature for Rights {
@@ -50,7 +76,12 @@ impl Feature for Rights {
     }
 
     fn check_entry(&self, world: &World, entry: &Entry) -> Result<(), Breach> {
-        let (journal, rules) = (world.journal.borrow(), &mut *self.rules.borrow_mut());
+        let journal = world.journal.borrow();
+        let latest = self.versions.borrow().values().next_back().cloned();
+        let mut rules = latest.unwrap_or_default();
+        if world.level() < DENIES_KEEPING {
+            self.lenient_through.set(*entry.effects.revisions.end());
+        }
         for (command, outcome) in entry
             .effects
             .commands
@@ -61,7 +92,8 @@ impl Feature for Rights {
                 (&command.operation, outcome)
                 && let Some(changed) = rules.changed(change, *revision, world.level())
             {
-                *rules = changed;
+                self.versions.borrow_mut().insert(*revision, changed.clone());
+                rules = changed;
             }
             for (action, topic, publisher) in writes_of(&command.operation) {
                 let who = writer_of(&journal, command, publisher);
@@ -72,10 +104,23 @@ impl Feature for Rights {
                         format!("log index {index} has a request of {who:?}, who might not {action} {topic}"),
                     ));
                 }
+                if is_event_only(&command.operation) {
+                    if !who.as_ref().is_some_and(|who| rules.deny(&who.user, "put", topic)) {
+                        return Err((
+                            "I-90",
+                            format!("an event of {who:?} on {topic} is not kept, without a deny rule"),
+                        ));
+                    }
+                    world.count(UNKEPT, 1);
+                }
                 world.count(JUDGED, 1);
             }
         }
-        Ok(())
+        let mut values = journal
+            .changes_of(entry)
+            .iter()
+            .filter(|change| change.form == Form::Value);
+        values.try_for_each(|change| self.check_value(change))
     }
 
     fn is_awaited(&self, world: &World) -> bool {
@@ -83,7 +128,7 @@ impl Feature for Rights {
     }
 }
 
-/// The action, the topic and the publisher of each write in `operation`. An event needs only the right `event`, also if a rule keeps it.
+/// The action, the topic and the publisher of each write in `operation`.
 fn writes_of(operation: &Operation) -> Vec<(&'static str, &str, &[u8])> {
     match unwrapped(operation) {
         Operation::Put(put) => vec![("put", put.topic.as_str(), &put.publisher)],
