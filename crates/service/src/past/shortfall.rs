@@ -8,7 +8,7 @@ use banyan_alarms::AlarmKind;
 use banyan_core::keyspace::history::{History, HistoryBound};
 use banyan_core::limits::TOPIC_LEVELS_MAX;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::StateSnapshot;
+use banyan_core::state::{Histories, StateSnapshot};
 use banyan_core::topic::FilterLevel;
 use banyan_runtime::blocking;
 use banyan_runtime::clock::format_rough;
@@ -33,7 +33,7 @@ pub(crate) async fn keep_watching(layers: Layers) {
         tokio::time::sleep(INTERVAL).await;
         let histories = replica.is_leader().then(|| replica.definitions().histories);
         let now_us = replica.log_time_us();
-        let short = histories.iter().flat_map(|histories| histories.iter());
+        let short = histories.iter().flat_map(Histories::iter);
         let short = Vec::from_iter(short.filter_map(|history| Some((history, shortfall(history, now_us)?))));
         let mut details = Vec::from_iter(short.iter().map(|(_, detail)| detail.clone()));
         if let Some(((history, _), detail)) = short.first().zip(details.first_mut()) {
