@@ -21,6 +21,8 @@ pub(crate) use self::options::{ClientOptions, is_exposed};
 pub(crate) use self::retry::Retrying;
 use crate::error::CliError;
 
+/// Requests that a command sends at a time, at most. Each keeps its connection for the next one.
+const REQUESTS_AT_ONCE: usize = 16;
 /// Time limit for connecting to a node before the next one is tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -99,6 +101,8 @@ impl Client {
                 .timeout_recv_response(Some(RESPONSE_TIMEOUT))
                 .timeout_recv_body(body_timeout)
                 .tls_config(tls.clone())
+                .max_idle_connections(REQUESTS_AT_ONCE)
+                .max_idle_connections_per_host(REQUESTS_AT_ONCE)
                 .proxy(None)
                 .max_redirects(0);
             config.build().into()

@@ -8,7 +8,7 @@ use banyan_api::session::Sessions;
 use banyan_core::security::is_name;
 use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::random::SystemRandom;
-use banyan_security::recovery;
+use banyan_security::{generate_password, recovery};
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 
@@ -31,6 +31,9 @@ pub(crate) enum Commands {
         /// Create it without a password: it uses tokens only
         #[arg(long)]
         no_password: bool,
+        /// Generate its password, and print it
+        #[arg(long, conflicts_with = "no_password")]
+        generate: bool,
         #[command(flatten)]
         settings: Settings,
     },
@@ -53,6 +56,9 @@ pub(crate) enum Commands {
     Password {
         /// The name of the user
         name: String,
+        /// Generate the password, and print it
+        #[arg(long)]
+        generate: bool,
         /// Delete the tokens of the user too
         #[arg(long)]
         drop_tokens: bool,
@@ -148,6 +154,7 @@ impl Commands {
             Self::Add {
                 name,
                 no_password,
+                generate,
                 settings,
             } => {
                 if fetch(client, name).is_ok() {
@@ -157,9 +164,8 @@ impl Commands {
                 }
                 let mut user = UserSettings::default();
                 settings.apply(&mut user)?;
-                if !no_password {
-                    user.password = Some(Some(ask::new_password(&format!("New password of {name}"))?));
-                }
+                let password = (!no_password).then(|| new_password(name, *generate)).transpose()?;
+                user.password = password.clone().map(Some);
                 let changed = client.fetch(&Call {
                     method: Method::PUT,
                     path: &path("users", name),
@@ -167,7 +173,8 @@ impl Commands {
                     body: serde_json::to_vec(&user)?,
                     ..Call::default()
                 })?;
-                report(&format!("user {name} added"), &changed, output)
+                let generated = password.filter(|_| *generate);
+                report_with(generated.as_deref(), &format!("user {name} added"), &changed, output)
             }
             Self::Import(import) => import.run(client, output),
             Self::Set {
@@ -188,30 +195,25 @@ impl Commands {
             }
             Self::Password {
                 name,
+                generate,
                 drop_tokens,
                 keep_connections,
             } => {
                 let mut user = fetch(client, name)?;
-                let password = ask::new_password(&format!("New password of {name}"))?;
+                let password = new_password(name, *generate)?;
                 let is_own =
                     *drop_tokens && client.fetch::<Me>(&Call::get("/v1/security/me"))?.user.as_ref() == Some(name);
                 // The former password and the tokens of this user are about to end.
                 let own = is_own.then(|| client.logged_in(name, &password));
-                user.settings.password = Some(Some(password));
+                user.settings.password = Some(Some(password.clone()));
                 let mut changed = store(client, &user, *keep_connections)?;
-                if *drop_tokens {
-                    let client = own.as_ref().unwrap_or(client);
-                    for token in fetch_all::<Token>(client, "tokens", ("user", Some(name)))?.items {
-                        let deleted = change::<()>(client, Method::DELETE, &path("tokens", &token.id), None, None);
-                        match deleted {
-                            Ok(deleted) => changed.pending = deleted.pending,
-                            // Deleted with the token that had made it.
-                            Err(CliError::NotFound(_)) => {}
-                            Err(error) => return Err(error),
-                        }
-                    }
+                let dropped = drop_tokens.then(|| delete_tokens(own.as_ref().unwrap_or(client), name, &mut changed));
+                // The password is set even if a token is left, so a generated one must be printed.
+                if *generate || !matches!(dropped, Some(Err(_))) {
+                    let what = format!("user {name} has a new password");
+                    report_with(generate.then_some(&*password), &what, &changed, output)?;
                 }
-                report(&format!("user {name} has a new password"), &changed, output)
+                dropped.unwrap_or(Ok(()))
             }
             Self::Recover { name, data_dir } => recover(name, data_dir, output),
             Self::Delete { name } => remove(client, "users", name, output),
@@ -235,6 +237,48 @@ impl Commands {
             }
         }
     }
+}
+
+fn new_password(name: &str, generate: bool) -> Result<String, CliError> {
+    match generate {
+        true => Ok(generate_password(&SystemRandom)),
+        false => ask::new_password(&format!("New password of {name}")),
+    }
+}
+
+/// Reports a change. After one with a `generated` password, standard output has only that, so that a script can use it.
+fn report_with(
+    generated: Option<&str>,
+    what: &str,
+    changed: &SecurityChanged,
+    output: &mut Output<'_>,
+) -> Result<(), CliError> {
+    match generated {
+        None => report(what, changed, output),
+        Some(password) if output.is_json() => {
+            super::warn("", &changed.warnings);
+            let mut json = serde_json::to_value(changed)?;
+            json["password"] = password.into();
+            output.json(&json)
+        }
+        Some(password) => {
+            output.line(password)?;
+            report(what, changed, &mut output.redirected(&mut std::io::stderr()))
+        }
+    }
+}
+
+/// Deletes the tokens of the user `name`, and notes in `changed` the nodes that lag.
+fn delete_tokens(client: &Client, name: &str, changed: &mut SecurityChanged) -> Result<(), CliError> {
+    for token in fetch_all::<Token>(client, "tokens", ("user", Some(name)))?.items {
+        match change::<()>(client, Method::DELETE, &path("tokens", &token.id), None, None) {
+            Ok(deleted) => changed.pending = deleted.pending,
+            // Deleted with the token that had made it.
+            Err(CliError::NotFound(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }
 
 /// A session stays in the tenant in which it has begun.

@@ -4,7 +4,8 @@
 use std::io;
 use std::time::Duration;
 
-use banyan_runtime::random::{Random, SystemRandom};
+use banyan_runtime::random::SystemRandom;
+use banyan_security::generate_password;
 use serde_json::json;
 
 use super::packets::{JSON, TEXT};
@@ -54,7 +55,7 @@ pub(super) async fn prepare(plan: &PlaygroundPlan) -> io::Result<Option<String>>
     }
 
     let Some(login) = login else { return Ok(None) };
-    let password = format!("{:016x}{:016x}", SystemRandom.next_u64(), SystemRandom.next_u64());
+    let password = generate_password(&SystemRandom);
     let user = json!({"password": password, "roles": [USER]}).to_string();
     put(plan, &format!("/v1/security/roles/{USER}"), &login, JSON, ROLE).await?;
     put(plan, &format!("/v1/security/users/{USER}"), &login, JSON, &user).await?;
