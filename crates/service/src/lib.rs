@@ -157,6 +157,8 @@ pub struct ServiceSettings {
     pub identity: Identity,
     /// The node's data directory.
     pub data_dir: PathBuf,
+    /// The file with the key under which successful password checks are stored.
+    pub password_cache_key_file: Option<PathBuf>,
     /// Counts client connections.
     pub connections: ConnectionGauges,
     /// Records the ends of MQTT connections.
@@ -298,7 +300,7 @@ impl Service {
             disconnects: Disconnects::new(layers, &settings.disconnects),
             groups: Arc::new(Groups::new(layers)),
             inspector: Inspector::new(),
-            logins: Arc::new(Logins::new(layers, &authenticator)),
+            logins: Arc::new(Logins::new(layers, &authenticator, &settings)),
             load_statistics: Arc::new(LoadStatistics::new(layers, &status)),
             members: Members::new(layers, &levels),
             drainer: Arc::new(Drainer::new(layers, &status, &drain, settings.drain_rate)),
@@ -333,8 +335,9 @@ impl Service {
         tasks.spawn_finite(Arc::clone(&parts.levels).raise());
         tasks.spawn_finite(Arc::clone(&parts.levels).limit_first_wait(Arc::clone(&parts.readiness)));
         tasks.spawn("rules", enforcer.follow_rules());
-        tasks.spawn("password cache", Arc::clone(&parts.logins).follow_password_checks());
-        tasks.spawn("imported hashes", Arc::clone(&parts.logins).replace_imported_hashes());
+        tasks.spawn("password checks", Arc::clone(&parts.logins).follow_password_checks());
+        tasks.spawn("password cache", Arc::clone(&parts.logins).maintain_password_cache());
+        tasks.spawn("outdated hashes", Arc::clone(&parts.logins).replace_outdated_hashes());
         tasks.spawn("ended groups", Arc::clone(&parts.events).remove_ended_groups());
         tasks.spawn(
             "disconnects",

@@ -1,4 +1,5 @@
-//! Exchanges refusals, the results of password checks and the answers of login services with the other members, and stores new hashes.
+//! Exchanges refusals, the results of password checks and the answers of login services with the other members, and stores new hashes
+//! and successful checks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,18 +10,30 @@ use banyan_consensus::Replica;
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_peer::wire::WireError;
 use banyan_peer::{Codec, Peers, Request, kinds};
+use banyan_runtime::blocking;
+use banyan_runtime::log_limit::LogLimit;
 use banyan_security::login_service::{AnswersCursor, AnswersPage, CallService};
-use banyan_security::{Access, Authenticator, Occurrence, PasswordCacheCursor, Refusal};
+use banyan_security::{
+    Access, Authenticator, Occurrence, PasswordCache, PasswordCacheCursor, PasswordFile, PasswordKey, Refusal,
+};
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
-use tokio::time::MissedTickBehavior;
+use parking_lot::Mutex;
+use tokio::time::{Instant, MissedTickBehavior};
 
+use crate::ServiceSettings;
 use crate::layers::Layers;
 use crate::survey::survey;
 use crate::writer::Writer;
 
 /// Interval and time limit of the requests for password checks.
 const PASSWORDS_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which new password checks are written to their file.
+const SAVE_INTERVAL: Duration = Duration::from_millis(200);
+/// Interval at which the checks of former passwords are removed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
+/// Pause after the file could not be written.
+const SAVE_RETRY: Duration = Duration::from_secs(10);
 
 pub(crate) const REFUSALS: Request<(), Refusals> = Request::new(kinds::REFUSALS, Codec::EMPTY, Codec::JSON);
 
@@ -47,16 +60,30 @@ pub struct Logins {
     alarms: Alarms,
     writer: Writer,
     authenticator: Arc<Authenticator>,
+    /// Until the task that writes it begins.
+    password_file: Mutex<Option<PasswordFile>>,
 }
 
 impl Logins {
-    pub(crate) fn new(layers: &Layers, authenticator: &Arc<Authenticator>) -> Self {
+    pub(crate) fn new(layers: &Layers, authenticator: &Arc<Authenticator>, settings: &ServiceSettings) -> Self {
+        let key = settings.password_cache_key_file.as_ref().and_then(|path| {
+            let warn = |error: &std::io::Error| {
+                tracing::warn!(
+                    file = %path.display(), %error,
+                    "password_cache_key_file cannot be used; password checks stay in memory until the next start"
+                );
+            };
+            PasswordKey::read(path).inspect_err(warn).ok()
+        });
+        let (disk, cache) = (Arc::clone(&layers.components.disk), authenticator.passwords().cache());
+        let password_file = key.map(|key| PasswordFile::load(disk, &settings.data_dir, key, cache));
         Self {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
             alarms: layers.alarms.clone(),
             writer: Writer::new(layers),
             authenticator: Arc::clone(authenticator),
+            password_file: Mutex::new(password_file),
         }
     }
 
@@ -73,13 +100,45 @@ impl Logins {
         (all, survey.silent)
     }
 
-    /// Replaces the imported hashes of the users who log in at this node; never returns.
-    pub(crate) async fn replace_imported_hashes(self: Arc<Self>) {
+    /// Replaces the outdated hashes of the users who log in at this node; never returns.
+    pub(crate) async fn replace_outdated_hashes(self: Arc<Self>) {
         loop {
             let change =
                 SecurityChange::Rehash(self.authenticator.next_rehashes(|| self.replica.feature_level()).await);
             if let Err(error) = self.writer.write(&Access::free(), Operation::from(change)).await {
-                tracing::info!(%error, "imported password hashes stay until their next login");
+                tracing::info!(%error, "outdated password hashes stay until their next login");
+            }
+        }
+    }
+
+    fn cache(&self) -> &PasswordCache {
+        self.authenticator.passwords().cache()
+    }
+
+    /// Removes the checks of former passwords, and writes the others to their file if there is a key; never returns.
+    pub(crate) async fn maintain_password_cache(self: Arc<Self>) {
+        let (mut file, log) = (self.password_file.lock().take(), LogLimit::fading());
+        let interval = if file.is_some() { SAVE_INTERVAL } else { SWEEP_INTERVAL };
+        let mut swept = Instant::now();
+        loop {
+            tokio::time::sleep(interval).await;
+            if swept.elapsed() >= SWEEP_INTERVAL {
+                swept = Instant::now();
+                let (this, directory) = (Arc::clone(&self), self.authenticator.rules().directory());
+                if blocking::run_in_background(move || this.cache().sweep(&directory)).await {
+                    file.iter_mut().for_each(PasswordFile::invalidate);
+                }
+            }
+            if let Some(mut behind) = file.take_if(|file| !file.is_current(self.cache())) {
+                let this = Arc::clone(&self);
+                let (saved, written) = blocking::run(move || (behind.save(this.cache()), behind)).await;
+                file = Some(written);
+                if let Err(error) = saved {
+                    if log.pass().is_some() {
+                        tracing::warn!(%error, "password cache cannot be written; logins after a restart will be slow");
+                    }
+                    tokio::time::sleep(SAVE_RETRY).await;
+                }
             }
         }
     }
@@ -105,7 +164,7 @@ impl Logins {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tick.tick().await;
-            if !self.authenticator.shares_login_answers() {
+            if !self.cache().is_shared() || self.authenticator.rules().directory().revision() == 0 {
                 continue;
             }
             let members = self.replica.members();
@@ -123,7 +182,7 @@ impl Logins {
 
     async fn copy_answers(&self, node_id: u64, cursor: &mut AnswersCursor) {
         let services = self.authenticator.services();
-        let mut has_more = services.are_in_use();
+        let mut has_more = services.are_in_use() && self.authenticator.shares_login_answers();
         while has_more
             && let Ok(Some(page)) = LOGIN_ANSWERS
                 .send(&self.peers, node_id, cursor, PASSWORDS_INTERVAL)
@@ -139,7 +198,7 @@ impl Logins {
         while let Ok(page) = PASSWORD_CHECKS
             .send(&self.peers, node_id, cursor, PASSWORDS_INTERVAL)
             .await
-            && let Some((next, has_more)) = self.authenticator.passwords().cache().learn(page)
+            && let Some((next, has_more)) = self.cache().learn(page)
         {
             *cursor = next;
             if !has_more {

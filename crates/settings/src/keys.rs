@@ -154,6 +154,9 @@ settings! {
              beginning: reads and writes require credentials";
         PASSWORD_CHECKS_MAX = password_checks_max: usize, number(0, 0..=1_024), example 2,
             "Number of passwords checked at a time, each with 19 MiB of memory; 0: half the processors that it uses";
+        PASSWORD_CACHE_KEY_FILE = password_cache_key_file, text(None), example "/etc/banyan/password-cache.key",
+            "File outside `data_dir` with at least 16 random characters. With this key, successful checks of chosen passwords are \
+             stored, so logins after a restart of all nodes need no slow hash";
         WEBSOCKET_ORIGINS = websocket_origins, list(&[]), example ["https://app.example.org"],
             "Origins of web pages that may connect over WebSocket, as SCHEME://HOST[:PORT]; empty: any origin";
         CORS_ORIGINS = cors_origins, list(&[]), example ["https://app.example.org"],
@@ -377,6 +380,8 @@ settings! {
         requires_credentials: bool,
         /// File with the password of the first administrator of a new cluster.
         admin_password_file: Option<PathBuf>,
+        /// File with the key under which successful password checks are stored.
+        password_cache_key_file: Option<PathBuf>,
         /// Kinds of listeners whose connections begin with a PROXY protocol header.
         proxy_protocol: Vec<ClientListener>,
         /// Accepts the client certificates that such headers name.

@@ -41,6 +41,38 @@ fn assert_says(message: &str, parts: &[&str]) {
 }
 
 #[test]
+fn the_key_of_the_password_cache_lies_outside_the_data_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    fs::create_dir(path("data")).unwrap();
+    for file in ["key", "data/key"] {
+        fs::write(path(file), "secret").unwrap();
+    }
+    for (target, link) in [("data", "alias"), ("data/key", "inwards"), ("key", "data/outwards")] {
+        std::os::unix::fs::symlink(path(target), path(link)).unwrap();
+    }
+    let load = |data_dir: &str, key: &str| {
+        let (data_dir, key) = (path(data_dir), path(key));
+        let (data_dir, key) = (data_dir.display(), key.display());
+        load_from(
+            &format!("data_dir = '{data_dir}'\npassword_cache_key_file = '{key}'"),
+            &[],
+            &[],
+        )
+    };
+    for key in ["key", "data.key", "data/../key", "missing/key"] {
+        load("data", key).unwrap();
+    }
+    for key in ["data/key", "data/missing/key", "alias/key", "inwards", "data/outwards"] {
+        assert_says(&load("data", key).unwrap_err(), &["is inside `data_dir`"]);
+    }
+    assert_says(
+        &refused("password_cache_key_file = './d/key'"),
+        &["is inside `data_dir`"],
+    );
+}
+
+#[test]
 fn defaults_are_valid_and_on_loopback() {
     let settings = Settings::defaults(9, "/x");
     assert_eq!((settings.node_id, settings.data_dir.clone()), (9, PathBuf::from("/x")));

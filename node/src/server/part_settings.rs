@@ -49,6 +49,7 @@ pub(super) fn service_settings(
         drain_rate: settings.drain_rate,
         identity: identity(settings, &listeners.addresses()),
         data_dir: settings.data_dir.clone(),
+        password_cache_key_file: settings.password_cache_key_file.clone(),
         connections: listeners.connections.clone(),
         disconnects: Arc::clone(&listeners.disconnects),
         control_names: settings.control_names,

@@ -25,6 +25,10 @@ admin:
   secret: ""
   key: password
 
+# A Secret whose key `key` has at least 16 random characters. With it, devices with chosen passwords log in quickly after a restart
+# of all pods. Keep it out of the backups of the volumes.
+passwordCacheSecret: ""
+
 # Required: either certManager.enabled, or peerSecret and serverSecret.
 tls:
   # A Secret with tls.crt, tls.key and ca.crt for connections between nodes. Its CA must sign nothing else.

@@ -77,6 +77,7 @@ impl Node {
             drain_rate: 0,
             identity: Default::default(),
             data_dir: "/data".into(),
+            password_cache_key_file: None,
             connections: Default::default(),
             disconnects: Arc::new(Recorder::new(NODE_ID, Arc::clone(&lone.components.clock))),
             while_copying: WhileCopying::All,

@@ -3,7 +3,7 @@
 mod entry;
 mod listeners;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tracing_subscriber::EnvFilter;
 
@@ -30,9 +30,17 @@ struct Validation<'a> {
     problems: Vec<Problem>,
 }
 
+/// The absolute form of `path`, without links as far as it exists.
+fn resolved(path: &Path) -> PathBuf {
+    let path = Path::new(".").join(path);
+    let through = |existing: &Path| Some(existing.canonicalize().ok()?.join(path.strip_prefix(existing).ok()?));
+    path.ancestors().find_map(through).unwrap_or_else(|| path.clone())
+}
+
 impl Validation<'_> {
     fn run(mut self) -> Result<Draft, SettingsError> {
         let data_dir = self.data_dir();
+        let password_cache_key_file = self.password_cache_key_file(data_dir.as_deref());
         let listeners = self.client_listeners();
         let tls = self.tls(&listeners);
         let proxy_protocol = self.proxy_protocol();
@@ -69,6 +77,7 @@ impl Validation<'_> {
                     requires_credentials: self.values.is_given(&keys::ALLOW_ANONYMOUS)
                         && !self.values.switch(&keys::ALLOW_ANONYMOUS),
                     admin_password_file: self.values.text(&keys::ADMIN_PASSWORD_FILE).map(PathBuf::from),
+                    password_cache_key_file,
                     proxy_protocol,
                     proxy_certificates,
                     trusted_proxies,
@@ -126,6 +135,24 @@ impl Validation<'_> {
             self.problem(&keys::DATA_DIR, message);
         }
         data_dir
+    }
+
+    /// A copy of the data directory must not contain the key, nor a link to it.
+    fn password_cache_key_file(&mut self, data_dir: Option<&Path>) -> Option<PathBuf> {
+        let key = &keys::PASSWORD_CACHE_KEY_FILE;
+        let file = PathBuf::from(self.values.text(key)?);
+        let data_dir = resolved(data_dir?);
+        let folder = resolved(file.parent().unwrap_or(&file));
+        if resolved(&file).starts_with(&data_dir) || folder.starts_with(&data_dir) {
+            let message = format!(
+                "`{}`: {} is inside `data_dir`, with the checks that it protects: move it elsewhere; for example: {}",
+                key.name,
+                file.display(),
+                key.example
+            );
+            self.problem(key, message);
+        }
+        Some(file)
     }
 
     fn address(&mut self, key: &'static Key) -> Option<Address> {

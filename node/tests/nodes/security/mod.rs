@@ -28,6 +28,7 @@
 //! | [`rebinding`] | browsers under foreign host names |
 //! | [`requests`] | HTTP requests within their rules |
 //! | [`resets`] | copies of subscribers whose rights change |
+//! | [`restarts`] | logins without a slow hash |
 //! | [`revocation`] | rights that end while they are used |
 //! | [`ends`] | the true reason of a refused login |
 //! | [`secrets`] | tokens in the wrong field |
@@ -69,6 +70,7 @@ mod program;
 mod rebinding;
 mod requests;
 mod resets;
+mod restarts;
 mod revocation;
 mod secrets;
 mod sessions;

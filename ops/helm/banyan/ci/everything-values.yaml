@@ -3,6 +3,7 @@ image: { repository: registry.example.org/banyan, tag: "1" }
 imagePullSecrets: [{ name: registry }]
 replicas: 5
 admin: { secret: banyan-admin }
+passwordCacheSecret: banyan-password-cache
 tls:
   serverName: mqtt.example.org
   clientCaSecret: devices

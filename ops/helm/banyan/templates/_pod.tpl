@@ -59,6 +59,7 @@ resources:
 {{- $secrets := dict "peer" (include "banyan.peerSecret" .) "server" (include "banyan.serverSecret" .) -}}
 {{- $_ := set $secrets "admin" (required "set admin.secret to a Secret with the password of the first administrator" .Values.admin.secret) -}}
 {{- with .Values.tls.clientCaSecret }}{{ $_ := set $secrets "clients" . }}{{ end -}}
+{{- with .Values.passwordCacheSecret }}{{ $_ := set $secrets "password-cache" . }}{{ end -}}
 {{- $listener := include "banyan.internalListener" . -}}
 {{- $probes := deepCopy .Values.probes -}}
 {{- /* These versions ignore minReadySeconds in a rolling update of Parallel pods, so readiness itself must wait. */ -}}
@@ -130,6 +131,8 @@ spec:
         items: [{ key: {{ quote $.Values.admin.key }}, path: password }]
         {{- else if eq $name "clients" }}
         items: [{ key: ca.crt, path: ca.crt }]
+        {{- else if eq $name "password-cache" }}
+        optional: true # A node works without the key.
         {{- end }}
     {{- end }}
     {{- with .Values.extraVolumes }}{{ toYaml . | nindent 4 }}{{ end }}

@@ -31,6 +31,9 @@
   {{- $_ := set $fixed "tls_client_ca" "/etc/banyan/clients/ca.crt" -}}
   {{- $_ := set $settings "tls_client_certificates" "optional" -}}
 {{- end -}}
+{{- if .Values.passwordCacheSecret -}}
+  {{- $_ := set $fixed "password_cache_key_file" "/etc/banyan/password-cache/key" -}}
+{{- end -}}
 {{- range $key, $value := .Values.settings -}}
   {{- if or (hasKey $fixed $key) (has $key (list "peer_advertise" "nodes" "node_id" "bootstrap" "members" "join")) -}}
     {{- fail (printf "the chart determines settings.%s: remove it, and see values.yaml for the value that controls it" $key) -}}
