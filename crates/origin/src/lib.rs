@@ -40,7 +40,6 @@ mod stream;
 mod stream_test;
 
 use std::collections::BTreeSet;
-use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -51,6 +50,7 @@ use banyan_consensus::types::NodeId;
 use banyan_consensus::{Leadership, Replica};
 use banyan_core::command::{Command, Operation};
 use banyan_core::feature::{FeatureLevel, Need};
+use banyan_core::party::Party;
 use banyan_core::security::Directory;
 use banyan_core::state::{BatchOutcome, OriginOpened, StateSnapshot};
 use banyan_peer::kinds::BATCH;
@@ -68,10 +68,10 @@ use tokio::time::Instant;
 pub use self::answers::{Answers, News};
 pub use self::completion::{Completion, ProposeError, Reply, RequestId};
 use self::measure::WriteCounts;
-use self::queued::{Queued, Reserved, ordered_sender};
+use self::queued::{Queued, Room, ordered_sender};
 use self::stream::Stream;
 
-/// Maximum bytes of commands that wait to be packed; further commands are refused at once.
+/// Maximum bytes of commands that wait to be packed, before the [reserve](banyan_core::share). Further commands are refused at once.
 const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Number of commands for which a list of arrived ones keeps its memory.
 const ARRIVED_KEPT_MAX: usize = 1_024;
@@ -112,7 +112,7 @@ struct Shared {
     replica: OnceLock<Weak<Replica>>,
     queue: Mutex<Queue>,
     /// Bytes of commands that wait to be packed, here and in the stream.
-    waiting_bytes: Arc<AtomicUsize>,
+    room: Room,
     arrived: Notify,
     notices: mpsc::UnboundedSender<Notice>,
     write_timeout: Duration,
@@ -163,7 +163,7 @@ impl Origin {
             node_id,
             replica: OnceLock::new(),
             queue: Mutex::default(),
-            waiting_bytes: Arc::default(),
+            room: Room::new(QUEUE_BYTES_MAX),
             arrived: Notify::new(),
             notices: sender,
             write_timeout,
@@ -189,8 +189,10 @@ impl Origin {
         let received = Instant::now();
         let deadline = received + self.shared.write_timeout;
         let too_low = self.check_level(command.need()).err();
+        let party = || access.map_or(Party::Administrator, |access| access.party());
+        let reserved = self.shared.room.try_take(bytes, party);
         let mut queue = self.shared.queue.lock();
-        let refusal = match Reserved::try_new(bytes, &self.shared.waiting_bytes, QUEUE_BYTES_MAX) {
+        let refusal = match reserved {
             _ if queue.closed => "the node is stopping",
             _ if !queue.admits(&command) => stream::FOLLOWS_DROPPED,
             Some(reserved) if too_low.is_none() => {

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use banyan_budget::{PermitPool, PoolPermit};
 use banyan_core::command::{Command, Operation};
+use banyan_core::party::Party;
 use banyan_security::Access;
 use tokio::task;
 use tokio::time::Instant;
@@ -69,11 +71,49 @@ pub fn ordered_sender(command: &Command) -> Option<u64> {
     command.sender.filter(|_| !in_place).map(|sender| sender.fence)
 }
 
-/// Bytes that count as waiting until this is dropped.
+/// The limit on the bytes of commands that wait to be packed.
+#[derive(Debug)]
+pub struct Room {
+    bytes_max: usize,
+    /// Counted without parties: finding the party of each command would slow down all writes.
+    total: Arc<AtomicUsize>,
+    reserve: PermitPool,
+}
+
+impl Room {
+    pub fn new(bytes_max: usize) -> Self {
+        Self {
+            bytes_max,
+            total: Arc::default(),
+            reserve: PermitPool::reserve_of(bytes_max),
+        }
+    }
+
+    /// Takes `bytes` within the limit, or else from the share of `party` in the reserve.
+    pub fn try_take(&self, bytes: usize, party: impl FnOnce() -> Party) -> Option<Reserved> {
+        let grow = |waiting: usize| waiting.checked_add(bytes).filter(|sum| *sum <= self.bytes_max);
+        let source = match self.total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow) {
+            Ok(_) => Source::Limit(Arc::clone(&self.total)),
+            Err(_) => Source::Reserve {
+                _permit: Box::new(self.reserve.try_take_many(&party(), bytes)?),
+            },
+        };
+        Some(Reserved { bytes, source })
+    }
+}
+
+/// Bytes of a [`Room`] that count as waiting until this is dropped.
 #[derive(Debug)]
 pub struct Reserved {
     bytes: usize,
-    total: Arc<AtomicUsize>,
+    source: Source,
+}
+
+#[derive(Debug)]
+enum Source {
+    None,
+    Limit(Arc<AtomicUsize>),
+    Reserve { _permit: Box<PoolPermit> },
 }
 
 impl Reserved {
@@ -82,26 +122,34 @@ impl Reserved {
     }
 
     /// Nothing, for a command that was accepted before.
-    pub fn none() -> Self {
+    pub const fn none() -> Self {
         Self {
             bytes: 0,
-            total: Arc::default(),
+            source: Source::None,
         }
-    }
-
-    /// Adds `bytes` to `total`, unless that would exceed `bytes_max`.
-    pub fn try_new(bytes: usize, total: &Arc<AtomicUsize>, bytes_max: usize) -> Option<Self> {
-        let grow = |waiting: usize| waiting.checked_add(bytes).filter(|sum| *sum <= bytes_max);
-        total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).ok()?;
-        Some(Self {
-            bytes,
-            total: Arc::clone(total),
-        })
     }
 }
 
 impl Drop for Reserved {
     fn drop(&mut self) {
-        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
+        if let Source::Limit(total) = &self.source {
+            total.fetch_sub(self.bytes, Ordering::Relaxed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_party_with_all_waiting_bytes_leaves_room_for_the_largest_packet() {
+        let room = Room::new(crate::QUEUE_BYTES_MAX);
+        let take_all = |party, bytes| Vec::from_iter(std::iter::from_fn(|| room.try_take(bytes, || party)));
+        let greedy = take_all(Party::User(1), 1 << 20);
+        let other = take_all(Party::User(2), banyan_core::limits::PACKET_BYTES_LIMIT as usize);
+        assert_eq!([greedy.len(), other.len()], [64 + 16, 1]);
+        drop((greedy, other));
+        assert_eq!(take_all(Party::User(2), 1 << 20).len(), 64 + 16);
     }
 }

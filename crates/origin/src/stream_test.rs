@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use banyan_core::command::{
     Batch, BatchId, ChangeSecurity, Command, Condition, Disconnect, Operation, Progress, Put, SecurityChange, Sender,
 };
 use banyan_core::metadata::Metadata;
+use banyan_core::party::Party;
 use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
 use banyan_core::topic::TopicName;
 use banyan_runtime::trace::Telemetry;
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use crate::STALL;
 use crate::completion::{Completion, ProposeError, Reply};
 use crate::priority_queue::StateView;
-use crate::queued::{Queued, Reserved};
+use crate::queued::{Queued, Room};
 use crate::stream::{IN_FLIGHT_MAX, Stream};
 
 pub(crate) const NODE: u64 = 7;
@@ -58,7 +58,7 @@ pub(crate) fn command(deadline: Instant) -> (Queued, oneshot::Receiver<Reply>) {
         qos: 1,
     });
     let (completion, reply) = Completion::oneshot();
-    let reserved = Reserved::try_new(1, &Arc::default(), 1).expect("room");
+    let reserved = Room::new(1).try_take(1, || Party::Administrator).expect("room");
     (
         Queued {
             command: operation.into(),
@@ -288,16 +288,16 @@ fn a_large_batch_is_not_sent_again_before_it_has_arrived() {
 
 #[test]
 fn what_waits_is_counted_until_it_is_sealed_or_given_up() {
-    let total = Arc::new(AtomicUsize::new(0));
-    let reserved = Reserved::try_new(6, &total, 10).expect("room");
-    assert!(Reserved::try_new(5, &total, 10).is_none());
-    assert_eq!(total.load(Ordering::Relaxed), 6);
+    let room = Room::new(10);
+    let take = |bytes| room.try_take(bytes, || Party::User(1));
+    let reserved = take(6).expect("room");
+    assert!(take(5).is_none());
     let mut stream = open_stream();
     let (mut queued, _reply) = command(later());
     queued.reserved = reserved;
     stream.enqueue(vec![queued]);
     stream.next_batch(Instant::now(), 0, 0).expect("a batch");
-    assert_eq!(total.load(Ordering::Relaxed), 0);
+    assert!(take(10).is_some());
 }
 
 #[test]
