@@ -67,11 +67,14 @@ pub struct HistoryList {
     pub items: Vec<HistoryStatus>,
 }
 
-/// Answer to a change of a history, or of presence.
+/// Answer to a change of a definition, such as a history.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SettingChanged {
     /// The revision from which it applies.
     pub revision: u64,
+    /// Settings that are valid but probably do not do what is intended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The moment after which all changes are kept.

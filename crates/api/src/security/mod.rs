@@ -47,7 +47,7 @@ pub struct SecurityChanged {
     pub revision: u64,
     /// Members that have not applied it after two seconds, if it takes rights away.
     pub pending: Vec<u64>,
-    /// Rules that are valid but probably do not mean what is intended, each with the right spelling.
+    /// Rules that are valid but probably do not do what is intended, also for some of its users.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -99,6 +99,9 @@ pub struct User {
     pub has_imported_hash: bool,
     /// Revision of its last change.
     pub revision: u64,
+    /// Values that its roles need and it lacks, and rights that reach beyond its tenant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Body of `PUT /v1/security/roles/{name}`.

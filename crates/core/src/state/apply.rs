@@ -245,7 +245,7 @@ impl State {
         Ok(outcome)
     }
 
-    fn apply_operation(
+    pub(super) fn apply_operation(
         &mut self,
         sender: Option<Sender>,
         operation: Operation,

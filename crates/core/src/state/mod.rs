@@ -23,6 +23,7 @@
 //! | `checkpoint` | open, freeze, thaw |
 //! | `snapshot` | queries on a frozen state |
 //! | `definitions`, `definition_table` | all definitions as one value; the table of a simple kind |
+//! | `trial` | a copy of the definitions, for dry runs |
 //! | `founding` | starting a cluster with the state of another one |
 //! | `time_reset` | setting log time back, and its effect on stored times |
 //! | `alter` | planted bugs in entries |
@@ -93,6 +94,7 @@ mod subtrees;
 mod sync;
 mod time_reset;
 mod topics;
+mod trial;
 mod views;
 mod write;
 
@@ -130,6 +132,7 @@ pub use self::snapshot::{
 pub use self::subtrees::Keeps;
 pub use self::sync::{Databases, SyncRefusal};
 pub use self::topics::{CacheLoad, LargeValues, Lookups, Search, TombstoneBounds};
+pub use self::trial::Trial;
 pub use self::write::{PatchError, Reverted, StepResult, Transacted};
 use crate::feature::FeatureLevel;
 pub use crate::keyspace::meta::AppliedId;

@@ -22,6 +22,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::net::Peer;
 use banyan_security::{Access, Credentials, Login, LoginError, Permissions};
 use banyan_service::Consistency;
+use banyan_service::warnings::{self, Defined};
 use futures_util::StreamExt;
 
 use super::extract::target::TargetSyntax;
@@ -177,16 +178,28 @@ impl Caller {
     pub(super) async fn define(
         &self,
         operation: impl Into<Operation>,
+        defined: Defined<'_>,
         not_found: fn() -> Failure,
     ) -> Result<Json<SettingChanged>, Failure> {
         match self.write(operation).await? {
             Outcome::Applied { revision, .. }
             | Outcome::Deleted { revision }
             | Outcome::Unchanged { revision }
-            | Outcome::DefaultsChanged { revision } => Ok(Json(SettingChanged { revision })),
+            | Outcome::DefaultsChanged { revision } => Ok(self.changed(revision, defined)),
             Outcome::NotFound => Err(not_found()),
             other => Err(Failure::of_outcome(&other)),
         }
+    }
+
+    /// The answer to a change of `defined` at `revision`.
+    pub(super) fn changed(&self, revision: u64, defined: Defined<'_>) -> Json<SettingChanged> {
+        let warnings = self.warnings(defined);
+        Json(SettingChanged { revision, warnings })
+    }
+
+    /// The warnings about `defined`, as this node has applied it.
+    pub(super) fn warnings(&self, defined: Defined<'_>) -> Vec<String> {
+        warnings::of(&self.service.reader().local(), defined)
     }
 
     /// As [`write`](Self::write), for one of several operations of a request.

@@ -22,6 +22,7 @@
 //! | `sinks` | webhooks, tables and brokers that receive messages |
 //! | `sources`, `links` | subscriptions at other brokers; the checks that they share with sinks |
 //! | `dead_letters` | dead letters of sinks and groups |
+//! | `check` | the dry run of changes of definitions |
 //! | `security` | users, roles and tokens |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
@@ -32,6 +33,7 @@
 
 mod access;
 mod budget;
+mod check;
 mod cluster;
 mod connection;
 mod console;

@@ -210,6 +210,7 @@ const REQUESTS: &[Request] = &[
         .note("about others"),
     to("POST", "/v1/security/check-jwt").with(r#"{"token":""}"#),
     to("POST", "/v1/security/check-login").with(r#"{"user":"x","password":"y"}"#),
+    to("POST", "/v1/definitions/check").with("{}"),
     to("GET", "/v1/security/refusals"),
     to("GET", "/v1/security/users"),
     to("GET", "/v1/security/users/{name}").at("/v1/security/users/other"),

@@ -32,8 +32,12 @@ pub(super) struct Access {
 
 impl Access {
     pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
-        let directory = Arc::new(read_directory(store)?);
-        Ok(Self { directory })
+        Ok(Self::of(read_directory(store)?))
+    }
+
+    pub(super) fn of(directory: Directory) -> Self {
+        let directory = Arc::new(directory);
+        Self { directory }
     }
 
     pub(super) const fn directory(&self) -> &Arc<Directory> {

@@ -37,6 +37,16 @@ impl<T> FromRequest<RouteState> for JsonBody<T> {
 }
 
 impl<T: DeserializeOwned> JsonBody<T> {
+    /// The body of a request that another one contains.
+    pub(in crate::http) fn of(http: &Http, json: Bytes) -> Self {
+        Self {
+            http: http.clone(),
+            headers: HeaderMap::new(),
+            body: json.into(),
+            expected: PhantomData,
+        }
+    }
+
     pub(in crate::http) async fn read(self) -> Result<T, Failure> {
         parse(&self.bytes().await?)
     }

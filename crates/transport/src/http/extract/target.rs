@@ -102,6 +102,11 @@ impl FromRequestParts<RouteState> for RequestTarget {
 }
 
 impl RequestTarget {
+    /// The target of a request that another one contains.
+    pub(in crate::http) const fn of(uri: Uri, syntax: Arc<TargetSyntax>) -> Self {
+        Self { uri, syntax }
+    }
+
     /// The query parameters. Refuses those that the route does not have.
     pub(in crate::http) fn query(&self) -> Result<Query, Failure> {
         self.syntax.query(&self.uri)

@@ -4,15 +4,16 @@ use axum::Json;
 use axum::http::HeaderMap;
 use axum::http::header::ETAG;
 use axum::response::IntoResponse;
-use banyan_api::past::{HistoryList, HistorySettings, HistoryStatus, Horizon, SettingChanged};
+use banyan_api::past::{HistoryList, HistorySettings, HistoryStatus, Horizon};
 use banyan_api::problem::ProblemKind;
 use banyan_api::view::is_view_name;
 use banyan_core::command::{ChangeHistory, HistoryDefinition};
 use banyan_core::keyspace::history::History;
 use banyan_core::limits::HISTORY_SKIPS_MAX;
 use banyan_core::security::meet;
-use banyan_core::state::Outcome;
+use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::TopicFilter;
+use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
@@ -20,7 +21,7 @@ use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::extract::{conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
 
-const HISTORY_NAME: NameRule = NameRule {
+pub(in crate::http) const HISTORY_NAME: NameRule = NameRule {
     is_encoded: false,
     is_valid: is_view_name,
     refusal: || {
@@ -56,12 +57,23 @@ pub(crate) async fn put(
     headers: HeaderMap,
     body: JsonBody<HistorySettings>,
 ) -> Answer {
+    let definition = plan(&http, &target, body, &http.service.reader().local()).await?;
+    change(&http, &target, &headers, Some(definition)).await
+}
+
+/// The definition that a `PUT` requests in `state`.
+pub(in crate::http) async fn plan(
+    http: &Caller,
+    target: &RequestTarget,
+    body: JsonBody<HistorySettings>,
+    state: &StateSnapshot,
+) -> Result<Box<HistoryDefinition>, Failure> {
     let is_forced = target.query()?.flag("force", false)?;
-    let definition = parse(&http, &body.read().await?)?;
+    let definition = parse(http, &body.read().await?)?;
     if !is_forced {
-        check_room(&http, &target.name(&HISTORY_NAME)?, definition.keep_bytes)?;
+        check_room(http, state, &target.name(&HISTORY_NAME)?, definition.keep_bytes)?;
     }
-    change(&http, &target, &headers, Some(Box::new(definition))).await
+    Ok(Box::new(definition))
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
@@ -74,14 +86,15 @@ async fn change(
     headers: &HeaderMap,
     definition: Option<Box<HistoryDefinition>>,
 ) -> Answer {
+    let name = target.name(&HISTORY_NAME)?;
     let change = ChangeHistory {
-        name: target.name(&HISTORY_NAME)?,
+        name: name.clone(),
         condition: conditions::of_change(headers)?,
         definition,
     };
     match http.write(change).await? {
         Outcome::Applied { revision, .. } | Outcome::Unchanged { revision } | Outcome::Deleted { revision } => {
-            Ok(Json(SettingChanged { revision }).into_response())
+            Ok(http.changed(revision, Defined::History(&name)).into_response())
         }
         Outcome::NotFound => Err(not_found()),
         Outcome::ConditionFailed { current } => Err(Failure::condition_failed("history", current)),
@@ -119,8 +132,7 @@ fn parse(http: &Caller, settings: &HistorySettings) -> Result<HistoryDefinition,
 }
 
 /// Refuses a new or higher bound with which the histories could still grow by more than half of a voter's free space.
-fn check_room(http: &Caller, name: &str, keep_bytes: u64) -> Result<(), Failure> {
-    let snapshot = http.service.reader().local();
+fn check_room(http: &Caller, snapshot: &StateSnapshot, name: &str, keep_bytes: u64) -> Result<(), Failure> {
     let (histories, free_bytes) = (
         snapshot.histories(),
         http.service.least_free_bytes().unwrap_or(u64::MAX),

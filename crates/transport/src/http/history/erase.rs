@@ -22,7 +22,11 @@ pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
     let missing = || Failure::parameter("filter", "missing. To erase all earlier values, write filter=%23 (#).");
     let filter = target.query()?.filter()?.ok_or_else(missing)?;
     let revision = erase(&http, filter).await?.ok_or(HistoryError::NoHistory)?;
-    Ok(Json(SettingChanged { revision }).into_response())
+    Ok(Json(SettingChanged {
+        revision,
+        warnings: Vec::new(),
+    })
+    .into_response())
 }
 
 /// Returns the revision of the erasure; `None` if no topic of `filter` has a history.

@@ -2,11 +2,12 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `objects`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `sources`, `security`, `cluster`, `groups` | the parts of the table |
+//! | `reads`, `objects`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `sources`, `security`, `definitions`, `cluster`, `groups` | the parts of the table |
 //! | `input` | refuses or names the input that a route does not take |
 //! | `parameters` | parameters and headers that several routes have |
 
 mod cluster;
+mod definitions;
 mod groups;
 mod history;
 mod input;
@@ -32,6 +33,7 @@ use axum::response::IntoResponse;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use banyan_core::security::ClusterRight;
 
+pub(super) use self::definitions::syntaxes;
 use super::Http;
 use super::access::{Needs, Streaming, authorize, token_in_url};
 use super::extract::headers::name_ignored;
@@ -206,7 +208,7 @@ impl Checks {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 16] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 17] {
     [
         ("reads", reads::topics()),
         ("objects", objects::routes()),
@@ -221,6 +223,7 @@ pub(super) fn table() -> [(&'static str, Vec<Route>); 16] {
         ("sinks", sinks::routes()),
         ("sources", sources::routes()),
         ("security", security::routes()),
+        ("definitions", definitions::routes()),
         ("sessions", cluster::sessions()),
         ("cluster", cluster::members()),
         ("node", cluster::node()),

@@ -14,6 +14,7 @@ use banyan_core::security::{ClaimPaths, Directory, Issuer, Tenancy, is_name};
 use banyan_runtime::tasks;
 use banyan_security::{Cluster, usable_authorities, usable_keys};
 use banyan_service::Consistency;
+use banyan_service::warnings::Defined;
 
 use super::login_services::{service_of, try_service};
 use super::users::end_sessions;
@@ -42,13 +43,31 @@ pub(in crate::http) async fn put(
 ) -> Answer {
     let name: Arc<str> = Arc::from(target.name(&ACCOUNT_NAME)?);
     let settings = body.read().await?;
-    let login = service_of(&caller, &name, &settings)?;
-    let has_service = login.is_some();
+    let url = keys_url_of(&settings)?;
+    let has_service = settings.login_url.is_some();
+    let state = caller.service.reader().read(Consistency::Linearizable).await?;
+    let changed = apply(&caller, &headers, plan(&name, settings, state.directory())?).await?;
+    let mut warnings = caller.warnings(Defined::Issuer(&name));
+    warnings.extend(match url {
+        Some(url) => fetch_keys(&caller, name, &url).await,
+        None if has_service => try_service(&caller, &name).await,
+        None => Vec::new(),
+    });
+    answer(&caller, &changed, warnings).await
+}
+
+/// The change that a `PUT` requests in `directory`.
+pub(in crate::http) fn plan(
+    name: &str,
+    settings: api::IssuerSettings,
+    directory: &Directory,
+) -> Result<SecurityChange, Failure> {
+    let former = directory.issuer(name).map(AsRef::as_ref);
+    let login = service_of(&settings, former)?;
     let (keys, ca) = trust_of(&settings)?;
     let claims = claims_of(&settings)?;
-    let tenancy = tenancy_of(&caller, &name, &settings).await?;
-    let url = settings.keys_url.as_deref().map(RemoteUrl::parse_document).transpose();
-    let url = url.map_err(|error| invalid(&format!("keys_url: {error}.")))?;
+    let tenancy = tenancy_of(&settings, former)?;
+    keys_url_of(&settings)?;
     if settings
         .deny
         .as_ref()
@@ -77,29 +96,23 @@ pub(in crate::http) async fn put(
         created: 0,
         revision: 0,
     };
-    let put = SecurityChange::PutIssuer {
-        name: Arc::clone(&name),
+    Ok(SecurityChange::PutIssuer {
+        name: name.into(),
         issuer,
         clears_denied,
         login_secret: settings.login_secret.unwrap_or_default(),
-    };
-    let changed = apply(&caller, &headers, put).await?;
-    let warnings = match url {
-        Some(url) => fetch_keys(&caller, name, &url).await,
-        None if has_service => try_service(&caller, &name).await,
-        None => Vec::new(),
-    };
-    answer(&caller, &changed, warnings).await
+    })
+}
+
+fn keys_url_of(settings: &api::IssuerSettings) -> Result<Option<RemoteUrl>, Failure> {
+    let url = settings.keys_url.as_deref().map(RemoteUrl::parse_document).transpose();
+    url.map_err(|error| invalid(&format!("keys_url: {error}.")))
 }
 
 /// A program that does not know tenants must not remove them, so the issuer keeps its own unless `settings` name others.
-async fn tenancy_of(caller: &Caller, name: &str, settings: &api::IssuerSettings) -> Result<Option<Tenancy>, Failure> {
+fn tenancy_of(settings: &api::IssuerSettings, former: Option<&Issuer>) -> Result<Option<Tenancy>, Failure> {
     let tenancy = match (settings.tenant.as_deref(), &settings.tenant_from) {
-        (None, None) => {
-            caller.service.reader().read(Consistency::Linearizable).await?;
-            let directory = caller.service.authenticator().rules().directory();
-            directory.issuer(name).and_then(|former| former.tenancy.clone())
-        }
+        (None, None) => former.and_then(|former| former.tenancy.clone()),
         (Some(""), None) => None,
         (Some(tenant), None) => Some(Tenancy::Fixed(tenant_named(tenant)?)),
         (None, Some(path)) => Some(Tenancy::Claimed(path.clone())),

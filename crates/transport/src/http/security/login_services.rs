@@ -6,7 +6,7 @@ use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::security::{CheckLogin, CheckedLogin, IssuerSettings};
 use banyan_api::url::RemoteUrl;
-use banyan_core::security::LoginService;
+use banyan_core::security::{Issuer, LoginService};
 use banyan_outbound::signature::SigningKey;
 use banyan_security::{Credentials, Login};
 
@@ -15,12 +15,8 @@ use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::respond::problem::{Answer, Failure};
 
-/// The service that `settings` give to the issuer `name`.
-pub(super) fn service_of(
-    caller: &Caller,
-    name: &str,
-    settings: &IssuerSettings,
-) -> Result<Option<LoginService>, Failure> {
+/// The service that `settings` give to an issuer.
+pub(super) fn service_of(settings: &IssuerSettings, former: Option<&Issuer>) -> Result<Option<LoginService>, Failure> {
     let Some(url) = &settings.login_url else {
         return match settings.login_secret.is_some() || settings.login_grace_s.is_some() || settings.login_insecure {
             true => Err(invalid("login_url: the other settings of a login service need it.")),
@@ -39,7 +35,7 @@ pub(super) fn service_of(
     }
     if let Some(secret) = &settings.login_secret {
         SigningKey::parse(secret).map_err(|advice| invalid(&format!("login_secret: {advice}.")))?;
-    } else if !has_service(caller, name) {
+    } else if former.is_none_or(|former| former.login.is_none()) {
         return Err(invalid(
             "login_secret: requests to the service are signed, so give a secret (--secret-file).",
         ));
@@ -51,11 +47,6 @@ pub(super) fn service_of(
             .unwrap_or(banyan_api::security::LOGIN_GRACE_S_DEFAULT)
             .saturating_mul(1_000_000),
     }))
-}
-
-fn has_service(caller: &Caller, name: &str) -> bool {
-    let directory = caller.service.authenticator().rules().directory();
-    directory.issuer(name).is_some_and(|issuer| issuer.login.is_some())
 }
 
 /// Tries an invented login at the service of the issuer `name`, and returns warnings. The issuer stays if its service is down: users

@@ -12,6 +12,7 @@ use banyan_core::security::{ClusterRight, Credential, Directory, EVERYONE, Rule}
 use banyan_security::{Credentials, Login, Permissions};
 
 use super::passwords::PasswordChange;
+use super::user_request::usable_password;
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
@@ -98,7 +99,7 @@ pub(in crate::http) async fn set_password(
         return Err(Failure::new(ProblemKind::Forbidden, "The old password is wrong."));
     }
     let mut change = PasswordChange::begin(&caller, &query, &name).await?;
-    let password = change.hash(new).await?;
+    let password = change.hash(usable_password(new)?).await?;
     change
         .finish(&headers, SecurityChange::SetPassword { name, password })
         .await

@@ -8,6 +8,7 @@ mod passwords;
 pub(super) mod roles;
 pub(super) mod sign_in;
 pub(super) mod tokens;
+pub(super) mod user_request;
 pub(super) mod users;
 
 use std::fmt::Display;
@@ -40,7 +41,7 @@ const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);
 const SPREAD_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The names of roles and issuers, and the identifiers of tokens.
-const ACCOUNT_NAME: NameRule = NameRule {
+pub(super) const ACCOUNT_NAME: NameRule = NameRule {
     is_encoded: true,
     is_valid: is_name,
     refusal: || {
@@ -67,10 +68,15 @@ pub(super) async fn status(caller: Caller) -> Answer {
 
 /// `PUT /v1/security`
 pub(super) async fn set_mode(caller: Caller, headers: HeaderMap, body: JsonBody<SetMode>) -> Answer {
+    change(&caller, &headers, plan_mode(body).await?).await
+}
+
+/// The change that `PUT /v1/security` requests.
+pub(super) async fn plan_mode(body: JsonBody<SetMode>) -> Result<SecurityChange, Failure> {
     let SetMode { mode } = body.read().await?;
     let known = Mode::ALL.into_iter().find(|known| known.name() == mode);
     let mode = known.ok_or_else(|| invalid("mode: write open, observe or enforce."))?;
-    change(&caller, &headers, SecurityChange::SetMode(mode)).await
+    Ok(SecurityChange::SetMode(mode))
 }
 
 /// `GET /v1/security/refusals`
@@ -160,7 +166,7 @@ async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange)
     }
 }
 
-fn refused(refusal: SecurityRefusal) -> Failure {
+pub(super) fn refused(refusal: SecurityRefusal) -> Failure {
     let kind = match refusal {
         SecurityRefusal::LastAdministrator => ProblemKind::LastAdministrator,
         SecurityRefusal::RoleInUse => ProblemKind::RoleInUse,

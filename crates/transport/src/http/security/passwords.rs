@@ -6,10 +6,11 @@ use axum::http::HeaderMap;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Condition, Operation, SecurityChange};
 use banyan_core::security::User;
-use banyan_security::{Access, NewPassword, Succession, TokenText, is_jwt, is_usable_hash};
+use banyan_security::{Access, NewPassword, Succession};
 use banyan_service::Consistency;
+use banyan_service::warnings::Defined;
 
-use super::{Changed, answer, apply_if, invalid};
+use super::{Changed, answer, apply_if};
 use crate::http::access::Caller;
 use crate::http::extract::conditions;
 use crate::http::respond::problem::{Answer, Failure};
@@ -51,27 +52,7 @@ impl<'a> PasswordChange<'a> {
     }
 
     /// The hash to store for `password`.
-    pub(super) async fn hash(&mut self, password: String) -> Result<Arc<str>, Failure> {
-        if password.is_empty() {
-            return Err(invalid("The password is empty. To remove it, write null."));
-        }
-        if TokenText::is_meant(&password) || is_jwt(&password) {
-            return Err(invalid("A password must not begin like a token (bnyn_, eyJ)."));
-        }
-        self.accept(NewPassword::Text(password)).await
-    }
-
-    /// The hash to store for `hash` of Mosquitto.
-    pub(super) async fn import(&mut self, hash: String) -> Result<Arc<str>, Failure> {
-        if !is_usable_hash(&hash) {
-            return Err(invalid(
-                "password_hash: write a whole hash of Mosquitto, with at most a million iterations.",
-            ));
-        }
-        self.accept(NewPassword::Imported(hash.into())).await
-    }
-
-    async fn accept(&mut self, password: NewPassword) -> Result<Arc<str>, Failure> {
+    pub(super) async fn hash(&mut self, password: NewPassword) -> Result<Arc<str>, Failure> {
         if self.unless_replaced {
             self.refuse_if_replaced(&password).await?;
         }
@@ -136,7 +117,7 @@ impl<'a> PasswordChange<'a> {
             changed.revokes = true;
             self.delete_sign_ins(&changed).await?;
         }
-        answer(self.caller, &changed, Vec::new()).await
+        answer(self.caller, &changed, self.caller.warnings(Defined::User(&self.name))).await
     }
 
     /// Deletes the sign-in tokens from before `changed`. From [`ENDS_LOGINS`](banyan_core::feature::ENDS_LOGINS) on, apply has

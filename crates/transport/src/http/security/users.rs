@@ -3,41 +3,37 @@
 use std::sync::Arc;
 
 use axum::http::HeaderMap;
-use banyan_api::problem::ProblemKind;
 use banyan_api::security as api;
 use banyan_core::command::{Kick, Operation, SecurityChange};
-use banyan_core::security::{Bounds, Credential, Directory, User, is_imported_hash, is_name, is_user_name};
+use banyan_core::security::warnings::Accounts;
+use banyan_core::security::{Bounds, Credential, Directory, User, is_imported_hash};
 use banyan_runtime::net::network::Network;
 use banyan_runtime::tasks;
-use banyan_security::{Access, is_reserved_name};
+use banyan_security::Access;
 use banyan_service::Service;
 
 use super::passwords::PasswordChange;
-use super::{change, invalid, list_of, one_of, tenant_named};
+use super::user_request::{USER_NAME, UserRequest};
+use super::{change, invalid, list_of, one_of};
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
-use crate::http::extract::target::{NameRule, RequestTarget};
+use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 
 /// Sessions that are looked through at a time after their user was deleted.
 const SESSIONS_CHUNK: usize = 1_000;
 
-const USER_NAME: NameRule = NameRule {
-    is_encoded: true,
-    is_valid: is_user_name,
-    refusal: || {
-        let detail = "The name of a user has 1 to 256 bytes, and no control characters.";
-        Failure::new(ProblemKind::InvalidParameter, detail)
-    },
-};
-
 pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
-    list_of(&caller, &target, Directory::users, render)
+    let directory = caller.service.authenticator().rules().directory();
+    list_of(&caller, &target, Directory::users, |name, user| {
+        render(&directory, name, user)
+    })
 }
 
 pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answer {
+    let directory = caller.service.authenticator().rules().directory();
     one_of(&caller, &target.name(&USER_NAME)?, Directory::users, |name, user| {
-        (user.revision, render(name, user))
+        (user.revision, render(&directory, name, user))
     })
 }
 
@@ -48,49 +44,13 @@ pub(in crate::http) async fn put(
     body: JsonBody<api::UserSettings>,
 ) -> Answer {
     let query = target.query()?;
-    let name = Arc::<str>::from(target.name(&USER_NAME)?);
-    if is_reserved_name(&name) {
-        return Err(invalid(
-            "A user name must not begin like a token (bnyn_, eyJ) or a sync job (sync:).",
-        ));
-    }
-    let settings = body.read().await?;
-    if let Some(wrong) = settings
-        .attributes
-        .keys()
-        .chain(&settings.roles)
-        .find(|name| !is_name(name))
-    {
-        return Err(invalid(&format!("`{wrong}` is not a valid name.")));
-    }
-    let bounds = bounds(settings.client_ids, settings.networks)?;
-    let mut password_change = PasswordChange::begin(&caller, &query, &name).await?;
-    let tenant = match settings.tenant {
-        Some(tenant) => tenant.as_deref().map(tenant_named).transpose()?,
-        None => password_change.former().and_then(|former| former.tenant.clone()),
+    let (request, password) = UserRequest::read(&target, body).await?;
+    let mut password_change = PasswordChange::begin(&caller, &query, &request.name).await?;
+    let hash = match password {
+        Some(password) => Some(password_change.hash(password).await?),
+        None => None,
     };
-    let (keeps_password, password) = match (settings.password, settings.password_hash) {
-        (None, None) => (true, None),
-        (Some(None), None) => (false, None),
-        (Some(Some(password)), None) => (false, Some(password_change.hash(password).await?)),
-        (None, Some(hash)) => (false, Some(password_change.import(hash).await?)),
-        (Some(_), Some(_)) => return Err(invalid("Give either password or password_hash.")),
-    };
-    let user = User {
-        roles: settings.roles.iter().map(|role| Arc::from(role.as_str())).collect(),
-        tenant,
-        attributes: settings.attributes,
-        bounds,
-        certificate: settings.certificate,
-        disabled: settings.disabled,
-        password,
-        ..User::default()
-    };
-    let put = SecurityChange::PutUser {
-        name,
-        user,
-        keeps_password,
-    };
+    let put = request.into_change(password_change.former(), hash);
     password_change.finish(&headers, put).await
 }
 
@@ -144,7 +104,7 @@ pub(super) fn bounds(client_ids: Option<Vec<String>>, networks: Option<Vec<Strin
     Ok(Bounds { client_ids, networks })
 }
 
-fn render(name: &str, user: &User) -> api::User {
+fn render(directory: &Directory, name: &str, user: &User) -> api::User {
     api::User {
         name: name.to_owned(),
         settings: api::UserSettings {
@@ -161,5 +121,6 @@ fn render(name: &str, user: &User) -> api::User {
         has_password: user.password.is_some(),
         has_imported_hash: user.password.as_deref().is_some_and(is_imported_hash),
         revision: user.revision,
+        warnings: Accounts::new(directory).of_user(name, user),
     }
 }

@@ -16,7 +16,7 @@ use banyan_core::tenant::Qualified;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use banyan_service::Consistency;
 use banyan_service::groups::reach;
-use banyan_service::warnings::{self, Defined};
+use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::dead_letters;
@@ -65,14 +65,12 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
         reach::warnings(snapshot, PolicyScope::of(&planned.0), &planned.1)
     });
     let mut warnings = warnings.await;
-    let revision = match is_dry_run {
-        true => snapshot.revision,
-        false => set(&http, scope.clone(), Some(policy)).await?.revision,
-    };
-    // Clients take each warning of a dry run as a reason to confirm `shared`.
+    // Clients take each warning of a dry run as a reason to confirm `shared`, so it lacks the others.
+    let mut revision = snapshot.revision;
     if !is_dry_run {
-        let state = http.service.reader().local();
-        warnings.extend(warnings::of(&state, Defined::Policy(PolicyScope::of(&scope))));
+        let Json(changed) = set(&http, scope, Some(policy)).await?;
+        revision = changed.revision;
+        warnings.extend(changed.warnings);
     }
     Ok(Json(PolicyChanged { revision, warnings }).into_response())
 }
@@ -118,7 +116,12 @@ async fn set(http: &Caller, scope: String, policy: Option<GroupPolicy>) -> Resul
         let detail = "No policy has this name, tenant and filter. GET /v1/groups lists them.";
         Failure::new(ProblemKind::GroupNotFound, detail)
     };
-    http.define(ChangeGroup::SetPolicy { scope, policy }, not_found).await
+    let change = ChangeGroup::SetPolicy {
+        scope: scope.clone(),
+        policy,
+    };
+    http.define(change, Defined::Policy(PolicyScope::of(&scope)), not_found)
+        .await
 }
 
 /// Makes a dead letter of one message.

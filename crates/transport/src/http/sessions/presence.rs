@@ -2,13 +2,13 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
-use banyan_api::past::SettingChanged;
 use banyan_api::presence::PresenceSettings;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Presence, SetPresence};
 use banyan_core::limits::{CLIENT_ID_BYTES_MAX, TOPIC_BYTES_MAX};
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
+use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -37,6 +37,13 @@ pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
 }
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<PresenceSettings>) -> Answer {
+    let presence = plan(&http, body).await?;
+    target.query()?;
+    set(&http, Some(presence)).await
+}
+
+/// The setting that a `PUT` requests.
+pub(in crate::http) async fn plan(http: &Caller, body: JsonBody<PresenceSettings>) -> Result<Presence, Failure> {
     let PresenceSettings { topic, keep_s } = body.read().await?;
     let topic = TopicName::parse(&topic)?;
     refuse_reserved(&http.service, &topic)?;
@@ -48,8 +55,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<Pres
     if keep_s == 0 {
         return Err(Failure::body("keep_s: write 1 or more."));
     }
-    target.query()?;
-    set(&http, Some(Presence { topic, keep_s })).await
+    Ok(Presence { topic, keep_s })
 }
 
 pub(crate) async fn delete(http: Caller) -> Answer {
@@ -58,7 +64,7 @@ pub(crate) async fn delete(http: Caller) -> Answer {
 
 async fn set(http: &Caller, presence: Option<Presence>) -> Answer {
     match http.write(SetPresence(presence)).await? {
-        Outcome::Applied { revision, .. } => Ok(Json(SettingChanged { revision }).into_response()),
+        Outcome::Applied { revision, .. } => Ok(http.changed(revision, Defined::Presence).into_response()),
         other => Err(Failure::of_outcome(&other)),
     }
 }

@@ -113,13 +113,18 @@ pub async fn store(
     http.change_sync(ChangeSync { topic, change }).await
 }
 
-pub async fn remove(http: &Caller, database: &Database, deletes_topics: bool) -> Result<(), Failure> {
+/// The command that drops `database`.
+pub fn removal(database: &Database, deletes_topics: bool) -> ChangeSync {
     let (topic, instance) = (database.name.clone(), database.instance);
     let change = SyncChange::DropDatabase {
         instance,
         deletes_topics,
     };
-    match http.change_sync(ChangeSync { topic, change }).await? {
+    ChangeSync { topic, change }
+}
+
+pub async fn remove(http: &Caller, database: &Database, deletes_topics: bool) -> Result<(), Failure> {
+    match http.change_sync(removal(database, deletes_topics)).await? {
         Outcome::Synced => Ok(()),
         other => Err(Failure::of_outcome(&other)),
     }

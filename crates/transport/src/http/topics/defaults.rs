@@ -7,6 +7,7 @@ use axum::response::IntoResponse;
 use banyan_api::defaults::{self as api, DefaultsList, SubtreeDefaults};
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Defaults, SetDefaults};
+use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -39,24 +40,36 @@ pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
 }
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<api::Defaults>) -> Answer {
+    set(&http, plan(&http, &target, body).await?).await
+}
+
+/// The change that a `PUT` requests.
+pub(in crate::http) async fn plan(
+    http: &Caller,
+    target: &RequestTarget,
+    body: JsonBody<api::Defaults>,
+) -> Result<SetDefaults, Failure> {
     let request = body.read_with_advice(r#"{"expiry_s":SECONDS}"#).await?;
     let expiry_s = request.expiry_s.map(NonZeroU32::try_from).transpose();
     let expiry_s = expiry_s.map_err(|_| Failure::body("expiry_s: write 1 or more, or null for values that stay."))?;
     target.query()?;
-    set(&http, &target, Some(Defaults { expiry_s })).await
+    change_of(http, target, Some(Defaults { expiry_s }))
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
-    set(&http, &target, None).await
+    set(&http, change_of(&http, &target, None)?).await
 }
 
-async fn set(http: &Caller, target: &RequestTarget, defaults: Option<Defaults>) -> Answer {
+fn change_of(http: &Caller, target: &RequestTarget, defaults: Option<Defaults>) -> Result<SetDefaults, Failure> {
     let topic = target.topic()?;
     refuse_reserved(&http.service, &topic)?;
-    Ok(http
-        .define(SetDefaults { topic, defaults }, not_found)
-        .await?
-        .into_response())
+    Ok(SetDefaults { topic, defaults })
+}
+
+async fn set(http: &Caller, change: SetDefaults) -> Answer {
+    let topic = change.topic.clone();
+    let changed = http.define(change, Defined::Defaults(topic.as_str()), not_found);
+    Ok(changed.await?.into_response())
 }
 
 fn render((topic, defaults): (&String, &Defaults)) -> SubtreeDefaults {

@@ -10,6 +10,7 @@ use banyan_core::limits::KEEP_SKIPS_MAX;
 use banyan_core::security::{Placeholder, is_name, meet};
 use banyan_core::topic::TopicFilter;
 use banyan_service::keeps::describe;
+use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -47,7 +48,7 @@ pub(crate) async fn unkept(http: Caller) -> Answer {
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<KeepSettings>) -> Answer {
     let is_confirmed = target.query()?.flag("confirm", false)?;
-    let rule = parse(&http, &body.read_with_advice(r#"{"filter":"tele/#"}"#).await?)?;
+    let rule = plan(&http, body).await?;
     let name = target.name(&JOB_NAME)?;
     require_level(&http.service, OperationKind::SetKeep.need()).await?;
     let is_new = http.service.reader().local().definitions().keeps.rules.0.get(&name) != Some(&rule);
@@ -57,12 +58,24 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<Keep
     set(&http, name, Some(rule)).await
 }
 
+/// The rule that a `PUT` requests.
+pub(in crate::http) async fn plan(http: &Caller, body: JsonBody<KeepSettings>) -> Result<KeepRule, Failure> {
+    parse(http, &body.read_with_advice(r#"{"filter":"tele/#"}"#).await?)
+}
+
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
     set(&http, target.name(&JOB_NAME)?, None).await
 }
 
 async fn set(http: &Caller, name: String, rule: Option<KeepRule>) -> Answer {
-    Ok(http.define(SetKeep { name, rule }, not_found).await?.into_response())
+    let change = SetKeep {
+        name: name.clone(),
+        rule,
+    };
+    Ok(http
+        .define(change, Defined::Keep(&name), not_found)
+        .await?
+        .into_response())
 }
 
 async fn refuse_listeners(http: &Caller, rule: &KeepRule) -> Result<(), Failure> {

@@ -6,6 +6,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::quota::{self as api, Quotas, SubtreeQuota};
 use banyan_core::command::{Quota, SetQuota};
 use banyan_core::keyspace::quota::QuotaRow;
+use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -34,16 +35,25 @@ pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
 }
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<api::Quota>) -> Answer {
+    set(&http, plan(&http, &target, body).await?).await
+}
+
+/// The change that a `PUT` requests.
+pub(in crate::http) async fn plan(
+    http: &Caller,
+    target: &RequestTarget,
+    body: JsonBody<api::Quota>,
+) -> Result<SetQuota, Failure> {
     let api::Quota { bytes, topics } = body.read_with_advice(r#"{"bytes":BYTES,"topics":COUNT}"#).await?;
     target.query()?;
-    set(&http, &target, Some(Quota { bytes, topics })).await
+    change_of(http, target, Some(Quota { bytes, topics }))
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
-    set(&http, &target, None).await
+    set(&http, change_of(&http, &target, None)?).await
 }
 
-async fn set(http: &Caller, target: &RequestTarget, quota: Option<Quota>) -> Answer {
+fn change_of(http: &Caller, target: &RequestTarget, quota: Option<Quota>) -> Result<SetQuota, Failure> {
     let topic = target.topic()?;
     refuse_reserved(&http.service, &topic)?;
     // It would bound only the topics with an empty level there.
@@ -53,7 +63,13 @@ async fn set(http: &Caller, target: &RequestTarget, quota: Option<Quota>) -> Ans
             "Write the root of the subtree without a slash at its end.",
         ));
     }
-    Ok(http.define(SetQuota { topic, quota }, not_found).await?.into_response())
+    Ok(SetQuota { topic, quota })
+}
+
+async fn set(http: &Caller, change: SetQuota) -> Answer {
+    let topic = change.topic.clone();
+    let changed = http.define(change, Defined::Quota(topic.as_str()), not_found);
+    Ok(changed.await?.into_response())
 }
 
 fn render((topic, row): (&String, &QuotaRow)) -> SubtreeQuota {

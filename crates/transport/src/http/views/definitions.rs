@@ -13,7 +13,7 @@ use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_index::{Definition, InvalidDefinition};
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
-use banyan_service::warnings::{self, Defined};
+use banyan_service::warnings::Defined;
 use banyan_views::ViewError;
 use bytes::Bytes;
 
@@ -71,7 +71,7 @@ pub(in crate::http) async fn put(http: Caller, target: RequestTarget, headers: H
     } else {
         ViewState::Building
     };
-    let warnings = warnings::of(&http.service.reader().local(), Defined::View(&name));
+    let warnings = http.warnings(Defined::View(&name));
     Ok((
         status,
         [(ETAG, entity_tag(revision, Form::Payload))],
@@ -94,6 +94,13 @@ pub(in crate::http) async fn delete(http: Caller, target: RequestTarget, headers
         .into_response()),
         other => Err(not_changed(&http, &other)),
     }
+}
+
+/// The change that a `PUT` requests in `state`.
+pub(in crate::http) async fn plan(http: &Caller, body: Bytes, state: &StateSnapshot) -> Result<ViewChange, Failure> {
+    let definition = parse(http, body).await?;
+    check_database(&definition, state)?;
+    compile(http, definition).await
 }
 
 async fn parse(http: &Caller, body: Bytes) -> Result<Definition, Failure> {

@@ -23,7 +23,7 @@ use super::access::sentence;
 use super::extract::target::NameRule;
 use super::respond::problem::Failure;
 
-const VIEW_NAME: NameRule = NameRule {
+pub(super) const VIEW_NAME: NameRule = NameRule {
     is_encoded: true,
     is_valid: is_view_name,
     refusal: || {
