@@ -266,6 +266,7 @@ fn change_setting(
         call.headers.push(("Content-Type", Some("application/json".to_owned())));
     }
     let changed: SettingChanged = client.fetch(&call)?;
+    crate::warnings::print(&changed.warnings);
     if output.is_json() {
         return output.json(&changed);
     }

@@ -11,6 +11,7 @@ use serde_json::Value;
 use ureq::http::Method;
 
 use super::change::{Change, Skipped, first_of};
+use super::check::{self, Secrets, Warning};
 use super::file::{Wanted, refuse};
 use super::kind::{Id, Kind};
 use super::lacking;
@@ -61,16 +62,18 @@ pub(super) fn run(
     options: &RunOptions,
     output: &mut Output<'_>,
 ) -> Result<(), CliError> {
-    let run = Run {
+    let mut run = Run {
         session,
         wanted,
         stored,
         options,
         replaced: Mutex::default(),
         lacks_password_check: AtomicBool::new(false),
+        warnings: None,
     };
-    run.check(&steps)?;
+    let secrets = run.read_secrets(&steps)?;
     let mut steps = run.assess(steps)?;
+    run.warnings = run.check(&steps, &secrets)?;
     if !output.is_json() {
         for (at, (step, change)) in steps.iter().enumerate() {
             match at {
@@ -81,6 +84,7 @@ pub(super) fn run(
         }
         left_out.skipped.iter().try_for_each(|skipped| skipped.print(output))?;
     }
+    check::print(run.warnings.as_deref().unwrap_or_default(), wanted);
     if !options.dry_run {
         run.confirm(&steps)?;
         let result = run.carry_out(&Vec::from_iter(steps.iter().map(|(step, _)| step)));
@@ -98,6 +102,7 @@ pub(super) fn run(
             "changes": Vec::from_iter(steps.iter().map(|(_, change)| change)),
             "skipped": left_out.skipped,
             "only_in_cluster": left_out.lacking,
+            "warnings": run.warnings.as_deref().unwrap_or_default(),
         }))?,
         (false, true) => output.line(&format!("{count} to make; nothing was changed"))?,
         (false, false) => output.line(&count)?,
@@ -129,26 +134,45 @@ struct Run<'a> {
     replaced: Mutex<BTreeSet<Id>>,
     /// Whether the node is of a version that does not remember replaced passwords.
     lacks_password_check: AtomicBool,
+    /// Those about the definitions after all steps, if the node has checked them.
+    warnings: Option<Vec<Warning>>,
 }
 
 impl Run<'_> {
-    /// Finds missing secrets, and what a node would refuse where it has a dry run.
-    fn check(&self, steps: &[Step<'_>]) -> Result<(), CliError> {
-        let mut mistakes = Vec::new();
+    /// Fails if a secret is missing.
+    fn read_secrets<'s>(&self, steps: &[Step<'s>]) -> Result<Secrets<'s>, CliError> {
+        let (mut secrets, mut mistakes) = (Secrets::new(), Vec::new());
         for step in steps {
-            for (member, secret) in step.secrets.iter().filter(|(_, secret)| !secret.is_to_generate()) {
-                let error = secret.read(&member[member.len() - 1]).err();
-                mistakes.extend(error.map(|error| self.wanted.at(step.id, member, error)));
-            }
-            if let (Kind::Views | Kind::Policies, Some(mut settings)) = (step.id.kind, step.after.clone()) {
-                // The database may not exist yet. The view has its filter without it.
-                settings.as_object_mut().and_then(|members| members.remove("database"));
-                let problem = self.put(step.id, &settings, Some(("dry_run", "true")))?.err();
-                let problem = problem.filter(|problem| problem.status == 400);
-                mistakes.extend(problem.map(|problem| self.refusal(step.id, &problem)));
+            for &(member, secret) in step.secrets.iter().filter(|(_, secret)| !secret.is_to_generate()) {
+                match secret.read(&member[member.len() - 1]) {
+                    Ok(text) => drop(secrets.insert((step.id, member), text)),
+                    Err(error) => mistakes.push(self.wanted.at(step.id, member, error)),
+                }
             }
         }
-        refuse(&mistakes)
+        refuse(&mistakes).map(|()| secrets)
+    }
+
+    /// Fails if the node would refuse a step. Returns its warnings, if it can check a whole run.
+    fn check(&self, steps: &Assessed<'_>, secrets: &Secrets<'_>) -> Result<Option<Vec<Warning>>, CliError> {
+        let steps = Vec::from_iter(steps.iter().map(|(step, _)| (step, self.is_independent(step))));
+        let findings = check::run(self.session, &steps, secrets, self.wanted)?;
+        let refusals = findings.refusals.iter();
+        let refused = refuse(&Vec::from_iter(refusals.map(|(id, problem)| self.refusal(id, problem))));
+        let is_mistake =
+            |(id, problem): (&&Id, &Problem)| matches!(id.kind, Kind::Views | Kind::Policies) && problem.status == 400;
+        match refused {
+            Ok(()) => Ok(findings.warnings),
+            Err(error) if self.options.dry_run || findings.refusals.iter().any(is_mistake) => Err(error),
+            // The exit code of a refusal in the middle of a run.
+            Err(error) => Err(CliError::Failed(error.to_string())),
+        }
+    }
+
+    /// Whether `step` is about a user on which no other step depends.
+    fn is_independent(&self, step: &Step<'_>) -> bool {
+        let mut settings = step.before.into_iter().chain(&step.after);
+        step.id.kind == Kind::Users && !settings.any(|user| self.is_administrator(user))
     }
 
     fn is_administrator(&self, user: &Value) -> bool {
@@ -276,11 +300,7 @@ impl Run<'_> {
             .iter()
             .filter(|step| step.replaces && step.id.kind == Kind::Histories);
         replaced.try_for_each(|step| self.delete(step.id))?;
-        let is_independent = |step: &Step<'_>| {
-            let mut settings = step.before.into_iter().chain(&step.after);
-            step.id.kind == Kind::Users && !settings.any(|user| self.is_administrator(user))
-        };
-        let runs = steps.chunk_by(|one, next| is_independent(one) && is_independent(next));
+        let runs = steps.chunk_by(|one, next| self.is_independent(one) && self.is_independent(next));
         let (mut progress, mut done) = (ProgressLine::new("changes"), 0);
         for batch in runs.flat_map(|run| run.chunks(USERS_AT_ONCE)) {
             let results = std::thread::scope(|scope| {
@@ -360,7 +380,13 @@ impl Run<'_> {
             answer => answer,
         };
         let answer = answer.map_err(refused)?;
-        texts(&answer["warnings"]).for_each(warn);
+        // The other warnings of an answer may be about a state in the middle of the run.
+        let is_news = |text: &&str| {
+            self.warnings.as_ref().is_none_or(|known| {
+                matches!(id.kind, Kind::Issuers | Kind::Policies) && !known.iter().any(|it| it.is(id, text))
+            })
+        };
+        texts(&answer["warnings"]).filter(is_news).for_each(warn);
         if answer["pending"].as_array().is_some_and(|nodes| !nodes.is_empty()) {
             warn(&format!(
                 "the nodes {} keep the former rights until they have caught up",

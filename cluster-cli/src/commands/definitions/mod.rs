@@ -14,11 +14,13 @@
 //! | `users` | `user import`: a table as wanted users |
 //! | `session`, `stored` | requests as an administrator; the definitions that a cluster has |
 //! | `plan`, `conflicts`, `risks` | the differences in their order; those that a node would refuse; those that need a confirmation |
+//! | `check` | the refusals and warnings of a node, before the first change |
 //! | `resent` | the secrets that `--secrets` selects |
 //! | `widening` | the access that a step adds |
 //! | `change`, `lacking`, `execute` | showing the changes, and the definitions that only the cluster has; making the changes |
 
 mod change;
+mod check;
 mod conflicts;
 mod execute;
 mod file;

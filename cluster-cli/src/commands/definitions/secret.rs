@@ -62,10 +62,7 @@ impl Reference {
         let (Self::File { path, .. }, true) = (self, self.is_to_generate()) else {
             return Ok(());
         };
-        let secret = match key {
-            "secret" | "login_secret" => format!("whsec_{}", encode_base64(new_password().as_bytes())),
-            _ => new_password(),
-        };
+        let secret = new_secret(key);
         write_privately(path, format!("{secret}\n").as_bytes()).map_err(|error| format!("{}: {error}", path.display()))
     }
 
@@ -85,6 +82,14 @@ impl Reference {
             }
             .map_err(|error| format!("{}: {error}", path.display())),
         }
+    }
+}
+
+/// A random secret for a member whose last key is `key`.
+pub(super) fn new_secret(key: &str) -> String {
+    match key {
+        "secret" | "login_secret" => format!("whsec_{}", encode_base64(new_password().as_bytes())),
+        _ => new_password(),
     }
 }
 

@@ -139,8 +139,9 @@ fn conflicts_with_other_definitions_are_found_before_the_first_change() {
 
 #[test]
 fn a_refusal_of_the_node_has_its_line_too() {
-    let file = "[quotas.a]\ntopics = 1\n[histories.b]\nfilter = 'b/#'\nkeep_bytes = '1000000G'";
-    let ran = Site::new().apply(file, "", 1);
-    assert_contains(&ran.stderr, "f.toml, line 3: histories.b: ");
+    // Once there is an administrator, the mode needs credentials.
+    let file = "[users.root]\nroles = ['admin']\ncertificate = true\n[security]\nmode = 'observe'";
+    let ran = Site::new().apply(file, "--yes", 1);
+    assert_contains(&ran.stderr, "f.toml, line 4: security: ");
     assert_contains(&ran.stderr, "stopped after 1 of 2 changes");
 }

@@ -1,9 +1,11 @@
 //! `banyanctl dump`, `apply` and `user import`.
 
 mod changes;
+mod dry_run;
 mod mistakes;
 mod teams;
 mod users;
+mod warnings;
 mod widening;
 
 use std::fs;
