@@ -114,6 +114,17 @@ test('an empty tree offers a keep rule, and a source brings the kept value to an
   await site.kill()
 })
 
+test('a definition that cannot work has its warning until it is corrected', async () => {
+  const page = await open('keep')
+  await create(page, 'keep', 'rule', { Name: 'alerts', 'Topic filter': 'fleet/*/<b>/alert' })
+  await see(page, 'alerts: filter: `fleet/*/<b>/alert` matches only')
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/keep-warning.png` })
+  await press(page, 'Edit')
+  await enter(dialog(page), { 'Topic filter': 'fleet/+/+/alert' }, 'Save')
+  await page.getByText('matches only').waitFor({ state: 'detached' })
+  await api('DELETE', 'keeps/alerts')
+})
+
 test('a sink is added, stopped by a refused item, paused and deleted', async () => {
   const hook = createServer(async (request, response) => {
     const isRefused = request.url !== '/hook' || (await text(request)).includes('alarms/bad')

@@ -39,10 +39,13 @@ const deleteButton = (thing, effect, remove) =>
     WRITES,
   )
 
+/** @type {(warnings?: string[]) => Content} */
+const warningLines = (warnings = []) => warnings.map((warning) => h('div', 'error', warning))
+
 /** @type {(owner: { rules: string[], warnings?: string[] }) => Content} */
-const rulesOf = ({ rules, warnings = [] }) => [
+const rulesOf = ({ rules, warnings }) => [
   rules.length ? rules.map((rule) => h('div', 'mono', rule)) : h('span', 'muted', 'no rules'),
-  warnings.map((warning) => h('div', 'error', warning)),
+  warningLines(warnings),
 ]
 
 /** @type {(user: Api['User']) => Content} */
@@ -138,7 +141,7 @@ export function users(query, signal) {
       [
         ['User', ({ name, tenant }) => [h('strong', '', name), tenantOf(tenant)]],
         ['State', ({ disabled }) => (disabled ? badge('plain', 'disabled') : badge('good', 'enabled'))],
-        ['Roles', ({ roles }) => roles.join(', ') || null],
+        ['Roles', ({ roles, warnings }) => (roles.length || warnings ? [roles.join(', '), warningLines(warnings)] : null)],
         ['Attributes', attributesOf, 'mono'],
         [
           'Signs in with',

@@ -6,6 +6,7 @@ import { h } from '../ui/dom.js'
 import { field, form, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { heading, livePages, sessionLink, table } from '../ui/page.js'
+import { warningsOf } from '../ui/warnings.js'
 import { badge, button, empty, facts, notify, WRITES } from '../ui/widgets.js'
 import { countFacts } from './counts.js'
 import { newPolicyButton, policyTable } from './policies.js'
@@ -35,6 +36,7 @@ export function open(root, { query }, signal) {
   const fields = [field('Group or filter contains', 'contains', contains), field('Tenant', 'tenant', tenant)]
   root.append(
     heading('Groups', 'Shared subscriptions: each message goes to one member of the group.', newPolicyButton()),
+    warningsOf(signal, 'policies'),
     form('inline', fields, submit('Find', { class: null }), (values) => location.assign(format.href('groups', '', values))),
     list,
   )

@@ -9,6 +9,7 @@ import { beside, field, form, lines, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { oneLine, payloadOf, propertiesOf, writerOf } from '../ui/message.js'
 import { heading, intro, live, loaded, morePages, PAGE_ROWS, table } from '../ui/page.js'
+import { warningsOf } from '../ui/warnings.js'
 import { button, empty, tab, WRITES } from '../ui/widgets.js'
 import { changesOf, previewRevert } from './history-changes.js'
 import { valuesOfTopic } from './history-values.js'
@@ -167,6 +168,7 @@ function settings(filter, signal) {
   )
   return [
     intro('All histories of the cluster. The first bound that one reaches drops its oldest changes.', createButton(filter)),
+    warningsOf(signal, 'histories'),
     list,
   ]
 }

@@ -6,6 +6,7 @@ import { h } from '../ui/dom.js'
 import { beside, checkbox, field } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { intro, live, table } from '../ui/page.js'
+import { warningsOf } from '../ui/warnings.js'
 import { badge, button, empty, facts, notify, WRITES } from '../ui/widgets.js'
 
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
@@ -18,6 +19,7 @@ export const jobs = (signal) => [
     'A job replicates a database with CouchDB or another cluster.',
     button('New job', () => editJob(), { ...ADMIN, class: 'primary' }),
   ),
+  warningsOf(signal, 'jobs'),
   live(signal, async () => {
     const { items } = await get('/v1/sync/jobs', {}, signal)
     return items.length

@@ -6,6 +6,7 @@ import { h } from '../ui/dom.js'
 import { beside, field, lines } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { heading, live, table } from '../ui/page.js'
+import { warningsOf } from '../ui/warnings.js'
 import { button, empty, notify, WRITES } from '../ui/widgets.js'
 
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
@@ -41,7 +42,11 @@ export function open(root, _, signal) {
     ),
   ])
   const create = button('New rule', () => edit(), { ...ADMIN, class: 'primary' })
-  root.append(heading('Keep', 'A rule stores matching messages as if they had retain and QoS 1.', create), list)
+  root.append(
+    heading('Keep', 'A rule stores matching messages as if they had retain and QoS 1.', create),
+    warningsOf(signal, 'keeps'),
+    list,
+  )
 }
 
 /** @param {string} filter */

@@ -5,6 +5,7 @@ import { ask, confirm } from '../ui/dialog.js'
 import { beside, field } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { intro, live, table } from '../ui/page.js'
+import { warningsOf } from '../ui/warnings.js'
 import { badge, button, empty, notify, WRITES } from '../ui/widgets.js'
 
 const LIMIT = { type: 'number', min: 1, placeholder: 'no limit' }
@@ -44,7 +45,11 @@ export function quotas(signal) {
     ),
   )
   const create = button('New quota', () => edit(), { ...WRITES, class: 'primary', 'data-needs': 'admin' })
-  return [intro('A write that would exceed the quota of its subtree is refused. Deletes always pass.', create), list]
+  return [
+    intro('A write that would exceed the quota of its subtree is refused. Deletes always pass.', create),
+    warningsOf(signal, 'quotas'),
+    list,
+  ]
 }
 
 /** @param {Api['SubtreeQuota']} [former] */

@@ -6,6 +6,7 @@ import { h } from '../ui/dom.js'
 import { beside, checkbox, field, lines } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { heading, live } from '../ui/page.js'
+import { warningsOf } from '../ui/warnings.js'
 import { badge, button, empty, facts, notify, WRITES } from '../ui/widgets.js'
 import { countFacts, LETTERS_FIELD } from './counts.js'
 import { describeLink, linkFields, linkOf } from './links.js'
@@ -28,6 +29,7 @@ export function open(root, _, signal) {
   const create = button('New sink', () => edit(), { ...ADMIN, class: 'primary' })
   root.append(
     heading('Sinks', 'Each sends the messages of some topics to a webhook, a PostgreSQL table or another broker.', create),
+    warningsOf(signal, 'sinks'),
     list,
   )
 }

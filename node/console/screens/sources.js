@@ -6,6 +6,7 @@ import { h } from '../ui/dom.js'
 import { beside, field, lines } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { heading, live } from '../ui/page.js'
+import { warningsOf } from '../ui/warnings.js'
 import { badge, button, empty, facts, notify, WRITES } from '../ui/widgets.js'
 import { describeLink, linkFields, linkOf } from './links.js'
 
@@ -20,7 +21,11 @@ export function open(root, _, signal) {
       : h('div', 'card', empty('No sources', 'A source has a persistent session at its broker.'))
   })
   const create = button('New source', () => edit(), { ...ADMIN, class: 'primary' })
-  root.append(heading('Sources', 'Each receives the messages of some topics from another MQTT broker.', create), list)
+  root.append(
+    heading('Sources', 'Each receives the messages of some topics from another MQTT broker.', create),
+    warningsOf(signal, 'sources'),
+    list,
+  )
 }
 
 /** @param {Api['Source']} source */

@@ -10,6 +10,7 @@ import * as format from '../ui/format.js'
 import { linesOf, parseJson } from '../ui/message.js'
 import { heading, intro, linkTo, live, livePages, table, tabs } from '../ui/page.js'
 import { sideBySide } from '../ui/versions.js'
+import { warningsOf } from '../ui/warnings.js'
 import { badge, button, empty, notify, WRITES } from '../ui/widgets.js'
 import { jobs } from './jobs.js'
 
@@ -33,6 +34,7 @@ const databases = (signal) => [
     'A database is a subtree whose topics are documents that others can replicate.',
     button('New database', () => editDatabase(), { ...ADMIN, class: 'primary' }),
   ),
+  warningsOf(signal, 'databases'),
   live(signal, async () =>
     table(
       (await get('/v1/sync/databases', {}, signal)).items,

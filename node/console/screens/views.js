@@ -8,6 +8,7 @@ import { field, form, showError, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { parseJson } from '../ui/message.js'
 import { heading, linkTo, live, livePages, PAGE_ROWS, table, tiles } from '../ui/page.js'
+import { warningsOf } from '../ui/warnings.js'
 import { badge, button, empty, WRITES } from '../ui/widgets.js'
 import { editView, errorTable, rowTable } from './view-editor.js'
 
@@ -59,6 +60,7 @@ export function open(root, route, signal) {
       'Ordered indexes over the values of topics. Every node keeps them current.',
       button('New view', () => editView(), { ...ADMIN, class: 'primary' }),
     ),
+    warningsOf(signal, 'views'),
     list,
   )
 }
@@ -98,6 +100,7 @@ function openView(root, { path: name, query }, signal) {
   )
   root.append(
     heading(name, h('a', { href: '#/views' }, '← All views'), actions),
+    warningsOf(signal, 'views', name),
     status,
     range,
     itemsOf(name, query, range, signal),
