@@ -288,13 +288,30 @@ impl Run<'_> {
         }
     }
 
-    fn carry_out(&self, steps: &[&Step<'_>]) -> Result<(), CliError> {
+    /// Writes the missing files of secrets side by side, so that the disk syncs several at a time.
+    fn generate_secrets(&self, steps: &[&Step<'_>]) -> Result<(), CliError> {
+        let (mut files, mut missing) = (BTreeSet::new(), Vec::new());
         for step in steps {
             for (member, secret) in &step.secrets {
-                let generated = secret.generate(&member[member.len() - 1]);
-                generated.map_err(|error| CliError::Failed(self.wanted.at(step.id, member, error)))?;
+                if secret.file_to_generate().is_some_and(|file| files.insert(file)) {
+                    missing.push(move || {
+                        let generated = secret.generate(&member[member.len() - 1]);
+                        generated.map_err(|error| CliError::Failed(self.wanted.at(step.id, member, error)))
+                    });
+                }
             }
         }
+        std::thread::scope(|scope| {
+            let parts = missing.chunks(missing.len().div_ceil(USERS_AT_ONCE).max(1));
+            let threads = Vec::from_iter(parts.map(|part| scope.spawn(|| part.iter().try_for_each(|write| write()))));
+            threads
+                .into_iter()
+                .try_for_each(|thread| thread.join().expect("no write panics"))
+        })
+    }
+
+    fn carry_out(&self, steps: &[&Step<'_>]) -> Result<(), CliError> {
+        self.generate_secrets(steps)?;
         // A history may get the topics that another one has had.
         let mut replaced = steps
             .iter()

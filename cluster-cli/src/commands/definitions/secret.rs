@@ -6,14 +6,12 @@ use std::path::{Path, PathBuf};
 use banyan_api::record::encode_base64;
 use banyan_runtime::files::{private, secret, text};
 use banyan_runtime::random::SystemRandom;
-use banyan_security::random_text;
+use banyan_security::generate_password;
 use serde::Deserialize;
 use serde_json::Value;
 
 /// How a reference is written.
 const FORM: &str = r#"{ file = "PATH" } or { env = "NAME" }"#;
-/// Characters of a generated secret.
-const GENERATED_LENGTH: usize = 32;
 
 /// The place of a text.
 #[derive(Clone)]
@@ -57,9 +55,17 @@ impl Reference {
         matches!(self, Self::File { path, may_generate: true } if !path.exists())
     }
 
+    /// Its file, if [`generate`](Self::generate) would create it.
+    pub(super) fn file_to_generate(&self) -> Option<&Path> {
+        match self {
+            Self::File { path, .. } if self.is_to_generate() => Some(path),
+            _ => None,
+        }
+    }
+
     /// Creates its file, if that is due. `key` is the last key of its member.
     pub(super) fn generate(&self, key: &str) -> Result<(), String> {
-        let (Self::File { path, .. }, true) = (self, self.is_to_generate()) else {
+        let Some(path) = self.file_to_generate() else {
             return Ok(());
         };
         let secret = new_secret(key);
@@ -94,7 +100,7 @@ pub(super) fn new_secret(key: &str) -> String {
 }
 
 pub(super) fn new_password() -> String {
-    random_text(&SystemRandom, GENERATED_LENGTH)
+    generate_password(&SystemRandom)
 }
 
 /// Replaces the file at once, and returns when it is on disk: a secret must not reach the cluster before that.

@@ -214,8 +214,10 @@ fn connections_outlast_rotations_between_chosen_and_generated_passwords() {
 
 #[test]
 fn every_command_that_generates_a_password_makes_a_fast_one() {
-    let node = secured();
+    let (node, folder) = (secured(), tempfile::tempdir().unwrap());
     let shell = Shell::of(&node);
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let read = |name: &str| std::fs::read_to_string(path(name)).unwrap();
     let assert_fast = |name: &str, password: &str| {
         let count = || node.service().authenticator().passwords().slow_check_count();
         let (before, mut options) = (count(), login(name, By::User(name)));
@@ -227,4 +229,22 @@ fn every_command_that_generates_a_password_makes_a_fast_one() {
     let changed = shell.admin(&["-o", "json", "user", "password", "ana", "--generate"]);
     let changed: Value = serde_json::from_str(&changed).unwrap();
     assert_fast("ana", changed["password"].as_str().unwrap());
+
+    std::fs::write(path("users.csv"), "name\nbob\n").unwrap();
+    shell.admin(&[
+        "user",
+        "import",
+        &path("users.csv"),
+        "--generate-passwords",
+        &path("made.csv"),
+    ]);
+    assert_fast("bob", read("made.csv").rsplit(',').next().unwrap());
+
+    std::fs::write(
+        path("a.toml"),
+        "[users.cy]\npassword = { file = 'cy', generate = true }\n",
+    )
+    .unwrap();
+    shell.admin(&["apply", &path("a.toml")]);
+    assert_fast("cy", &read("cy"));
 }
