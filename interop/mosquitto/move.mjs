@@ -130,10 +130,12 @@ for (const make of [passwordAndAclFiles, dynamicSecurity]) {
   })
 
   await step('a second import leaves a user with other roles alone', async () => {
-    await json('user set mover --role admin')
+    const { revision } = await json('user set mover --role admin')
     await assert.rejects(json('import mosquitto mosquitto.conf'), /with other roles \(mover\)/)
     assert((await json('user show mover')).roles.includes('admin'))
-    assert((await json('user list')).items.some((user) => user.has_imported_hash))
+    const { items } = await json('user list')
+    assert(items.some((user) => user.revision > revision))
+    assert(!items.some((user) => user.has_imported_hash), 'a hash that is sent again keeps its successor')
   })
   await Promise.all([node.kill(), kill(mosquitto)])
 }
