@@ -9,7 +9,7 @@ use banyan_core::control::ControlNames;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_core::topic::OrdinaryRoots;
-use banyan_origin::{ProposeError, Reply};
+use banyan_origin::Reply;
 use banyan_runtime::net::Net;
 use banyan_security::Access;
 use futures_util::future::BoxFuture;
@@ -66,10 +66,10 @@ impl Service {
         Arc::new(self.clone())
     }
 
-    /// As [`handle`](Self::handle), for checking a job against the definitions in `state`. It writes nothing.
+    /// As [`handle`](Self::handle), for checking a job against the definitions in `state`.
     #[must_use]
     pub fn handle_at(&self, state: &StateSnapshot) -> NodeHandle {
-        Arc::new(NodeAt(self.handle(), state.clone()))
+        Arc::new(WithDefinitions(self.handle(), state.definitions().clone()))
     }
 }
 
@@ -148,10 +148,10 @@ impl LocalNode for Service {
     }
 }
 
-/// A node with a fixed state.
-struct NodeAt(NodeHandle, StateSnapshot);
+/// A node with fixed definitions. Its state stays current: a link finds its own session there if its broker is this cluster.
+struct WithDefinitions(NodeHandle, Definitions);
 
-impl LocalNode for NodeAt {
+impl LocalNode for WithDefinitions {
     fn id(&self) -> u64 {
         self.0.id()
     }
@@ -205,19 +205,18 @@ impl LocalNode for NodeAt {
     }
 
     fn definitions(&self) -> Definitions {
-        self.1.definitions().clone()
-    }
-
-    fn snapshot(&self) -> StateSnapshot {
         self.1.clone()
     }
 
-    fn read(&self) -> BoxFuture<'_, Result<StateSnapshot, ReadError>> {
-        Box::pin(std::future::ready(Ok(self.snapshot())))
+    fn snapshot(&self) -> StateSnapshot {
+        self.0.snapshot()
     }
 
-    fn write(&self, _: Operation) -> BoxFuture<'_, Reply> {
-        let refusal = ProposeError::Unavailable("a check writes nothing".to_owned());
-        Box::pin(std::future::ready(Err(refusal)))
+    fn read(&self) -> BoxFuture<'_, Result<StateSnapshot, ReadError>> {
+        self.0.read()
+    }
+
+    fn write(&self, operation: Operation) -> BoxFuture<'_, Reply> {
+        self.0.write(operation)
     }
 }
