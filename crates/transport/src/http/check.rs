@@ -18,6 +18,7 @@ use banyan_core::command::{
     ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSync, ChangeView, Condition, HistoryDefinition, JobChange,
     Operation, SecurityChange, SetDefaults, SetKeep, SetPresence, SetQuota, SyncChange, ViewChange,
 };
+use banyan_core::limits::SECURITY_USERS_MAX;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal, Trial};
 use banyan_runtime::blocking;
 use banyan_service::sinks::SinkKind;
@@ -95,13 +96,25 @@ pub(super) async fn post(http: Caller, body: JsonBody<CheckDefinitions>) -> Answ
         )));
     }
     let mut state = latest(&http).await?;
+    // Accounts are protected also while no other rules apply.
+    let of_accounts = http.access.require_administrator();
     let (mut refusals, mut users) = (Vec::new(), BTreeSet::new());
     if !changes.is_empty() {
         let routes = routes_of_definitions();
-        let copy = move |state: &StateSnapshot| Trial::of(state, earlier_users);
+        // Adding them takes time, and matters only near the limit.
+        let most_users = earlier_users.saturating_add(state.directory().users().len() + changes.len());
+        let further_users = if most_users > SECURITY_USERS_MAX {
+            earlier_users
+        } else {
+            0
+        };
+        let copy = move |state: &StateSnapshot| Trial::of(state, further_users);
         let mut trial = http.service.inspector().run(&state, copy).await.map_err(unreadable)?;
         for (at, change) in changes.into_iter().enumerate() {
             let (kind, target) = resolve(&routes, &change).map_err(|failure| failure.at("changes", at))?;
+            if let (Kind::Role | Kind::Issuer | Kind::User | Kind::Mode, Err(refused)) = (kind, &of_accounts) {
+                return Err(Failure::refused(&http.access, refused));
+            }
             match try_change(&http, &mut trial, kind, &target, change).await {
                 Ok(()) if kind == Kind::User => users.extend(target.name(&user_request::USER_NAME)),
                 Ok(()) => {}
@@ -118,7 +131,8 @@ pub(super) async fn post(http: Caller, body: JsonBody<CheckDefinitions>) -> Answ
         state = trial.snapshot();
     }
     let judge = move |state: &StateSnapshot| warnings::of_all(state, users.iter().map(String::as_str));
-    let warnings = http.service.inspector().run(&state, judge).await;
+    let mut warnings = http.service.inspector().run(&state, judge).await;
+    warnings.retain(|warning| of_accounts.is_ok() || !["roles", "issuers"].contains(&warning.kind.as_str()));
     Ok(Json(CheckedDefinitions { refusals, warnings }).into_response())
 }
 

@@ -209,6 +209,19 @@ fn a_dry_run_contacts_nobody_and_counts_the_users_of_earlier_requests() {
 }
 
 #[test]
+fn accounts_need_an_administrator_also_while_no_rules_apply() {
+    let site = Site::new();
+    site.run("quota set a/* --topics 1", 0);
+    let accounts = "[roles.r]\nrules = ['allow read *']\n[users.root]\nroles = ['admin']\ncertificate = true";
+    site.apply(accounts, "--yes", 0);
+    let checked = site.check(&json!({ "changes": [delete("keeps/k")] }));
+    let kinds = checked["warnings"].as_array().unwrap().iter().map(|it| &it["kind"]);
+    assert_eq!(Vec::from_iter(kinds), ["quotas"]);
+    let request = json!({ "changes": [delete("security/users/root")] });
+    assert_eq!(site.send("POST", "/v1/definitions/check", &request).0, 401);
+}
+
+#[test]
 fn apply_reports_a_refusal_with_its_line_before_the_first_change() {
     let site = Site::new();
     let rules = format!("rules = {:?}", vec!["allow read a"; 257]);

@@ -108,11 +108,14 @@ impl<'a> Accounts<'a> {
             };
             let of_some = || {
                 let (users, placeholder) = (lacking.text()?, need.placeholder);
-                Some(format!("{users} no value for `{placeholder}`.{}", remedy(placeholder)))
+                Some(format!(
+                    " for some clients: {users} no value for `{placeholder}`.{}",
+                    remedy(placeholder)
+                ))
             };
-            warnings.extend(unknown.or_else(of_some).map(|cause| {
+            warnings.extend(unknown.map(|cause| format!(": {cause}")).or_else(of_some).map(|rest| {
                 let Need { number, rule, .. } = need;
-                format!("Rule {number} (`{rule}`) {} without a value: {cause}", need.effect())
+                format!("Rule {number} (`{rule}`) {}{rest}", need.effect())
             }));
         }
         if let Some(right) = right {
@@ -200,7 +203,7 @@ impl<'a> Accounts<'a> {
             Placeholder::Attribute(name) => self.unknown_to_all(name),
             Placeholder::User | Placeholder::ClientId => None,
         });
-        let unknown = unknown.map(|cause| format!("`{template}` is not written without a value: {cause}"));
+        let unknown = unknown.map(|cause| format!("`{template}` gives no topic: {cause}"));
         Vec::from_iter(of_template(template).into_iter().chain(unknown).take(PLACEHOLDERS_MAX))
     }
 
@@ -235,7 +238,7 @@ impl<'a> Accounts<'a> {
             None if user_count == 0 => census.nearest(name)?,
             Some(Supply::Never) | None => census.nearest(name).unwrap_or_default(),
         };
-        Some(format!("no user with this role has one for `%{{{name}}}`.{near}"))
+        Some(format!("no user with this role has a value for `%{{{name}}}`.{near}"))
     }
 
     /// Explains the attribute `name` if no client can have it.
@@ -250,7 +253,7 @@ impl<'a> Accounts<'a> {
             true => return None,
             false => census.nearest(name).or_else(|| (!is_expected).then(String::new))?,
         };
-        Some(format!("no user has one for `%{{{name}}}`.{near}"))
+        Some(format!("no user has a value for `%{{{name}}}`.{near}"))
     }
 }
 

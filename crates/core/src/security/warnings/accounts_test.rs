@@ -74,7 +74,7 @@ fn a_role_sums_up_its_users_without_a_value() {
     add(&mut directory, "a", user(&[]));
     assert_ends(
         &of_role(&directory),
-        "no user with this role has one for `%{customer}`.",
+        "no user with this role has a value for `%{customer}`.",
     );
     add(&mut directory, "b", user(&[("Customer", "acme")]));
     assert_ends(&of_role(&directory), "Did you mean `%{Customer}`?");
@@ -156,6 +156,6 @@ fn a_template_needs_an_attribute_that_somebody_has_or_is_expected_to_have() {
     assert_ends(&found(&directory, "p/%{custmer}"), "`%{customer}`?");
     add(&mut directory, "a", user(&[]));
     assert_eq!(found(&directory, "p/%{customer}"), "");
-    assert_ends(&found(&directory, "p/%{city}"), "no user has one for `%{city}`.");
+    assert_ends(&found(&directory, "p/%{city}"), "no user has a value for `%{city}`.");
     assert_eq!(found(&directory.with_issuer("i", issuer()), "p/%{city}"), "");
 }

@@ -3,8 +3,7 @@
 use axum::http::Method;
 use banyan_api::check::{CheckDefinitions, CheckedDefinitions};
 
-use super::{POST, Route, all, route};
-use crate::http::access::Needs::Security;
+use super::{ADMIN, POST, Route, all, route};
 use crate::http::check;
 use crate::http::extract::target::TargetSyntax;
 use crate::http::openapi::call;
@@ -19,7 +18,7 @@ pub(super) fn routes() -> Vec<Route> {
             r#"{"changes":[{"method":"PUT","path":"/v1/security/roles/gardener","body":{"rules":["allow read plants/*"]}}]}"#,
         )
         .returns::<CheckedDefinitions>();
-    vec![route(POST, "/v1/definitions/check", Security, check::post).is(check)]
+    vec![route(POST, "/v1/definitions/check", ADMIN, check::post).is(check)]
 }
 
 /// Method, path and syntax of every route.
