@@ -50,7 +50,8 @@ impl<'a> Session<'a> {
 
     /// Sends `call`, which is safe to repeat. The inner error is the refusal of a node.
     pub(super) fn send(&self, call: &Call<'_>) -> Result<Result<Value, Problem>, CliError> {
-        let client = self.logged_in.get().unwrap_or(self.given);
+        let logged_in = self.logged_in.get();
+        let client = logged_in.unwrap_or(self.given);
         let needs_login = |problem: &Problem| match problem.kind() {
             Some(ProblemKind::InvalidCredentials) => self.was_admitted.load(Ordering::Relaxed),
             kind => kind == Some(ProblemKind::CredentialsRequired),
@@ -60,11 +61,12 @@ impl<'a> Session<'a> {
                 self.was_admitted.store(true, Ordering::Relaxed);
                 Ok(Ok(serde_json::from_slice(&body)?))
             }
-            Err(problem) if needs_login(&problem) && self.log_in()? => self.send(call),
+            Err(problem) if logged_in.is_none() && needs_login(&problem) && self.log_in()? => self.send(call),
             Err(problem) => Ok(Err(problem)),
         }
     }
 
+    /// Returns whether the session has a login now. Another thread may have made it since this one was refused.
     fn log_in(&self) -> Result<bool, CliError> {
         for (name, password) in self.administrators.iter().filter(|_| self.logged_in.get().is_none()) {
             let Ok(password) = password.read("password") else {
@@ -80,6 +82,6 @@ impl<'a> Session<'a> {
                 return Ok(true);
             }
         }
-        Ok(false)
+        Ok(self.logged_in.get().is_some())
     }
 }
