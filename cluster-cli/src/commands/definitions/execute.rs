@@ -1,8 +1,6 @@
 //! Checks the steps of a plan, shows them, and carries them out.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use banyan_api::problem::{Problem, ProblemKind};
 use banyan_api::security::{Me, SecurityStatus};
@@ -16,11 +14,12 @@ use super::file::{Wanted, refuse};
 use super::kind::{Id, Kind};
 use super::lacking;
 use super::plan::{Step, role_names, texts};
+use super::replaced::ReplacedPasswords;
 use super::resent::Resent;
 use super::risks::{self, Caller};
 use super::session::Session;
 use super::stored::Stored;
-use super::widening::{ALLOWS_PASSWORD, Comparison};
+use super::widening::Comparison;
 use crate::client::Call;
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
@@ -67,8 +66,7 @@ pub(super) fn run(
         wanted,
         stored,
         options,
-        replaced: Mutex::default(),
-        lacks_password_check: AtomicBool::new(false),
+        replaced: ReplacedPasswords::new(options.yes),
         warnings: None,
     };
     let secrets = run.read_secrets(&steps)?;
@@ -88,10 +86,13 @@ pub(super) fn run(
     if !options.dry_run {
         run.confirm(&steps)?;
         let result = run.carry_out(&Vec::from_iter(steps.iter().map(|(step, _)| step)));
-        let skipped = run.take_skipped(&mut steps);
+        let (skipped, restored) = run.replaced.settle(&mut steps);
         if !output.is_json() {
             skipped.iter().try_for_each(|skipped| skipped.print(output))?;
+            let mut marked_late = steps.iter().filter(|(step, _)| restored.contains(step.id));
+            marked_late.try_for_each(|(step, change)| change.print(step.id, output))?;
         }
+        warn_of("replaced passwords are set again", restored.iter());
         left_out.skipped.extend(skipped);
         result?;
     }
@@ -130,10 +131,7 @@ struct Run<'a> {
     wanted: &'a Wanted,
     stored: &'a Stored,
     options: &'a RunOptions,
-    /// The users whose password was not set, because the cluster has replaced it.
-    replaced: Mutex<BTreeSet<Id>>,
-    /// Whether the node is of a version that does not remember replaced passwords.
-    lacks_password_check: AtomicBool,
+    replaced: ReplacedPasswords,
     /// Those about the definitions after all steps, if the node has checked them.
     warnings: Option<Vec<Warning>>,
 }
@@ -247,24 +245,6 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Removes the replaced passwords from the steps that were made, and the steps that had nothing else to change.
-    fn take_skipped(&self, steps: &mut Assessed<'_>) -> Vec<Skipped> {
-        let replaced = std::mem::take(&mut *self.replaced.lock().expect("no step panics"));
-        for (step, change) in steps.iter_mut().filter(|(step, _)| replaced.contains(step.id)) {
-            step.secrets.clear();
-            change.widens.retain(|text| text != ALLOWS_PASSWORD);
-            *change = Change::of(step, change.risk, std::mem::take(&mut change.widens));
-        }
-        steps.retain(|(step, _)| step.before != step.after.as_ref() || !step.secrets.is_empty());
-        let reason =
-            "its password was replaced in the cluster: write a new one, or set the former one again with --yes";
-        let skipped = replaced.into_iter().map(|id| Skipped {
-            id,
-            reason: reason.to_owned(),
-        });
-        skipped.collect()
-    }
-
     /// Ends the output with what a long list of changes would hide.
     fn remark(&self, steps: &Assessed<'_>, left_out: &LeftOut<'_>) {
         if self.options.yes && !self.options.dry_run {
@@ -369,11 +349,8 @@ impl Run<'_> {
             let text = secret.read(&member[member.len() - 1]).map_err(CliError::Failed)?;
             *member.iter().fold(&mut body, |json, key| &mut json[key]) = text.into();
         }
-        let first_answer = match id.kind == Kind::Users && step.before.is_some() && !step.secrets.is_empty() {
-            true => self.put_with_password(step, &body)?,
-            false => self.put(id, &body, None)?,
-        };
-        let answer = match first_answer {
+        let put = |body: &Value, parameter: Option<(&str, &str)>| self.put(id, body, parameter);
+        let answer = match self.replaced.put(step, &body, put)? {
             Err(problem) if problem.kind() == Some(ProblemKind::KeepUnconfirmed) => {
                 warn(&problem.detail);
                 if !self.options.yes && ask::to_confirm("Type yes to set the rule:", "yes").is_err() {
@@ -411,41 +388,6 @@ impl Run<'_> {
             ));
         }
         Ok(())
-    }
-
-    /// Sets an existing user. A password that the cluster has replaced may have been stolen, so only `--yes` sets it again.
-    fn put_with_password(&self, step: &Step<'_>, body: &Value) -> Result<Result<Value, Problem>, CliError> {
-        const PARAMETER: &str = "unless_replaced";
-        let id = step.id;
-        if self.lacks_password_check.load(Ordering::Relaxed) {
-            return self.put(id, body, None);
-        }
-        match self.put(id, body, Some((PARAMETER, "true")))? {
-            Err(problem) if problem.kind.ends_with("/password-replaced") => {
-                if let Some(without_password) = step.after.as_ref().filter(|_| !self.options.yes) {
-                    self.replaced.lock().expect("no step panics").insert(id.clone());
-                    return match step.before == Some(without_password) {
-                        true => Ok(Ok(Value::Null)),
-                        false => self.put(id, without_password, None),
-                    };
-                }
-                warn_of(
-                    "--yes sets a password again that was replaced in the cluster",
-                    [id].into_iter(),
-                );
-            }
-            Err(problem)
-                if problem.kind() == Some(ProblemKind::InvalidParameter) && problem.detail.contains(PARAMETER) =>
-            {
-                if !self.lacks_password_check.swap(true, Ordering::Relaxed) {
-                    complain(
-                        &"warning: the node's version does not remember replaced passwords, so this run may set one again",
-                    );
-                }
-            }
-            answer => return Ok(answer),
-        }
-        self.put(id, body, None)
     }
 
     fn put(&self, id: &Id, body: &Value, parameter: Option<(&str, &str)>) -> Result<Result<Value, Problem>, CliError> {

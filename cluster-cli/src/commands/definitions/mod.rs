@@ -15,7 +15,7 @@
 //! | `session`, `stored` | requests as an administrator; the definitions that a cluster has |
 //! | `plan`, `conflicts`, `risks` | the differences in their order; those that a node would refuse; those that need a confirmation |
 //! | `check` | the refusals and warnings of a node, before the first change |
-//! | `resent` | the secrets that `--secrets` selects |
+//! | `resent`, `replaced` | the secrets that `--secrets` selects; the passwords among them that the cluster has replaced |
 //! | `widening` | the access that a step adds |
 //! | `change`, `lacking`, `execute` | showing the changes, and the definitions that only the cluster has; making the changes |
 
@@ -28,6 +28,7 @@ mod kind;
 mod lacking;
 mod plan;
 mod render;
+mod replaced;
 mod resent;
 mod risks;
 mod secret;

@@ -1,10 +1,10 @@
 //! `--secrets`: selects the secrets that are sent although the cluster has them.
 
-use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, ValueEnum};
 
 use super::file::Wanted;
-use super::kind::{Id, Member};
+use super::kind::{Id, Kind, Member};
 use super::settings::unknown;
 
 /// The value of `--secrets` without a name.
@@ -38,13 +38,14 @@ impl Resent {
         self.names.iter().any(|name| selects(name, id, member))
     }
 
-    /// One text for each name that selects no secret of `wanted`.
+    /// One text for each name of a definition or key that selects no secret of `wanted`.
     pub(super) fn mistakes(&self, wanted: &Wanted) -> Vec<String> {
         let secrets = || {
             let definitions = wanted.definitions.iter();
             definitions.flat_map(|(id, definition)| definition.secrets.keys().map(move |member| (id, member)))
         };
-        let is_unknown = |name: &&String| *name != ALL && !secrets().any(|(id, member)| selects(name, id, member));
+        let is_general = |name: &str| name == ALL || Kind::value_variants().iter().any(|kind| kind.table() == name);
+        let is_unknown = |name: &&String| !is_general(name) && !secrets().any(|(id, member)| selects(name, id, member));
         let mistakes = self.names.iter().filter(is_unknown).map(|name| {
             let mut known = Vec::from_iter(secrets().map(|(id, _)| id.to_string()));
             known.dedup();

@@ -45,6 +45,12 @@ impl Network {
         let differing = (own ^ other).checked_shr(128 - u32::from(self.bits)).unwrap_or(0);
         own_kind == other_kind && differing == 0
     }
+
+    /// Whether every address of `other` belongs to the network.
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        self.bits <= other.bits && self.contains(other.address)
+    }
 }
 
 #[cfg(test)]

@@ -72,6 +72,49 @@ fn an_import_takes_the_user_of_another_tenant_only_if_confirmed() {
 }
 
 #[test]
+fn a_replaced_password_is_set_again_only_if_confirmed() {
+    const SKIP: &str = "skip    users.ann  ! its password was replaced";
+    let site = Site::new();
+    let file = "[users.bob]\npassword.file = 'q'\n[users.ann]\npassword.file = 'p'\n";
+    site.write("p", "stolen");
+    site.write("q", "first");
+    site.apply(file, "", 0);
+    site.write("new.csv", "name,password\nann,new");
+    site.run("user import new.csv --secrets", 0);
+
+    site.write("q", "second");
+    let ran = site.apply(file, "--secrets", 0);
+    assert_contains(&ran.stdout, SKIP);
+    assert_contains(&ran.stderr, "warning: skipped without --yes: users.ann");
+    assert!(ran.stdout.ends_with("\n1 change\n") && site.admits("bob", "second"));
+    let changed = format!("{file}attributes.a = 'b'");
+    let answer: Value = serde_json::from_str(&site.apply(&changed, "--secrets=users.ann -o json", 0).stdout).unwrap();
+    assert_eq!(answer["skipped"][0]["name"], "ann");
+    assert_eq!(answer["changes"][0]["differences"].as_array().unwrap().len(), 1);
+    assert_eq!(site.json("/v1/security/users/ann")["attributes"]["a"], "b");
+    site.write("old.csv", "name,password\nann,stolen");
+    assert_contains(&site.run("user import old.csv --secrets", 0).stdout, SKIP);
+    assert!(site.admits("ann", "new") && !site.admits("ann", "stolen"));
+
+    // A user without a password gets that of the file even without --secrets.
+    let url = format!(
+        "http://{}/v1/security/users/ann",
+        site.node.server().http_addresses()[0]
+    );
+    ureq::put(url).send_json(json!({ "password": null })).unwrap();
+    assert_contains(&site.apply(file, "", 0).stdout, SKIP);
+    assert!(!site.admits("ann", "stolen"));
+
+    let confirmed = site.apply(file, "--yes", 0);
+    assert_contains(&confirmed.stdout, "; sets a replaced password again");
+    assert_contains(
+        &confirmed.stderr,
+        "warning: replaced passwords are set again: users.ann",
+    );
+    assert!(site.admits("ann", "stolen"));
+}
+
+#[test]
 fn secrets_can_be_named() {
     let site = Site::new();
     let file = "[users.ann]\npassword.file = 'p'\n[users.'b.c']\npassword.file = 'p'\n\
@@ -80,6 +123,10 @@ fn secrets_can_be_named() {
     site.apply(file, "", 0);
     site.write("p", "second");
     for (options, expected) in [
+        (
+            "--secrets=sinks,sources,jobs",
+            "change  sinks.pager\n          headers.X-Key: set\n          token: set\n",
+        ),
         (
             "--secrets=sinks.pager",
             "change  sinks.pager\n          headers.X-Key: set\n          token: set\n",

@@ -1,7 +1,6 @@
 //! Compares users, roles and issuers.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use banyan_api::security::UserSettings;
 use banyan_core::security::{Bounds, EVERYONE, Rule, Subject};
@@ -190,8 +189,12 @@ fn of_issuer_key(key: &str, both: [&Value; 2]) -> Option<String> {
         "audience_from" | "roles_from" => {
             after.is_array() && texts(after).all(|claim| texts(before).any(|former| former == claim))
         }
-        // A switch that is turned off.
-        _ => *before == true && *after != true,
+        "split_roles" => *before == true || *after == false,
+        "login_insecure" => *after != true,
+        "login_default" => {
+            return (*after == true).then(|| "receives the passwords of names without a prefix".to_owned());
+        }
+        _ => false,
     };
     (!is_within).then(|| format!("trusts other logins or claims by `{key}`"))
 }
@@ -240,8 +243,10 @@ fn of_logins(before: &UserSettings, after: &UserSettings) -> Vec<String> {
     };
     let client_ids = [&before.client_ids, &after.client_ids];
     found.extend(beyond("client identifier", client_ids, |id| bounds.name_all_of(id)));
+    let parsed = |network: &str| network.parse::<Network>().ok();
+    let former = Vec::from_iter(before.networks.iter().flatten().filter_map(|network| parsed(network)));
     found.extend(beyond("network", [&before.networks, &after.networks], |network| {
-        before.networks.iter().flatten().any(|wide| contains(wide, network))
+        parsed(network).is_some_and(|network| former.iter().any(|wide| wide.covers(&network)))
     }));
     found
 }
@@ -255,21 +260,5 @@ fn beyond(noun: &str, lists: [&Option<Vec<String>>; 2], was_allowed: impl Fn(&st
             let added = list.iter().filter(|element| !was_allowed(element));
             added.map(|element| format!("allows the {noun} {element}")).collect()
         }
-    }
-}
-
-/// Whether every address of the network `narrow` belongs to `wide`.
-fn contains(wide: &str, narrow: &str) -> bool {
-    let parts = |network: &str| {
-        let (address, bits) = network.split_once('/').unwrap_or((network, ""));
-        let address: IpAddr = address.parse().ok()?;
-        Some((
-            address,
-            bits.parse::<u8>().unwrap_or(if address.is_ipv4() { 32 } else { 128 }),
-        ))
-    };
-    match (wide.parse::<Network>(), parts(wide), parts(narrow)) {
-        (Ok(wide), Some((_, wide_bits)), Some((address, bits))) => wide_bits <= bits && wide.contains(address),
-        _ => false,
     }
 }
