@@ -150,6 +150,9 @@ pub(crate) enum Command {
     /// Show and change users
     #[command(subcommand)]
     User(security::user::Commands),
+    /// List, suspend and remove tenants: the users of one customer
+    #[command(subcommand)]
+    Tenant(security::tenant::Commands),
     /// Show and change roles: named lists of rules
     #[command(subcommand)]
     Role(security::role::Commands),
@@ -226,6 +229,7 @@ impl Command {
             Self::Presence(presence) => presence.run(client, output),
             Self::Security(security) => security.run(client, output),
             Self::User(user) => user.run(client, output),
+            Self::Tenant(tenant) => tenant.run(client, output),
             Self::Role(role) => role.run(client, output),
             Self::Token(token) => token.run(client, output),
             Self::Issuer(issuer) => issuer.run(client, output),

@@ -68,6 +68,12 @@ impl LetterOwner {
         format!("{DEFAULT_ROOT}/private{}", &usual[DEFAULT_ROOT.len()..])
     }
 
+    /// The topics beneath which the groups of `tenant` write their letters, unless a policy names another.
+    #[must_use]
+    pub fn subtrees_of_tenant(tenant: &str) -> [String; 2] {
+        ["tenants", "private/tenants"].map(|levels| format!("{DEFAULT_ROOT}/{levels}/{tenant}"))
+    }
+
     /// The publisher of its letters.
     pub(crate) fn publisher(&self) -> Bytes {
         match self {

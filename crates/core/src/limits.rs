@@ -257,6 +257,12 @@ pub const SECURITY_USERS_MAX: usize = 100_000;
 /// Maximum number of tokens that act for users, before the [reserve](crate::share).
 pub const SECURITY_TOKENS_MAX: usize = 100_000;
 
+/// Maximum number of tenants that are suspended or were removed. Beyond it, the record of the oldest removal is discarded.
+pub const SECURITY_TENANTS_MAX: usize = 100_000;
+
+/// Maximum number of users and tokens that one step of the removal of a tenant deletes.
+pub const TENANT_CHUNK_ACCOUNTS_MAX: usize = 1_000;
+
 /// Maximum number of roles.
 pub const SECURITY_ROLES_MAX: usize = 1_000;
 

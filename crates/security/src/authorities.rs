@@ -38,7 +38,7 @@ pub(crate) fn vouched(
     };
     let is_usable = claims.expires_at_us > now_us && is_subject(issuer, &certificate.name);
     let credential = directory.vouched(issuer, &certificate.name, claims);
-    credential.filter(|credential| is_usable && directory.roles_of(credential).is_some())
+    credential.filter(|credential| is_usable && directory.accepts(credential))
 }
 
 /// The certificates in `file` as PEM, without anything else that it contains, such as a key.

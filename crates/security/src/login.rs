@@ -59,6 +59,9 @@ pub enum LoginError {
     /// They are for other client identifiers.
     #[error("these credentials are not valid for this client identifier")]
     ClientId,
+    /// They are right, but count for nothing at present.
+    #[error("the user's tenant is suspended")]
+    Suspended,
     /// Too many attempts have failed.
     #[error("too many failed attempts with this user name from this address; wait a minute")]
     TooManyAttempts,
@@ -242,7 +245,7 @@ impl Authenticator {
     /// Whether another node may know what the client has presented.
     fn may_be_new(&self, proved: &Result<Proved, LoginError>, login: &Login, directory: &Directory) -> bool {
         let is_unknown = match (proved, &login.certificate) {
-            (Err(LoginError::Invalid), _) => true,
+            (Err(LoginError::Invalid | LoginError::Suspended), _) => true,
             (Err(LoginError::Required), Some(certificate)) => directory.user(&certificate.name).is_none(),
             _ => false,
         };
@@ -251,7 +254,10 @@ impl Authenticator {
 
     fn refuse(&self, login: &Login, error: LoginError, directory: &Directory) -> Box<Diagnosis> {
         let diagnosis = Diagnosis::of(login, error, directory, self.rules.log_time_us());
-        let is_wrong = !matches!(error, LoginError::Required | LoginError::Unavailable);
+        let is_wrong = !matches!(
+            error,
+            LoginError::Required | LoginError::Suspended | LoginError::Unavailable
+        );
         self.failures.fetch_add(is_wrong.into(), Ordering::Relaxed);
         self.unknown_keys
             .fetch_add(diagnosis.has_unknown_key.into(), Ordering::Relaxed);
@@ -527,7 +533,10 @@ impl Authenticator {
 
 fn within_bounds(proved: Proved, login: &Login, directory: &Directory) -> Result<Proved, LoginError> {
     proved.check(directory, login.address, login.client_id.as_deref())?;
-    Ok(proved)
+    match directory.tenant_of(&proved.credential).is_suspended {
+        true => Err(LoginError::Suspended),
+        false => Ok(proved),
+    }
 }
 
 /// A login that this node could not check yet is checked twice, but counted once.

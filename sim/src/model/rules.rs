@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use banyan_core::command::{ChangeSecurity, Condition, SecurityChange};
-use banyan_core::feature::{ENDS_LOGINS, FeatureLevel};
+use banyan_core::command::{ChangeSecurity, Condition, SecurityChange, TenantChange};
+use banyan_core::feature::{ENDS_LOGINS, FeatureLevel, MANAGES_TENANTS};
 use banyan_core::security::{Bounds, Credential, Mode, Rule, password_series};
 
 use super::filter::matches;
@@ -30,6 +30,7 @@ pub struct Rules {
     users: BTreeMap<String, User>,
     roles: BTreeMap<String, Role>,
     tokens: BTreeMap<String, Token>,
+    suspended: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -140,7 +141,15 @@ impl Rules {
                 token.user == who.user && has_parent
             })
         });
-        (is_same && has_token && !user.is_disabled).then_some(user)
+        (is_same && has_token && self.is_enabled(user)).then_some(user)
+    }
+
+    fn is_enabled(&self, user: &User) -> bool {
+        !user.is_disabled
+            && user
+                .tenant
+                .as_ref()
+                .is_none_or(|tenant| !self.suspended.contains(tenant))
     }
 
     /// The token of a client, and the one that has made it.
@@ -178,7 +187,7 @@ impl Rules {
         self.users.values().any(|user| {
             let rules = self.rules_of(&user.roles);
             (user.password.is_some() || user.certificate)
-                && !user.is_disabled
+                && self.is_enabled(user)
                 && rules.iter().any(|rule| is_admin(rule))
         })
     }
@@ -192,7 +201,7 @@ impl Rules {
             next.roles.insert("admin".to_owned(), Role { rules, revision: 0 });
         }
         let current = match change {
-            SecurityChange::SetMode(_) => Some(self.revision),
+            SecurityChange::SetMode(_) | SecurityChange::Tenant(..) => Some(self.revision),
             SecurityChange::PutUser { name, .. }
             | SecurityChange::SetPassword { name, .. }
             | SecurityChange::DeleteUser(name) => next.users.get(&**name).map(|user| user.revision),
@@ -216,6 +225,12 @@ impl Rules {
         };
         let revokes = next.take(change, revision).filter(|_| is_met)?;
         let revokes = revokes || level >= ENDS_LOGINS && next.ends_logins_of(self);
+        let has_moved = |name: &String| {
+            let users = self.users.get(name).zip(next.users.get(name));
+            users.is_some_and(|(was, is)| was.tenant.is_some() && was.tenant != is.tenant)
+        };
+        next.tokens
+            .retain(|_, token| level < MANAGES_TENANTS || !has_moved(&token.user));
         let (was, is) = (self.is_enforced, next.is_enforced);
         let had_administrator = self.has_administrator();
         if (is || had_administrator) && !next.has_administrator() {
@@ -237,6 +252,19 @@ impl Rules {
         users.any(|(was, is)| {
             was.password.is_some() && was.password != is.password || was.certificate && !is.certificate
         })
+    }
+
+    /// As [`take`](Self::take). No tenant of the simulator has so many accounts that its removal takes several steps.
+    fn change_tenant(&mut self, name: &str, change: TenantChange) -> Option<bool> {
+        match change {
+            TenantChange::Suspend => drop(self.suspended.insert(name.to_owned())),
+            TenantChange::Resume | TenantChange::Remove => drop(self.suspended.take(name)?),
+        }
+        if change == TenantChange::Remove {
+            self.users.retain(|_, user| user.tenant.as_deref() != Some(name));
+            self.tokens.retain(|_, token| self.users.contains_key(&token.user));
+        }
+        Some(change != TenantChange::Resume)
     }
 
     /// Makes the change itself. Returns whether it takes rights away; `None` if it is refused.
@@ -332,6 +360,7 @@ impl Rules {
                 self.tokens.retain(|_, token| token.parent.as_deref() != Some(&**id));
                 Some(true)
             }
+            SecurityChange::Tenant(name, change) => self.change_tenant(name, *change),
             // It takes no revision.
             SecurityChange::UseTokens(_) | SecurityChange::SetKeys { .. } | SecurityChange::Rehash(_) => None,
             SecurityChange::PutIssuer { .. } | SecurityChange::DeleteIssuer(_) => {

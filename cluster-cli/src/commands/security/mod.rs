@@ -1,9 +1,10 @@
-//! `banyanctl security`, `user`, `role`, `token`, `issuer` and `acl`: who may do what.
+//! `banyanctl security`, `user`, `tenant`, `role`, `token`, `issuer` and `acl`: who may do what.
 
 pub(super) mod acl;
 pub(super) mod issuer;
 mod mosquitto;
 pub(super) mod role;
+pub(super) mod tenant;
 pub(super) mod token;
 pub(super) mod user;
 

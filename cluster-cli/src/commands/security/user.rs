@@ -1,9 +1,9 @@
 //! `banyanctl user`: who may log in.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use banyan_api::security::{Me, SecurityChanged, Token, User, UserSettings};
+use banyan_api::security::{Me, SecurityChanged, Tenant, Token, User, UserSettings};
 use banyan_api::session::Sessions;
 use banyan_core::security::is_name;
 use banyan_runtime::clock::{Clock, SystemClock};
@@ -80,7 +80,11 @@ pub(crate) enum Commands {
         name: String,
     },
     /// List the users
-    List,
+    List {
+        /// Only those of this tenant; '' for those without one
+        #[arg(long, value_name = "NAME")]
+        tenant: Option<String>,
+    },
     /// Show one user
     Show {
         /// Its name
@@ -94,7 +98,7 @@ pub(crate) struct Settings {
     /// A role; can be repeated. Those given replace all others
     #[arg(long = "role", value_name = "ROLE")]
     roles: Vec<String>,
-    /// Its tenant, whose users have their own client identifiers and groups; '' removes it
+    /// Its tenant, whose users have their own client identifiers and groups; '' removes it. A user that leaves one loses its tokens
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
     /// A value for %{NAME} in rules; can be repeated
@@ -187,8 +191,18 @@ impl Commands {
                 let former_tenant = user.settings.tenant.clone().flatten();
                 settings.apply(&mut user.settings)?;
                 user.settings.disabled = (user.settings.disabled || *disable) && !enable;
+                let is_moved = user.settings.tenant.clone().flatten() != former_tenant;
+                let token_count =
+                    || fetch_all::<Token>(client, "tokens", ("user", Some(name))).map(|all| all.items.len());
+                let former_count = is_moved.then(token_count).transpose()?.unwrap_or(0);
                 let changed = store(client, &user, false)?;
-                if user.settings.tenant.flatten() != former_tenant {
+                if former_count > 0 && token_count().is_ok_and(|count| count == 0) {
+                    let tokens = counted(former_count as u64, "token");
+                    complain(&format_args!(
+                        "warning: it has left its tenant, and so lost {tokens}; `token create` makes new ones"
+                    ));
+                }
+                if is_moved {
                     warn_of_left_sessions(client, name, former_tenant)?;
                 }
                 report(&format!("user {name} changed"), &changed, output)
@@ -217,19 +231,19 @@ impl Commands {
             }
             Self::Recover { name, data_dir } => recover(name, data_dir, output),
             Self::Delete { name } => remove(client, "users", name, output),
-            Self::List => {
-                let users = fetch_all::<User>(client, "users", ("", None))?;
+            Self::List { tenant } => {
+                let users = fetch_all::<User>(client, "users", ("tenant", tenant.as_deref()))?;
                 if output.is_json() {
                     return output.json(&users);
                 }
-                output.table(HEADER, users.items.iter().map(row).collect())
+                print(&users.items, client, output)
             }
             Self::Show { name } => {
                 let user = fetch(client, name)?;
                 if output.is_json() {
                     return output.json(&user);
                 }
-                output.table(HEADER, vec![row(&user)])?;
+                print(std::slice::from_ref(&user), client, output)?;
                 let attributes = user.settings.attributes.iter();
                 attributes
                     .map(|(name, value)| format!("{name}={value}"))
@@ -342,8 +356,27 @@ fn fetch(client: &Client, name: &str) -> Result<User, CliError> {
     })
 }
 
-fn row(user: &User) -> [String; 7] {
+/// Prints a table of `users`.
+pub(super) fn print(users: &[User], client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+    let has_tenants = users.iter().any(|user| user.settings.tenant.is_some());
+    // Nodes of version 0.5 lack this route, and suspend no tenant.
+    let tenants = has_tenants.then(|| fetch_all::<Tenant>(client, "tenants", ("", None)).ok());
+    let tenants = tenants.flatten().into_iter().flat_map(|tenants| tenants.items);
+    let suspended = tenants
+        .filter(|tenant| tenant.suspended)
+        .map(|tenant| tenant.name)
+        .collect();
+    output.table(HEADER, users.iter().map(|user| row(user, &suspended)).collect())
+}
+
+fn row(user: &User, suspended: &BTreeSet<String>) -> [String; 7] {
     let settings = &user.settings;
+    let tenant = settings.tenant.as_ref().and_then(Option::as_ref);
+    let state = match tenant {
+        _ if settings.disabled => "disabled",
+        Some(tenant) if suspended.contains(tenant) => "suspended",
+        _ => "enabled",
+    };
     let password = if user.has_imported_hash {
         "imported password"
     } else {
@@ -365,8 +398,8 @@ fn row(user: &User) -> [String; 7] {
         },
         any_or(settings.client_ids.as_deref()),
         any_or(settings.networks.as_deref()),
-        if settings.disabled { "disabled" } else { "enabled" }.to_owned(),
-        or_dash(settings.tenant.as_ref().and_then(Option::as_ref)),
+        state.to_owned(),
+        or_dash(tenant),
     ]
 }
 

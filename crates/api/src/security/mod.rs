@@ -2,6 +2,7 @@
 
 mod issuer;
 mod login;
+mod tenant;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -11,6 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::issuer::{CheckJwt, CheckedJwt, Issuer, IssuerSettings, Jwk, Jwks, LOGIN_GRACE_S_DEFAULT};
 pub use self::login::{CheckLogin, CheckedLogin, LoginAnswer, LoginRequest};
+pub use self::tenant::{COUNTED_VALUES_MAX, Tenant, TenantRemoval};
 
 /// Maximum number of users, roles or tokens per page, and the default.
 pub const LIMIT_MAX: usize = 1_000;

@@ -399,7 +399,7 @@ fn sync_changes() -> impl Iterator<Item = SyncChange> {
     others.into_iter().chain(writes).chain(jobs)
 }
 
-fn security_changes() -> [SecurityChange; 14] {
+fn security_changes() -> [SecurityChange; 15] {
     let user = User {
         tenant: Some("acme".into()),
         roles: ["plant".into()].into(),
@@ -463,6 +463,7 @@ fn security_changes() -> [SecurityChange; 14] {
             login_secret: "secret".to_owned(),
         },
         SecurityChange::DeleteIssuer("idp".into()),
+        SecurityChange::Tenant("acme".into(), TenantChange::Remove),
         SecurityChange::UseTokens(vec!["t".into()]),
         SecurityChange::SetKeys {
             name: "idp".into(),

@@ -136,7 +136,7 @@ pub(crate) use presence::is_of_library;
 pub use presence::{ASSIGNED_CLIENT_ID_PREFIX, Presence, SetPresence};
 pub use progress::{CaughtUp, Progress, Release, Sent};
 pub use quota::{Quota, SetQuota};
-pub use security::{ChangeSecurity, Rehash, SecurityChange};
+pub use security::{ChangeSecurity, Rehash, SecurityChange, TenantChange};
 pub use sender::{Command, RequestKey, Sender};
 pub use shed::Shed;
 pub use sink::{ChangeSink, SinkHold};

@@ -6,7 +6,7 @@ use super::body::Body;
 use super::{Condition, Operation};
 use crate::feature::{
     DENIES_JOINING, HAS_CA_ISSUERS, HAS_FORMER_PASSWORDS, HAS_GENERATED_PASSWORDS, HAS_IMPORTED_USERS, HAS_PROVIDERS,
-    HAS_TENANTS, Need,
+    HAS_TENANTS, MANAGES_TENANTS, Need,
 };
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
@@ -28,6 +28,7 @@ const USE_TOKENS: u8 = 11;
 const PUT_ISSUER_CLEARING: u8 = 12;
 const SET_KEYS: u8 = 13;
 const REHASH: u8 = 14;
+const TENANT: u8 = 16;
 
 /// A change of security, with a condition on what it changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,6 +108,19 @@ pub enum SecurityChange {
     },
     /// Replaces imported hashes by stronger ones, and slow hashes of generated passwords by fast ones. Takes no revision.
     Rehash(Vec<Rehash>),
+    /// Changes the tenant with this name.
+    Tenant(Arc<str>, TenantChange),
+}
+
+/// A change of a tenant as a whole. The numbers are those in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TenantChange {
+    /// Takes all rights from its users, present and future.
+    Suspend = 1,
+    /// Lifts its suspension.
+    Resume = 2,
+    /// Deletes some users and tokens of a suspended tenant. The step that leaves none records the removal, and lifts the suspension.
+    Remove = 3,
 }
 
 /// Another hash for the password of a user.
@@ -155,6 +169,7 @@ impl SecurityChange {
                 IMPORTED_USER
             }
             Self::Rehash(_) => IMPORTED_USER,
+            Self::Tenant(..) => Need::of(MANAGES_TENANTS, "suspending a tenant"),
             Self::PutRole { rules, .. }
             | Self::AddToken {
                 token: Token { rules, .. },
@@ -177,6 +192,7 @@ impl SecurityChange {
         };
         match self {
             Self::SetMode(_) => true,
+            Self::Tenant(name, _) => is_name(name),
             Self::PutUser { name, user, .. } => {
                 let attributes = user.attributes.iter().flat_map(|(name, value)| [name, value]);
                 let roles = user.roles.iter().map(AsRef::as_ref);
@@ -302,6 +318,10 @@ impl Body for ChangeSecurity {
                 }
             }
             SecurityChange::DeleteIssuer(name) => put_name(DELETE_ISSUER, name, out),
+            SecurityChange::Tenant(name, change) => {
+                put_name(TENANT, name, out);
+                out.push(*change as u8);
+            }
             SecurityChange::UseTokens(ids) => {
                 out.push(USE_TOKENS);
                 put_count(out, ids.len());
@@ -360,6 +380,15 @@ impl Body for ChangeSecurity {
                 }
             }
             DELETE_ISSUER => SecurityChange::DeleteIssuer(reader.text()?.into()),
+            TENANT => SecurityChange::Tenant(
+                reader.text()?.into(),
+                match reader.u8()? {
+                    1 => TenantChange::Suspend,
+                    2 => TenantChange::Resume,
+                    3 => TenantChange::Remove,
+                    other => return Err(DecodeError::Kind(other)),
+                },
+            ),
             USE_TOKENS => SecurityChange::UseTokens(reader.list(|reader| reader.text().map(Into::into))?),
             SET_KEYS => SecurityChange::SetKeys {
                 name: reader.text()?.into(),

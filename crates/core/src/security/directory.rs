@@ -8,7 +8,7 @@ use imbl::{OrdMap, OrdSet};
 use super::account::{CLIENT_ID, TENANT};
 use super::{
     Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Limits, Mode, Rights, RightsChanges, Role, Rule,
-    RuleSet, Subject, Token, User, deciding_rule,
+    RuleSet, Subject, Tenant, Token, User, deciding_rule,
 };
 use crate::topic::TopicName;
 
@@ -34,6 +34,7 @@ pub struct Directory {
     /// The user, the parent and the identifier of each token.
     tokens_by_user: OrdSet<TokenKey>,
     issuers: OrdMap<Arc<str>, Arc<Issuer>>,
+    tenants: OrdMap<Arc<str>, Tenant>,
     /// Enabled users with the right `admin` and a way to log in.
     administrators: OrdSet<Arc<str>>,
     /// Number of roles with limits.
@@ -60,6 +61,7 @@ impl Default for Directory {
             tokens: OrdMap::new(),
             tokens_by_user: OrdSet::new(),
             issuers: OrdMap::new(),
+            tenants: OrdMap::new(),
             administrators: OrdSet::new(),
             limited_count: 0,
         }
@@ -186,6 +188,12 @@ impl Directory {
         &self.issuers
     }
 
+    /// The tenants that are suspended or were removed, by name.
+    #[must_use]
+    pub const fn tenants(&self) -> &OrdMap<Arc<str>, Tenant> {
+        &self.tenants
+    }
+
     /// Enabled users that may do everything and can log in.
     #[must_use]
     pub const fn administrators(&self) -> &OrdSet<Arc<str>> {
@@ -228,9 +236,21 @@ impl Directory {
         created == Some(credential.created)
     }
 
+    /// Whether `credential` counts, or would if its tenant were not suspended.
+    #[must_use]
+    pub fn accepts(&self, credential: &Credential) -> bool {
+        self.valid_account(credential).is_some()
+    }
+
+    /// As [`valid_account`](Self::valid_account), and `None` while the tenant is suspended. All rights follow from this.
+    fn account<'a>(&'a self, credential: &'a Credential) -> Option<Account<'a>> {
+        let account = self.valid_account(credential);
+        account.filter(|_| !self.tenant_of(credential).is_suspended)
+    }
+
     /// What is stored about the client with `credential`; `None` if something of it is deleted, disabled or revoked, or the
     /// user has another tenant by now.
-    fn account<'a>(&'a self, credential: &'a Credential) -> Option<Account<'a>> {
+    fn valid_account<'a>(&'a self, credential: &'a Credential) -> Option<Account<'a>> {
         if !self.knows(credential) {
             return None;
         }
@@ -238,7 +258,8 @@ impl Directory {
             let (issuer, subject) = credential.user.split_once(':')?;
             let issuer = self.issuer(issuer).filter(|issuer| !issuer.denied.contains(subject))?;
             let is_valid = issuer.not_before_us.is_none_or(|first| claims.issued_at_us >= first)
-                && issuer.gives(credential.tenant.as_ref());
+                && issuer.gives(credential.tenant.as_ref())
+                && (issuer.fixed_tenant().is_some() || !self.tenant_of(credential).has_outlived(claims.issued_at_us));
             return is_valid.then_some(Account::Vouched(issuer, claims));
         }
         let user = self
@@ -309,6 +330,7 @@ impl Directory {
         let revisions = account.map(Account::revision).into_iter();
         if revisions
             .chain(tokens().map(|token| token.revision))
+            .chain(credential.map(|credential| self.tenant_of(credential).removed))
             .any(|changed| changed > revision)
         {
             return nothing();
@@ -395,7 +417,8 @@ impl Directory {
     fn is_administrator(&self, user: &User) -> bool {
         let can_log_in = user.password.is_some() || user.certificate;
         let has_right = |name: &Arc<str>| self.role(name).is_some_and(|role| role.makes_administrators());
-        !user.disabled && can_log_in && user.roles.iter().any(has_right)
+        let is_enabled = !user.disabled && !self.tenant(user.tenant.as_deref()).is_suspended;
+        is_enabled && can_log_in && user.roles.iter().any(has_right)
     }
 }
 
@@ -512,9 +535,25 @@ impl Directory {
             None => drop(self.roles.remove(name)),
         }
         if matters {
-            let administrators = self.users.iter().filter(|(_, user)| self.is_administrator(user));
-            self.administrators = administrators.map(|(name, _)| Arc::clone(name)).collect();
+            self.administrators = self.administrators_among(self.users.keys());
         }
+    }
+
+    pub(crate) fn set_tenant(&mut self, name: &Arc<str>, tenant: Option<Tenant>) {
+        let former = match tenant {
+            Some(tenant) => self.tenants.insert(Arc::clone(name), tenant),
+            None => self.tenants.remove(name),
+        };
+        match [former, tenant].map(|tenant| tenant.is_some_and(|tenant| tenant.is_suspended)) {
+            [false, true] => self.administrators = self.administrators_among(self.administrators.iter()),
+            [true, false] => self.administrators = self.administrators_among(self.users.keys()),
+            _ => {}
+        }
+    }
+
+    fn administrators_among<'a>(&self, names: impl Iterator<Item = &'a Arc<str>>) -> OrdSet<Arc<str>> {
+        let administrators = names.filter(|name| self.user(name).is_some_and(|user| self.is_administrator(user)));
+        administrators.cloned().collect()
     }
 
     pub(crate) fn set_token(&mut self, id: &Arc<str>, token: Option<Arc<Token>>) {

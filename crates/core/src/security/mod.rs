@@ -15,6 +15,7 @@
 //! | `overlap` | what two filters have in common |
 //! | `rights` | the rules of a client, by which [`crate::authorize`] decides |
 //! | `credential`, `account` | who a client is; users, roles, tokens and issuers |
+//! | `tenant` | the suspension and the last removal of a tenant |
 //! | `directory` | all of them, and the rights that follow |
 //! | `changes` | the clients whose rights a change concerns |
 //! | `limits` | the sessions and rates that roles permit |
@@ -35,6 +36,7 @@ mod overlap;
 mod pattern;
 mod rights;
 mod rule;
+mod tenant;
 pub mod warnings;
 
 pub use account::{
@@ -49,3 +51,4 @@ pub use overlap::{are_covered, is_covered, meet};
 pub use pattern::{FilterPattern, Placeholder, Subject};
 pub use rights::{Rights, RuleSet, deciding_rule};
 pub use rule::{Action, Actions, ClusterRight, ClusterRights, Effect, Rule, RuleError};
+pub use tenant::Tenant;

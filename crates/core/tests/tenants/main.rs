@@ -2,6 +2,7 @@
 
 mod groups;
 mod quotas;
+mod removal;
 mod sessions;
 
 use std::sync::Arc;

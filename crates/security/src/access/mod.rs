@@ -84,7 +84,7 @@ pub enum Permissions {
 pub enum Ended {
     /// Its login would be refused by now.
     #[error(
-        "the user or token was deleted or disabled, has a new password or tenant, or is limited to other networks or client identifiers"
+        "the user or token was deleted or disabled, has a new password or tenant, or is limited to other networks or client identifiers; or its tenant is suspended"
     )]
     Revoked,
     /// Its credentials have expired.
@@ -313,6 +313,13 @@ impl Access {
         self.credential().map(|credential| credential.user)
     }
 
+    /// Revision at which an earlier tenant with the name of its own was removed.
+    #[must_use]
+    pub fn tenant_removed_at(&self) -> Option<u64> {
+        let tenant = self.rules.as_ref()?.directory().tenant_of(&self.credential()?);
+        Some(tenant.removed).filter(|revision| *revision > 0)
+    }
+
     /// The values of placeholders for this client.
     #[must_use]
     pub fn subject(&self) -> Subject {
@@ -390,7 +397,7 @@ impl Access {
     }
 
     /// Whether its access has ended for a reason that apply cannot see in its credential: its password, address or client
-    /// identifier is no longer accepted.
+    /// identifier is no longer accepted. Also if its tenant is suspended, which may be over when a delayed will is due.
     #[must_use]
     pub fn has_lost_login(&self) -> bool {
         matches!(self.permissions(), Permissions::Ended(_))
@@ -400,7 +407,11 @@ impl Access {
     fn is_outdated(&self, rules: &Rules) -> bool {
         let client_id = Some(self.client_id.as_str()).filter(|client_id| !client_id.is_empty());
         match (&*self.principal.read(), self.address) {
-            (Principal::User(proved), Some(address)) => proved.check(&rules.directory(), address, client_id).is_err(),
+            (Principal::User(proved), Some(address)) => {
+                let directory = rules.directory();
+                proved.check(&directory, address, client_id).is_err()
+                    || directory.tenant_of(&proved.credential).is_suspended
+            }
             _ => false,
         }
     }

@@ -186,6 +186,9 @@ impl<'a> TokenCheck<'a> {
             checked.tenant = credential.tenant.as_deref().map(str::to_owned);
             checked.attributes = directory.attributes_of(credential).unwrap_or_default();
             checked.warnings = token.payload.warnings(issuer);
+            if directory.tenant_of(credential).is_suspended {
+                checked.cause = Some(crate::LoginError::Suspended.to_string());
+            }
         }
         checked.claims = self.token.map(|token| token.payload.0).unwrap_or_default();
         checked
@@ -249,7 +252,7 @@ impl<'a> Token<'a> {
         let credential = directory.vouched(name, subject, claims);
         credential
             .map(|credential| credential.claiming(tenant.as_deref()))
-            .filter(|credential| directory.roles_of(credential).is_some())
+            .filter(|credential| directory.accepts(credential))
             .ok_or(Cause::Revoked)
     }
 }

@@ -168,6 +168,9 @@ impl ChangeReader {
         if self.every.is_some() {
             return blocking::read(true, || self.read_every(snapshot, bounds, out));
         }
+        // The names of the topics that were deleted with an earlier tenant are not for a new one of that name.
+        let removed_at = self.access.tenant_removed_at().unwrap_or(0);
+        let is_shown = |row: &ChangeRow| row.record.is_some() || row.position.revision > removed_at;
         let mut unyielded_rows = 0;
         loop {
             self.advance(snapshot);
@@ -188,7 +191,7 @@ impl ChangeReader {
                 unyielded_rows += passed_count;
                 let rows = Vec::from_iter(
                     rows.into_iter()
-                        .map(|row| (self.selects(&row.topic, row.record.as_ref()), row)),
+                        .map(|row| (is_shown(&row) && self.selects(&row.topic, row.record.as_ref()), row)),
                 );
                 Ok::<_, StoreError>((rows, next))
             })?;

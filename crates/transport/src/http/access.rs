@@ -420,7 +420,7 @@ async fn admit(http: &Http, needs: Needs, login: &Login) -> Result<Arc<Access>, 
     admitted.map_err(|diagnosis| {
         let error = diagnosis.error;
         let kind = match error {
-            LoginError::Invalid | LoginError::ClientId => ProblemKind::InvalidCredentials,
+            LoginError::Invalid | LoginError::ClientId | LoginError::Suspended => ProblemKind::InvalidCredentials,
             LoginError::Required => ProblemKind::CredentialsRequired,
             LoginError::TooManyAttempts => ProblemKind::TooManyRequests,
             LoginError::Unavailable => return Failure::unavailable(&error.to_string()),

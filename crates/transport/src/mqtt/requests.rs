@@ -270,7 +270,7 @@ impl Task {
                 (insight.user, insight.detail) = (diagnosis.user, Some(diagnosis.reason));
                 let reason = match error {
                     LoginError::Invalid => ReasonCode::BadUserNameOrPassword,
-                    LoginError::Required => ReasonCode::NotAuthorized,
+                    LoginError::Required | LoginError::Suspended => ReasonCode::NotAuthorized,
                     LoginError::ClientId => ReasonCode::ClientIdentifierNotValid,
                     LoginError::TooManyAttempts => ReasonCode::ConnectionRateExceeded,
                     LoginError::Unavailable => ReasonCode::ServerUnavailable,

@@ -15,6 +15,8 @@ pub(crate) fn of<'a>(access: &Access, name: &[&[u8]], request: impl IntoIterator
     let (user, created) = credential
         .as_ref()
         .map_or(("", 0), |credential| (&credential.user, credential.created));
+    // An issuer outlives a removed tenant, whose receipts must not answer a new one of that name.
+    let created = created.max(access.tenant_removed_at().unwrap_or(0));
     let user = qualify(
         credential.as_ref().and_then(|credential| credential.tenant.as_deref()),
         user,

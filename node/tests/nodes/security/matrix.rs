@@ -230,6 +230,11 @@ const REQUESTS: &[Request] = &[
         .at("/v1/security/issuers/none")
         .with("{}"),
     to("DELETE", "/v1/security/issuers/{name}").at("/v1/security/issuers/none"),
+    to("GET", "/v1/security/tenants"),
+    to("GET", "/v1/security/tenants/{name}").at("/v1/security/tenants/none"),
+    to("POST", "/v1/security/tenants/{name}/suspend").at("/v1/security/tenants/other/suspend"),
+    to("POST", "/v1/security/tenants/{name}/resume").at("/v1/security/tenants/other/resume"),
+    to("DELETE", "/v1/security/tenants/{name}").at("/v1/security/tenants/none?subtree="),
     to("GET", "/v1/security/tokens"),
     to("POST", "/v1/security/tokens").with(r#"{"user":"other","rules":[]}"#),
     to("GET", "/v1/security/tokens/{id}").at("/v1/security/tokens/none"),

@@ -18,21 +18,21 @@ use super::{ADMIN, By, add_token, add_user, ask, delete, get, login, put, secure
 const ISSUERS: &str = "/v1/security/issuers";
 
 /// Another system that signs tokens.
-struct Issuer(Ed25519KeyPair);
+pub(super) struct Issuer(Ed25519KeyPair);
 
 impl Issuer {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self(Ed25519KeyPair::from_seed_unchecked(&[3; 32]).expect("a seed"))
     }
 
-    fn settings(&self, roles: &[&str]) -> Value {
+    pub(super) fn settings(&self, roles: &[&str]) -> Value {
         let x = BASE64_URL_SAFE_NO_PAD.encode(self.0.public_key());
         let keys = json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "x": x, "alg": "EdDSA", "x5t": "ignored" }] });
         json!({ "issuer": "https://id.example.org", "audience": "banyan", "keys": keys, "claim_roles": roles })
     }
 
     /// A token of `subject` with the role `plant`, valid for some seconds.
-    fn token(&self, subject: &str, expires_s: u64) -> String {
+    pub(super) fn token(&self, subject: &str, expires_s: u64) -> String {
         let now_s = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
         let payload = json!({
             "iss": "https://id.example.org", "aud": "banyan", "sub": subject, "iat": now_s, "exp": now_s + expires_s,
@@ -46,7 +46,7 @@ impl Issuer {
 }
 
 /// CONNECT with a JSON Web Token as the password.
-fn with_jwt(client_id: &str, token: &str) -> ConnectOptions {
+pub(super) fn with_jwt(client_id: &str, token: &str) -> ConnectOptions {
     let mut options = login(client_id, By::Nobody);
     options.connect.user_name = Some(Bytes::from_static(b"ignored"));
     options.connect.password = Some(Bytes::copy_from_slice(token.as_bytes()));

@@ -7,6 +7,7 @@
 //! | 0x03, name | [`Role`] |
 //! | 0x04, identifier | [`Token`] |
 //! | 0x05, name | [`Issuer`] |
+//! | 0x07, name | [`Tenant`] |
 //!
 //! ```text
 //! every value begins with its format version, 1
@@ -22,6 +23,7 @@
 //!         | URL of the keys if bit 3 | paths if bit 4 | more if bit 7
 //! more    flags u8: bit 0 login service, 1 tenant, 2 its claim | if bit 0: URL, grace_us u64 | tenant or claim if bit 1 or 2
 //! paths   of the audience* | of roles* | (value | role)* | (attribute | path)*
+//! tenant  is suspended u8 | revision of its last removal u64 | log time of that u64
 //! credential  flags u8: bit 0 token, 1 claims, 2 tenant | created u64 | user | token if bit 0 | tenant if bit 2 | claims if bit 1
 //! claims  issued_at_us u64 | expires_at_us u64 | role* | (attribute | value)*
 //! bounds  flags u8: bit 0 client identifiers, 1 networks | client_id* if bit 0 | network* if bit 1
@@ -34,7 +36,7 @@ use bytes::Bytes;
 
 use super::KeyKind;
 use super::record::FormatError;
-use crate::security::{Issuer, Mode, Role, Token, User};
+use crate::security::{Issuer, Mode, Role, Tenant, Token, User};
 use crate::wire::{DecodeError, FieldReader};
 
 const VERSION: u8 = 1;
@@ -44,6 +46,7 @@ const USER: u8 = 2;
 const ROLE: u8 = 3;
 const TOKEN: u8 = 4;
 const ISSUER: u8 = 5;
+const TENANT: u8 = 7;
 
 /// A row of this kind, or its removal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +61,8 @@ pub enum SecurityRow {
     Token(Arc<str>, Option<Arc<Token>>),
     /// An issuer, by name.
     Issuer(Arc<str>, Option<Arc<Issuer>>),
+    /// A tenant, by name.
+    Tenant(Arc<str>, Option<Tenant>),
 }
 
 /// Whether the rules apply, and since when.
@@ -81,6 +86,7 @@ impl SecurityRow {
             Self::Role(name, _) => (ROLE, &**name),
             Self::Token(id, _) => (TOKEN, &**id),
             Self::Issuer(name, _) => (ISSUER, &**name),
+            Self::Tenant(name, _) => (TENANT, &**name),
         };
         Bytes::from([&[KeyKind::Security as u8, kind], name.as_bytes()].concat())
     }
@@ -99,6 +105,7 @@ impl SecurityRow {
             Self::Role(_, role) => role.as_ref()?.encode(&mut out),
             Self::Token(_, token) => token.as_ref()?.encode(&mut out),
             Self::Issuer(_, issuer) => issuer.as_ref()?.encode(&mut out),
+            Self::Tenant(_, tenant) => tenant.as_ref()?.encode(&mut out),
         }
         Some(Bytes::from(out))
     }
@@ -134,6 +141,7 @@ impl SecurityRow {
             ROLE => Self::Role(name()?, Some(Arc::new(Role::decode(&mut reader)?))),
             TOKEN => Self::Token(name()?, Some(Arc::new(Token::decode(&mut reader)?))),
             ISSUER => Self::Issuer(name()?, Some(Arc::new(Issuer::decode(&mut reader)?))),
+            TENANT => Self::Tenant(name()?, Some(Tenant::decode(&mut reader)?)),
             other => return Err(DecodeError::Kind(other)),
         };
         reader.finish()?;
@@ -224,6 +232,14 @@ mod tests {
             SecurityRow::Token("k7m2q9xa".into(), Some(Arc::new(token))),
             SecurityRow::Issuer("idp".into(), Some(Arc::new(issuer))),
             SecurityRow::Issuer("old".into(), Some(Arc::default())),
+            SecurityRow::Tenant(
+                "acme".into(),
+                Some(Tenant {
+                    is_suspended: true,
+                    removed: 3,
+                    removed_at_us: 4,
+                }),
+            ),
         ]
     }
 

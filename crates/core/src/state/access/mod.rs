@@ -4,6 +4,7 @@
 //! last change that took rights away, as of its authorization, and goes back if the state has a later one.
 
 mod plan;
+mod tenants;
 mod upkeep;
 
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use crate::keyspace::job::login_secret_key;
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
 use crate::limits::{
     ISSUER_KEYS_BYTES_MAX, RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX, SECURITY_ISSUERS_MAX, SECURITY_LIST_MAX,
-    SECURITY_ROLES_MAX, SECURITY_TEXT_BYTES_MAX, SECURITY_TOKENS_MAX, SECURITY_USERS_MAX,
+    SECURITY_ROLES_MAX, SECURITY_TENANTS_MAX, SECURITY_TEXT_BYTES_MAX, SECURITY_TOKENS_MAX, SECURITY_USERS_MAX,
 };
 use crate::planted::{Bug, planted};
 use crate::security::{Directory, Mode};
@@ -81,6 +82,9 @@ pub enum SecurityRefusal {
          issuers, {RULES_PER_ROLE_MAX} rules in a role and {RULES_PER_TOKEN_MAX} in a token"
     )]
     TooMany,
+    /// The limit of suspended tenants is reached.
+    #[error("at most {SECURITY_TENANTS_MAX} tenants can be suspended; resume or remove one")]
+    TooManySuspended,
     /// A stored user would have the name of an issuer's user.
     #[error(
         "the users of an issuer are called ISSUER:SUBJECT, so no other user's name may begin like that; choose another name"
@@ -188,6 +192,7 @@ impl Directory {
             SecurityRow::Role(name, role) => self.set_role(name, role.clone()),
             SecurityRow::Token(id, token) => self.set_token(id, token.clone()),
             SecurityRow::Issuer(name, issuer) => self.set_issuer(name, issuer.clone()),
+            SecurityRow::Tenant(name, tenant) => self.set_tenant(name, *tenant),
         }
     }
 
@@ -203,6 +208,7 @@ impl Directory {
             }
             SecurityRow::Token(id, _) => SecurityRow::Token(Arc::clone(id), self.token(id).cloned()),
             SecurityRow::Issuer(name, _) => SecurityRow::Issuer(Arc::clone(name), self.issuer(name).cloned()),
+            SecurityRow::Tenant(name, _) => SecurityRow::Tenant(Arc::clone(name), self.tenants().get(name).copied()),
         };
         stored.value()
     }

@@ -52,6 +52,7 @@ impl Directory {
     pub(super) fn revision_of(&self, change: &SecurityChange) -> Option<u64> {
         match change {
             SecurityChange::SetMode(_)
+            | SecurityChange::Tenant(..)
             | SecurityChange::UseTokens(_)
             | SecurityChange::SetKeys { .. }
             | SecurityChange::Rehash(_) => Some(self.revision()),
@@ -197,6 +198,7 @@ impl Directory {
                 }
                 SecurityPlan::from(SecurityRow::Issuer(Arc::clone(name), None)).revoking(true)
             }
+            SecurityChange::Tenant(name, change) => return self.plan_tenant(name, *change, revision, now_us),
             SecurityChange::UseTokens(_) | SecurityChange::SetKeys { .. } | SecurityChange::Rehash(_) => {
                 return Ok(None);
             }
@@ -204,10 +206,10 @@ impl Directory {
         if level >= HAS_FORMER_PASSWORDS {
             self.add_former_passwords(&mut planned.rows);
         }
-        Ok(Some(match level >= ENDS_LOGINS {
-            true => self.end_logins(planned),
-            false => planned,
-        }))
+        if level >= ENDS_LOGINS {
+            planned = self.end_logins(planned);
+        }
+        Ok(Some(self.end_tokens_of_moved(planned, level)))
     }
 
     /// Gives each user that `rows` write its former passwords, whatever the command has contained.

@@ -2,7 +2,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `objects`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `sources`, `security`, `definitions`, `cluster`, `groups` | the parts of the table |
+//! | `reads`, `objects`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `sources`, `security`, `tenants`, `definitions`, `cluster`, `groups` | the parts of the table |
 //! | `input` | refuses or names the input that a route does not take |
 //! | `parameters` | parameters and headers that several routes have |
 
@@ -19,6 +19,7 @@ mod security;
 mod sinks;
 mod sources;
 mod sync;
+mod tenants;
 mod views;
 mod writes;
 

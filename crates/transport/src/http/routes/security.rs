@@ -30,7 +30,12 @@ const UNLESS_REPLACED: Parameter = query(
 
 pub(super) fn routes() -> Vec<Route> {
     let beneath = [checks(), of_caller(), accounts(), of_tokens()].into_iter().flatten();
-    mode().into_iter().chain(beneath.map(Route::with_entity_tags)).collect()
+    let tagged = beneath.map(Route::with_entity_tags);
+    mode()
+        .into_iter()
+        .chain(tagged)
+        .chain(super::tenants::routes())
+        .collect()
 }
 
 fn mode() -> Vec<Route> {
@@ -85,6 +90,8 @@ fn accounts() -> Vec<Route> {
     const ROLE: &str = "/v1/security/roles/{name}";
     const ISSUER: &str = "/v1/security/issuers/{name}";
     let named = |id, summary| change(id, summary).with(&[NAME]).with(CONDITIONS);
+    let tenant = query("tenant", Text, "Only those of this tenant; empty: those without one.");
+    let list_users = list::<User>("list_users", "List users").with(&[tenant]);
     let put_user = named("put_user", "Set a user")
         .with(&[KEEP_CONNECTIONS, UNLESS_REPLACED])
         .fails(&[PasswordReplaced])
@@ -96,7 +103,7 @@ fn accounts() -> Vec<Route> {
             "keys":{"keys":[{"kty":"OKP","crv":"Ed25519","x":"PUBLIC KEY"}]}}"#,
         );
     vec![
-        route(GET, "/v1/security/users", Security, users::list).is(list::<User>("list_users", "List users")),
+        route(GET, "/v1/security/users", Security, users::list).is(list_users),
         route(GET, USER, Security, users::get).is(get::<User>("get_user", "Read a user", NAME)),
         route(PUT, USER, Security, users::put).is(put_user),
         route(DELETE, USER, Security, users::delete).is(named("delete_user", "Delete a user")),

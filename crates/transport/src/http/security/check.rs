@@ -54,6 +54,12 @@ pub(in crate::http) async fn post(caller: Caller, body: JsonBody<Check>) -> Answ
     {
         note = Some("the user is disabled, or its issuer denies it");
     }
+    let suspended = credential
+        .as_ref()
+        .filter(|credential| directory.tenant_of(credential).is_suspended);
+    let suspension =
+        suspended.and_then(|credential| Some(format!("the tenant {} is suspended", credential.tenant.as_ref()?)));
+    let note = suspension.as_deref().or(note);
     let is_named = credential
         .as_ref()
         .is_some_and(|credential| directory.names_client(credential, &client_id));

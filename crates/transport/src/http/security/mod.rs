@@ -1,4 +1,4 @@
-//! `/v1/security`: the mode, users, roles, tokens and issuers.
+//! `/v1/security`: the mode, users, roles, tokens, issuers and tenants.
 
 pub(super) mod check;
 pub(super) mod issuers;
@@ -7,6 +7,7 @@ pub(super) mod me;
 mod passwords;
 pub(super) mod roles;
 pub(super) mod sign_in;
+pub(super) mod tenants;
 pub(super) mod tokens;
 pub(super) mod user_request;
 pub(super) mod users;
@@ -177,6 +178,7 @@ pub(super) fn refused(refusal: SecurityRefusal) -> Failure {
         SecurityRefusal::FixedRole
         | SecurityRefusal::TokenExists
         | SecurityRefusal::NameOfIssuer
+        | SecurityRefusal::TooManySuspended
         | SecurityRefusal::TooMany => ProblemKind::UnsafeChange,
     };
     Failure::new(kind, sentence(&refusal))

@@ -14,7 +14,7 @@ use banyan_service::Service;
 
 use super::passwords::PasswordChange;
 use super::user_request::{USER_NAME, UserRequest};
-use super::{change, invalid, list_of, one_of};
+use super::{change, invalid, one_of, page};
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
@@ -24,8 +24,11 @@ use crate::http::respond::problem::{Answer, Failure};
 const SESSIONS_CHUNK: usize = 1_000;
 
 pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
-    let directory = caller.service.authenticator().rules().directory();
-    list_of(&caller, &target, Directory::users, |name, user| {
+    let (query, directory) = (target.query()?, caller.service.authenticator().rules().directory());
+    let tenant = query.get("tenant");
+    let is_selected =
+        |user: &Arc<User>| tenant.is_none_or(|tenant| tenant == user.tenant.as_deref().unwrap_or_default());
+    page(&caller, &query, directory.users(), is_selected, |name, user| {
         render(&directory, name, user)
     })
 }

@@ -4,7 +4,8 @@ use std::fmt::Display;
 
 use banyan_api::job::JobSettings;
 use banyan_core::command::{
-    ChangeGroup, ChangeJob, ChangeSync, JobChange, Operation, PolicyScope, SecurityChange, Step, SyncChange, ViewChange,
+    ChangeGroup, ChangeJob, ChangeSync, JobChange, Operation, PolicyScope, SecurityChange, Step, SyncChange,
+    TenantChange, ViewChange,
 };
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keep::TopicTemplate;
@@ -341,6 +342,9 @@ fn of_security(change: &SecurityChange) -> String {
             }
         ),
         SecurityChange::DeleteIssuer(name) => format!("issuer {name} deleted"),
+        SecurityChange::Tenant(name, TenantChange::Suspend) => format!("tenant {name} suspended"),
+        SecurityChange::Tenant(name, TenantChange::Resume) => format!("tenant {name} resumed"),
+        SecurityChange::Tenant(name, TenantChange::Remove) => format!("users of tenant {name} deleted"),
         SecurityChange::UseTokens(ids) => format!("{} tokens used", ids.len()),
         SecurityChange::SetKeys { name, .. } => format!("keys of issuer {name} set"),
         SecurityChange::Rehash(users) => format!("{} hashes replaced", users.len()),

@@ -5,12 +5,15 @@
 //! | [`authors`] | the true user of a message |
 //! | [`names`] | client identifiers and groups that both use |
 //! | [`quotas`] | bounds on subtrees |
+//! | [`suspension`], [`removal`] | tenants as a whole, and devices that move |
 //! | [`shares`] | limits that both share, and those of roles |
 
 mod authors;
 mod names;
 mod quotas;
+mod removal;
 mod shares;
+mod suspension;
 
 use banyan_mqtt::packet::{Packet, Publish};
 use banyan_testing::client::{Client, ConnectOptions};

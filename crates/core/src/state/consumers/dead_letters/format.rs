@@ -15,7 +15,7 @@ use crate::metadata::{Metadata, MetadataError};
 use crate::position::MessagePosition;
 use crate::publisher;
 use crate::state::{Change, ChangeKind};
-use crate::tenant::Qualified;
+use crate::tenant::{Qualified, qualify};
 use crate::timestamp::{format_timestamp_us, parse_timestamp_us};
 use crate::topic::{SHARED_PREFIX, TopicName};
 
@@ -65,6 +65,18 @@ pub(super) struct Opened {
 }
 
 impl LetterOwner {
+    /// The owner of `record` and the topic of its message, if it is a dead letter.
+    #[must_use]
+    pub fn of_letter(record: &TopicRecord) -> Option<(Self, TopicName)> {
+        let owner = match writer_of(record, SHARED_PREFIX) {
+            Some(group) => Self::Group(qualify(group.tenant, group.name)),
+            None => Self::Sink(writer_of(record, SINK_PREFIX)?.name.to_owned()),
+        };
+        let metadata = record.metadata();
+        let (_, topic) = metadata.user_properties().filter(|(name, _)| *name == TOPIC).last()?;
+        Some((owner, TopicName::parse(topic).ok()?))
+    }
+
     /// Whether `record` is one of its letters.
     #[must_use]
     pub fn has_written(&self, record: &TopicRecord) -> bool {

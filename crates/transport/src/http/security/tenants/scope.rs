@@ -1,0 +1,350 @@
+//! Finds what belongs to a tenant: all that has its name, and all that lies wholly within the subtrees that the operator has named.
+//!
+//! The functions that read values block.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use banyan_api::security::{COUNTED_VALUES_MAX, TenantRemoval};
+use banyan_core::command::{
+    ChangeGroup, ChangeSync, GroupPolicy, JobChange, Operation, PolicyScope, SecurityChange, SetDefaults, SetQuota,
+    SyncChange,
+};
+use banyan_core::dead_letter::{DEFAULT_ROOT, LetterOwner};
+use banyan_core::keyspace::job::SourceJob;
+use banyan_core::keyspace::{Selection, TopicRecord};
+use banyan_core::security::{Directory, is_covered, meet};
+use banyan_core::state::StateSnapshot;
+use banyan_core::store::{Direction, StoreError};
+use banyan_core::tenant::Qualified;
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::jobs::JobKind;
+use banyan_service::sinks::{SinkKind, dead_letters};
+use banyan_service::sources::SourceKind;
+use banyan_service::sync_jobs::SyncKind;
+
+/// Values of one read, and their approximate size.
+const CHUNK_ROWS: usize = 1_024;
+const CHUNK_BYTES: usize = 1024 * 1024;
+
+/// A tenant and its topics.
+#[derive(Clone)]
+pub(super) struct Scope {
+    pub(super) tenant: String,
+    /// The filters of the named subtrees.
+    subtrees: Vec<TopicFilter>,
+    /// Those, and the filters of its own dead letters and presence. None covers another.
+    pub(super) filters: Vec<TopicFilter>,
+    /// The places where its dead letters may lie among other values.
+    letter_places: Vec<TopicFilter>,
+    /// The filter of presence, if its topics do not name the tenant.
+    presence: Option<TopicFilter>,
+}
+
+/// A definition that is deleted with the tenant.
+pub(super) struct Definition {
+    /// Its kind and name, for people.
+    pub(super) label: String,
+    pub(super) deletion: Operation,
+}
+
+fn definition(label: String, deletion: impl Into<Operation>) -> Definition {
+    let deletion = deletion.into();
+    Definition { label, deletion }
+}
+
+/// The filter of `root` and all topics beneath it.
+pub(super) fn beneath(root: &str) -> Option<TopicFilter> {
+    TopicFilter::parse(&format!("{root}/#")).ok()
+}
+
+/// Those of `filters` that neither another one of them nor one of `known` covers.
+fn widest(filters: impl IntoIterator<Item = TopicFilter>, known: &[TopicFilter]) -> Vec<TopicFilter> {
+    let mut widest = Vec::new();
+    for filter in filters {
+        if !is_covered(&filter, &widest) && !is_covered(&filter, known) {
+            widest.retain(|narrow| !is_covered(narrow, std::slice::from_ref(&filter)));
+            widest.push(filter);
+        }
+    }
+    widest
+}
+
+impl Scope {
+    pub(super) fn new(tenant: String, subtrees: Vec<TopicFilter>, snapshot: &StateSnapshot) -> Self {
+        let presence = snapshot
+            .presence()
+            .and_then(|presence| presence.filter_of_tenant(&tenant));
+        let (own_presence, shared_presence) = match presence {
+            Some((filter, true)) => (Some(filter), None),
+            shared => (None, shared.map(|(filter, _)| filter)),
+        };
+        let own_letters = LetterOwner::subtrees_of_tenant(&tenant).map(|root| beneath(&root));
+        let own = own_letters.into_iter().flatten().chain(own_presence);
+        let filters = widest(subtrees.iter().cloned().chain(own), &[]);
+
+        let policies = snapshot.group_policies();
+        let of_policies = policies
+            .filter(|(scope, _)| Qualified::of(scope.name).tenant.is_none_or(|own| own == tenant))
+            .map(|(scope, policy)| policy.dead_letters_of(scope.name));
+        let sinks = snapshot.sinks().keys();
+        let of_sinks = sinks.map(|name| dead_letters::subtree_of_sink(snapshot, name));
+        let roots = std::iter::once(DEFAULT_ROOT.to_owned())
+            .chain(of_policies)
+            .chain(of_sinks);
+        Self {
+            letter_places: widest(roots.filter_map(|root| beneath(&root)), &filters),
+            presence: shared_presence.filter(|filter| !is_covered(filter, &filters)),
+            tenant,
+            subtrees,
+            filters,
+        }
+    }
+
+    /// Whether `topic` lies in a named subtree.
+    pub(super) fn contains(&self, topic: &TopicName) -> bool {
+        self.subtrees.iter().any(|subtree| subtree.matches(topic))
+    }
+
+    /// Whether there are `filters`, and all lie in the named subtrees.
+    fn covers(&self, filters: &[String]) -> bool {
+        let is_within =
+            |text: &String| TopicFilter::parse(text).is_ok_and(|filter| is_covered(&filter, &self.subtrees));
+        !filters.is_empty() && filters.iter().all(is_within)
+    }
+
+    fn meets(&self, filter: &TopicFilter) -> bool {
+        self.subtrees.iter().any(|subtree| meet(subtree, filter).is_some())
+    }
+
+    fn owns(&self, qualified: &str) -> bool {
+        Qualified::of(qualified).tenant == Some(&self.tenant)
+    }
+
+    /// The numbers of its users and of their tokens.
+    pub(super) fn account_counts(&self, directory: &Directory) -> (u64, u64) {
+        let users = directory.users().iter();
+        let users = users.filter(|(_, user)| user.tenant.as_deref() == Some(&self.tenant));
+        users.fold((0, 0), |(users, tokens), (name, _)| {
+            (users + 1, tokens + directory.tokens_of(name).count() as u64)
+        })
+    }
+
+    pub(super) fn group_count(&self, snapshot: &StateSnapshot) -> u64 {
+        let groups = snapshot.groups_after(None);
+        groups.filter(|group| self.owns(group.filter().group())).count() as u64
+    }
+
+    pub(super) fn policies<'a>(
+        &'a self,
+        snapshot: &'a StateSnapshot,
+    ) -> impl Iterator<Item = (PolicyScope<'a>, &'a GroupPolicy)> {
+        snapshot.group_policies().filter(|(scope, _)| self.owns(scope.name))
+    }
+
+    /// The sinks, sources, sync jobs and databases. They end before the values, or they would pass the deletions on to the tenant's own
+    /// servers, and bring values back.
+    pub(super) fn connections(&self, snapshot: &StateSnapshot) -> Vec<Definition> {
+        let mut found = Vec::new();
+        for (name, sink) in snapshot.sinks() {
+            if SinkKind::definition(sink).is_ok_and(|definition| self.covers(&definition.settings.filters)) {
+                let deletion = SinkKind::command(name, sink, JobChange::Delete);
+                found.push(definition(format!("sink {name}"), deletion));
+            }
+        }
+        for (name, source) in &snapshot.definitions().sources {
+            if self.covers(&written_filters(source)) {
+                let deletion = SourceKind::command(name, source, JobChange::Delete);
+                found.push(definition(format!("source {name}"), deletion));
+            }
+        }
+        for (name, job) in snapshot.jobs().iter().filter(|(_, job)| self.contains(&job.input)) {
+            let deletion = SyncKind::command(name, job, JobChange::Delete);
+            found.push(definition(format!("sync job {name}"), deletion));
+        }
+        for database in snapshot
+            .databases()
+            .iter()
+            .filter(|database| self.contains(&database.name))
+        {
+            let change = SyncChange::DropDatabase {
+                instance: database.instance,
+                deletes_topics: false,
+            };
+            let topic = database.name.clone();
+            found.push(definition(format!("database {topic}"), ChangeSync { topic, change }));
+        }
+        found
+    }
+
+    /// The policies, quotas, defaults and issuers.
+    pub(super) fn settings(&self, snapshot: &StateSnapshot) -> Vec<Definition> {
+        let within = |root: &String| TopicName::parse(root).ok().filter(|topic| self.contains(topic));
+        let mut found = Vec::new();
+        for (scope, _) in self.policies(snapshot) {
+            let (label, scope, policy) = (format!("policy of group {scope}"), scope.text(), None);
+            found.push(definition(label, ChangeGroup::SetPolicy { scope, policy }));
+        }
+        for topic in snapshot.definitions().quotas.keys().filter_map(within) {
+            found.push(definition(format!("quota {topic}"), SetQuota { topic, quota: None }));
+        }
+        for topic in snapshot.defaults().keys().filter_map(within) {
+            found.push(definition(
+                format!("defaults {topic}"),
+                SetDefaults { topic, defaults: None },
+            ));
+        }
+        for (name, issuer) in snapshot.directory().issuers() {
+            if issuer.fixed_tenant().is_some_and(|tenant| **tenant == *self.tenant) {
+                found.push(definition(
+                    format!("issuer {name}"),
+                    SecurityChange::DeleteIssuer(name.clone()),
+                ));
+            }
+        }
+        found
+    }
+
+    /// Its dead letters and presence values outside of [`filters`](Self::filters). A dead letter is its own if one of its groups has
+    /// written it, or if a consumer without a tenant has given up a message of its subtrees.
+    pub(super) fn scattered_values(&self, snapshot: &StateSnapshot) -> Result<BTreeSet<TopicName>, StoreError> {
+        let is_letter = |record: &TopicRecord| match LetterOwner::of_letter(record) {
+            Some((LetterOwner::Group(name), _)) if Qualified::of(&name).tenant.is_some() => self.owns(&name),
+            letter => letter.is_some_and(|(_, topic)| self.contains(&topic)),
+        };
+        // The cluster writes presence in the name of the client.
+        let is_presence =
+            |record: &TopicRecord| Qualified::of_bytes(&record.publisher_bytes()).tenant == Some(&self.tenant);
+        let mut found = BTreeSet::new();
+        let places = self.letter_places.iter().map(|filter| (filter, true));
+        for (filter, has_letters) in places.chain(self.presence.iter().map(|filter| (filter, false))) {
+            visit(snapshot, filter, |topic, record| {
+                let is_own = if has_letters {
+                    is_letter(record)
+                } else {
+                    is_presence(record)
+                };
+                if is_own && !self.filters.iter().any(|filter| filter.matches(topic)) {
+                    found.insert(topic.detach());
+                }
+                match found.len() as u64 >= COUNTED_VALUES_MAX {
+                    true => ControlFlow::Break(()),
+                    false => ControlFlow::Continue(()),
+                }
+            })?;
+        }
+        Ok(found)
+    }
+
+    /// What a removal would delete.
+    pub(super) fn preview(&self, snapshot: &StateSnapshot) -> Result<TenantRemoval, StoreError> {
+        let mut values = self.scattered_values(snapshot)?.len() as u64;
+        for filter in &self.filters {
+            visit(snapshot, filter, |_, _| {
+                values += 1;
+                match values >= COUNTED_VALUES_MAX {
+                    true => ControlFlow::Break(()),
+                    false => ControlFlow::Continue(()),
+                }
+            })?;
+        }
+        let (users, tokens) = self.account_counts(snapshot.directory());
+        let definitions = self.connections(snapshot).into_iter().chain(self.settings(snapshot));
+        Ok(TenantRemoval {
+            users,
+            tokens,
+            sessions: snapshot.clients_of_tenant(Some(&self.tenant)).len() as u64,
+            groups: self.group_count(snapshot),
+            values: values.min(COUNTED_VALUES_MAX),
+            definitions: definitions.map(|definition| definition.label).collect(),
+            ..self.outline(snapshot)
+        })
+    }
+
+    /// The answer to a request that has deleted nothing yet.
+    pub(super) fn outline(&self, snapshot: &StateSnapshot) -> TenantRemoval {
+        TenantRemoval {
+            revision: snapshot.revision,
+            filters: self.filters.iter().map(ToString::to_string).collect(),
+            warnings: self.warnings(snapshot),
+            ..TenantRemoval::default()
+        }
+    }
+
+    fn warnings(&self, snapshot: &StateSnapshot) -> Vec<String> {
+        let mut warnings = Vec::from_iter(super::unenforced(snapshot.directory()));
+        let meets = |filters: &[String]| {
+            let mut parsed = filters.iter().filter_map(|text| TopicFilter::parse(text).ok());
+            !self.covers(filters) && parsed.any(|filter| self.meets(&filter))
+        };
+        for (name, sink) in snapshot.sinks() {
+            if SinkKind::definition(sink).is_ok_and(|definition| meets(&definition.settings.filters)) {
+                warnings.push(format!(
+                    "The sink {name} stays, because it also has other topics. Delete at its target what it has sent."
+                ));
+            }
+        }
+        for (name, source) in &snapshot.definitions().sources {
+            if meets(&written_filters(source)) {
+                warnings.push(format!(
+                    "The source {name} stays, because it also has other topics. Narrow its filters, or it may write the subtree again."
+                ));
+            }
+        }
+        for database in snapshot
+            .databases()
+            .iter()
+            .filter(|database| !self.contains(&database.name))
+        {
+            if beneath(database.name.as_str()).is_some_and(|filter| self.meets(&filter)) {
+                warnings.push(format!(
+                    "The database {} stays, because it also has other topics. Its clients get the names of the deleted documents.",
+                    database.name
+                ));
+            }
+        }
+        let letters = self
+            .policies(snapshot)
+            .filter_map(|(scope, policy)| beneath(&policy.dead_letters_of(scope.name)));
+        for filter in widest(letters.chain(self.presence.clone()), &self.filters) {
+            if snapshot.histories().meet(&filter) {
+                warnings.push(format!(
+                    "The earlier values of {filter} stay, because others may be among them. `banyanctl history erase` erases them."
+                ));
+            }
+        }
+        warnings
+    }
+}
+
+/// The filters of the topics that `source` writes in this cluster.
+fn written_filters(source: &SourceJob) -> Vec<String> {
+    let settings = SourceKind::definition(source).unwrap_or_default().settings;
+    let stripped_count = settings.mqtt.strip.as_ref().map_or(0, |strip| strip.split('/').count());
+    let rename = |filter: &String| {
+        let levels = settings.mqtt.prefix.as_deref().into_iter();
+        Vec::from_iter(levels.chain(filter.split('/').skip(stripped_count))).join("/")
+    };
+    settings.filters.iter().map(rename).collect()
+}
+
+/// Passes each value of `filter` to `each`.
+fn visit(
+    snapshot: &StateSnapshot,
+    filter: &TopicFilter,
+    mut each: impl FnMut(&TopicName, &TopicRecord) -> ControlFlow<()>,
+) -> Result<(), StoreError> {
+    let mut scan = snapshot.scan(Selection::Filter(filter.clone()), Direction::Ascending);
+    loop {
+        let mut rows = Vec::new();
+        let has_more = scan.next_chunk(CHUNK_ROWS, CHUNK_BYTES, &mut rows)?;
+        if rows
+            .iter()
+            .try_for_each(|(topic, record)| each(topic, record))
+            .is_break()
+            || !has_more
+        {
+            return Ok(());
+        }
+    }
+}
