@@ -45,7 +45,8 @@ pub(super) async fn enforce_rules(world: &World) {
         .await;
 }
 
-async fn log_in(operator: &mut Client<'_>, user: &str, login: &Login) {
+/// Creates a token of `user` for `login`.
+pub(super) async fn log_in(operator: &mut Client<'_>, user: &str, login: &Login) {
     let request = json!({ "user": user, "rules": ["allow admin"] });
     let token = operator.insist("POST", "/v1/security/tokens", &request).await;
     let text = |name: &str| token[name].as_str().unwrap_or_default().to_owned();

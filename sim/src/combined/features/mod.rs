@@ -1,6 +1,7 @@
 //! The features among which a seed chooses. A new feature is a file with a [`Kind`], and a row in [`FEATURES`].
 
 mod deny_rules;
+mod departures;
 mod expiry;
 mod groups;
 mod histories;
@@ -38,6 +39,7 @@ pub(super) const FEATURES: &[Kind] = &[
     upgrade::KIND,
     rights::KIND,
     tenants::KIND,
+    departures::KIND,
     quotas::KIND,
     keep_rules::KIND,
     writes::KIND,
