@@ -243,6 +243,7 @@ impl Commands {
                 if output.is_json() {
                     return output.json(&user);
                 }
+                crate::warnings::print(&user.warnings);
                 print(std::slice::from_ref(&user), client, output)?;
                 let attributes = user.settings.attributes.iter();
                 attributes

@@ -57,6 +57,7 @@ fn each_command_prints_the_warnings_about_its_definition() {
             "user add bob --no-password --role r --tenant acme",
             "the user has no attribute `customer`",
         ),
+        ("user show bob", "the user has no attribute `customer`"),
         ("role list", "no user with this role has a value for `%{customer}`"),
     ];
     for (line, warning) in cases {
