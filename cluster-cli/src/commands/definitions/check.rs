@@ -25,6 +25,8 @@ use crate::error::CliError;
 
 /// Users in one request, unless the node refuses its size.
 const USERS_MAX: usize = 5_000;
+/// With fewer users in each, the requests of a large run would be too many.
+const USERS_MIN: usize = 100;
 /// Warnings about users that are printed. Those about their roles have the numbers.
 const USER_WARNINGS_MAX: usize = 10;
 
@@ -123,7 +125,7 @@ fn check_together<'a>(
 ) -> Result<Result<Findings<'a>, Problem>, CliError> {
     let user_count = steps.iter().filter(|(_, is_independent)| *is_independent).count();
     let room = CHANGES_MAX.saturating_sub(2 * (steps.len() - user_count));
-    let (mut first, mut count) = (0, room.clamp(1, USERS_MAX).min(user_count));
+    let (mut first, mut count) = (0, room.clamp(USERS_MIN, USERS_MAX).min(user_count));
     let (mut findings, mut earlier_users) = (Findings::default(), 0);
     let (mut of_users, mut of_others) = (Vec::new(), None::<Vec<DefinitionWarning>>);
     loop {
@@ -134,17 +136,17 @@ fn check_together<'a>(
         let request = CheckDefinitions { changes, earlier_users };
         let checked = match session.send(&with_body(Call::get("/v1/definitions/check"), Method::POST, &request)?)? {
             Ok(answer) => serde_json::from_value::<CheckedDefinitions>(answer)?,
-            Err(problem) if problem.kind() == Some(ProblemKind::PayloadTooLarge) && count > 1 => {
+            Err(problem) if problem.kind() == Some(ProblemKind::PayloadTooLarge) && count > USERS_MIN => {
                 count /= 2;
                 continue;
             }
             Err(problem) => return Ok(Err(problem)),
         };
-        // The real run repeats a request after a transient refusal.
+        // The real run repeats a request after a transient refusal, so later refusals may not happen.
         let refusals = checked
             .refusals
             .into_iter()
-            .filter(|it| !Retrying::is_transient(&it.problem));
+            .take_while(|it| !Retrying::is_transient(&it.problem));
         let refusals = refusals.filter_map(|refusal| Some((*ids.get(refusal.change)?, refusal.problem)));
         findings.refusals.extend(refusals);
         let (own, others): (Vec<_>, _) = checked
