@@ -42,9 +42,13 @@ impl Task {
     /// date as well, because it has applied that command. For other subscriptions it requests the current position of
     /// the cluster and waits until it has applied everything up to there.
     pub(super) fn request_subscribe(&mut self, request: SubscribeRequest) {
-        let Some(request) = self.check_filters(request) else {
+        let Some(mut request) = self.check_filters(request) else {
             return;
         };
+        // The changes since 0 would name the topics of a removed tenant. Any other revision before its removal causes a reset.
+        if request.since == Some(0) && self.access.tenant_removed_at().is_some() {
+            request.since = Some(1);
+        }
         let filters = request.subscriptions.iter().map(|new| new.filter.filter());
         let since = request
             .since

@@ -1,6 +1,6 @@
 //! After the removal of a tenant, a new one of that name finds nothing, and the others have lost nothing.
 
-use banyan_testing::client::{ANSWER_TIMEOUT, Client};
+use banyan_testing::client::{ANSWER_TIMEOUT, Client, SubscribeOptions};
 use banyan_testing::packets::event;
 use banyan_testing::wait::until;
 use serde_json::{Value, json};
@@ -139,6 +139,12 @@ fn a_new_tenant_of_the_same_name_finds_nothing() {
         shared.ask(acme, "POST", "/v1/history/revert", &revert).ok().json()["written"],
         0
     );
+    for since in ["0".to_owned(), then.to_string()] {
+        let mut copy = shared.connect(&login("", acme));
+        copy.subscribed(&SubscribeOptions::new("acme/#").property("since", &since));
+        copy.put(event("acme/first", "new"));
+        copy.expect("acme/first", "new");
+    }
     shared.command("sync create acme/documents");
     let changes = shared.ask(acme, "GET", "/couch/acme%2Fdocuments/_changes", &Value::Null);
     assert_eq!(changes.ok().json()["results"], json!([]));
