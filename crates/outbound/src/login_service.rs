@@ -15,6 +15,7 @@ use banyan_security::login_service::CallService;
 use banyan_service::Service;
 use banyan_settings::Remotes;
 use parking_lot::Mutex;
+use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
 use crate::connection::{Ca, ConnectError, Connection, Connector, IDLE_TIME_MAX, excerpt};
@@ -141,12 +142,13 @@ fn parse(body: &[u8]) -> std::result::Result<LoginAnswer, String> {
         r#"write a JSON object such as {"roles":["device"],"attributes":{"site":"7"},"expires_in":3600}, or {}"#;
     let object: serde_json::Map<_, _> =
         serde_json::from_slice(body).map_err(|_| format!("its answer is no JSON object; {FORM}"))?;
-    let unknown = object
-        .keys()
-        .find(|name| !["roles", "attributes", "expires_in"].contains(&name.as_str()));
-    match unknown {
-        Some(name) => Err(format!("its answer has the unknown member {name:.40}; {FORM}")),
-        None => serde_json::from_value(object.into())
-            .map_err(|_| format!("a member of its answer has the wrong type; {FORM}")),
+    // serde's errors quote values, so each member is tried alone. Every known one accepts `null`.
+    for (name, value) in &object {
+        let with = |value: &Value| serde_json::from_value::<LoginAnswer>(json!({ name: value }));
+        if with(&Value::Null).is_err() {
+            return Err(format!("its answer has the unknown member {name:.40}; {FORM}"));
+        }
+        with(value).map_err(|_| format!("`{name}` in its answer has the wrong type; {FORM}"))?;
     }
+    serde_json::from_value(object.into()).map_err(|_| format!("its answer is malformed; {FORM}"))
 }

@@ -27,15 +27,14 @@ pub struct LoginRequest {
 }
 
 /// The body with which a login service accepts a login. Other members are refused: `{"allow":false}` must admit nobody.
+/// `null` counts as an omitted member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LoginAnswer {
     /// Roles of the user. It gets those that are among the issuer's `claim_roles`.
-    #[serde(default)]
-    pub roles: Vec<String>,
+    pub roles: Option<Vec<String>>,
     /// Values for placeholders in rules: texts, numbers or truth values.
-    #[serde(default)]
-    pub attributes: BTreeMap<String, serde_json::Value>,
+    pub attributes: Option<BTreeMap<String, serde_json::Value>>,
     /// The tenant of the user, a text or a number.
     pub tenant: Option<serde_json::Value>,
     /// Seconds until the connection ends; by default a day.

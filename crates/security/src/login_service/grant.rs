@@ -25,7 +25,7 @@ impl Grant {
     /// Also returns the roles that `issuer` may not give. The error is a text for operators.
     pub(super) fn of(answer: LoginAnswer, issuer: &Issuer) -> Result<(Self, BTreeSet<String>), String> {
         // Without one of its attributes, a client would have other rights than the service means.
-        let attributes = answer.attributes.iter().filter(|(_, value)| !value.is_null());
+        let attributes = answer.attributes.iter().flatten().filter(|(_, value)| !value.is_null());
         let attributes =
             attributes.map(|(name, value)| Some((name.clone(), attribute(value).filter(|_| is_name(name))?)));
         let attributes = attributes.collect::<Option<BTreeMap<_, _>>>();
@@ -48,7 +48,7 @@ impl Grant {
         {
             return Err(format!("its answer names another `tenant` than the issuer's, {fixed}"));
         }
-        let roles = answer.roles.into_iter();
+        let roles = answer.roles.into_iter().flatten();
         let (roles, others) = roles.partition(|role| issuer.claim_roles.contains(role.as_str()));
         let grant = Self {
             roles,

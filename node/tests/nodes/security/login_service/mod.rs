@@ -85,6 +85,22 @@ fn the_service_gives_roles_and_attributes() {
 }
 
 #[test]
+fn an_answer_may_name_a_tenant_and_have_members_that_are_null() {
+    let (node, service) = with_service();
+    let nulls = r#"{"roles":null,"attributes":null,"tenant":null,"expires_in":null}"#;
+    for (user, answer, tenant) in [
+        ("named", r#"{"tenant":"acme","roles":["device"]}"#, json!("acme")),
+        ("numbered", r#"{"tenant":7}"#, json!("7")),
+        ("of-go", nulls, Value::Null),
+    ] {
+        service.answer(user, 200, answer);
+        let me = get(&node, By::User(user), "/v1/security/me").ok().json();
+        assert_eq!((&me["user"], &me["tenant"]), (&json!(format!("fleet:{user}")), &tenant));
+        assert_eq!(refusal(&node, user, PASSWORD), None);
+    }
+}
+
+#[test]
 fn the_credentials_of_the_cluster_are_never_sent() {
     let (node, service) = with_service();
     let (_, token) = add_token(&node, "admin", json!({ "rules": ["allow read #"] }));
@@ -116,6 +132,7 @@ fn a_slow_or_wrong_answer_admits_nobody_and_holds_up_nobody() {
             ("page", 200, "<html>"),
             ("array", 200, "[]"),
             ("other-broker", 200, r#"{"result":"deny"}"#),
+            ("unknown-null", 200, r#"{"allow":null}"#),
             ("nested", 200, r#"{"attributes":{"serial":["1"]}}"#),
             ("echo", 200, r#"{"roles":"correct horse"}"#),
         ] {
