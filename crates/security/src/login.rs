@@ -399,7 +399,7 @@ impl Authenticator {
                 // The name may be that of a stored user whom this node does not know yet.
                 Attempt::First => return Err(LoginError::Invalid),
                 Attempt::Again { is_current } => {
-                    Proved::by_token(Box::pin(self.services.decide(addressee, &directory, is_current)).await?)
+                    Box::pin(self.services.decide(addressee, &directory, is_current)).await?
                 }
             },
             Proof::Password(presented) => {
@@ -463,7 +463,7 @@ impl Authenticator {
         if let Some(addressee) = Addressee::of(login, directory) {
             return match self.services.recent(addressee, directory) {
                 None if !addressee.is_denied() => Proof::Service(addressee),
-                credential => Proof::Settled(credential.map(Proved::by_token)),
+                proved => Proof::Settled(proved),
             };
         }
         match (user, password) {

@@ -7,6 +7,7 @@ use banyan_core::security::{Bounds, Credential, Directory, password_series};
 use banyan_runtime::net::network::Network;
 use banyan_runtime::net::tls::certificate::ClientCertificate;
 
+use crate::login_service::Recall;
 use crate::{LoginError, authorities};
 
 /// A credential, with the way in which the client has proved it.
@@ -22,6 +23,8 @@ pub(crate) enum Means {
     /// The password with this hash.
     Password(Arc<str>),
     Certificate(Arc<ClientCertificate>),
+    /// A password that a login service has accepted at an earlier login.
+    Remembered(Recall),
     Token {
         /// Whether it is a JWT that lacks a role only because a claim is not split at its spaces.
         has_unsplit_roles: bool,
@@ -54,7 +57,7 @@ impl Proved {
     /// Checks that `directory` accepts this way of logging in, from `address` and with `client_id`, which is `None` over HTTP.
     ///
     /// # Errors
-    /// The password was replaced, certificates are not accepted, or the client is out of bounds.
+    /// The password was replaced or refused, certificates are not accepted, or the client is out of bounds.
     pub(crate) fn check(
         &self,
         directory: &Directory,
@@ -68,6 +71,7 @@ impl Proved {
                 Some(issuer) => self.credential.issuer() == Some(issuer),
                 None => user.is_some_and(|user| user.certificate),
             },
+            Means::Remembered(recall) => !recall.is_due(),
             Means::Token { .. } => true,
         };
         let token = self.credential.token.as_ref().and_then(|id| directory.token(id));

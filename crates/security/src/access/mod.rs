@@ -17,9 +17,11 @@ use banyan_core::planted::{Bug, planted};
 use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, Subject, are_covered};
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use parking_lot::{Mutex, RwLock};
+use tokio::time::{sleep, timeout};
 
 use self::changes::SeenRevision;
 use crate::jwt::SPLIT_ADVICE;
+use crate::login_service::Recall;
 use crate::proof::{Means, Proved};
 use crate::{Login, LoginError, Refusal, Rules, sign_in};
 
@@ -66,6 +68,7 @@ struct Known {
     revision: u64,
     permissions: Option<Permissions>,
     expires_at_us: Option<u64>,
+    recall: Option<Recall>,
 }
 
 /// What the rules say about a client at present.
@@ -375,7 +378,11 @@ impl Access {
                 revision: self.revision_in(&directory),
                 permissions: Some(self.authorized_by(rules)),
                 expires_at_us: credential.and_then(|credential| directory.expires_at_us(&credential)),
+                recall: self.recall(),
             };
+        }
+        if known.recall.as_ref().is_some_and(Recall::is_due) {
+            return Permissions::Ended(Ended::Revoked);
         }
         if known
             .expires_at_us
@@ -384,6 +391,17 @@ impl Access {
             return Permissions::Ended(Ended::Expired);
         }
         known.permissions.clone().unwrap_or(Permissions::Ended(Ended::Revoked))
+    }
+
+    /// Present if a remembered answer of a login service has admitted it.
+    fn recall(&self) -> Option<Recall> {
+        match &*self.principal.read() {
+            Principal::User(Proved {
+                means: Means::Remembered(recall),
+                ..
+            }) => Some(recall.clone()),
+            _ => None,
+        }
     }
 
     fn authorized_by(&self, rules: &Rules) -> Permissions {
@@ -434,12 +452,16 @@ impl Access {
         self.rules.as_ref()?.directory().expires_at_us(&self.credential()?)
     }
 
-    /// Resolves when its credentials have expired; never if they do not expire, or no rules apply then.
+    /// Resolves when its credentials have expired, or their login service refuses them; never if no rules apply then.
     pub async fn expired(self: Arc<Self>) {
         while let (Some(rules), Some(expires_at_us)) = (&self.rules, self.expires_at_us()) {
             // Log time is an estimate, which can step back.
             let left = Duration::from_micros(expires_at_us.saturating_sub(rules.log_time_us()));
-            tokio::time::sleep(left.max(EXPIRY_INTERVAL)).await;
+            match self.recall() {
+                Some(recall) if !recall.is_due() => drop(timeout(left.max(EXPIRY_INTERVAL), recall.due()).await),
+                Some(_) => sleep(EXPIRY_INTERVAL).await,
+                None => sleep(left.max(EXPIRY_INTERVAL)).await,
+            }
             if let Permissions::Ended(_) = self.permissions() {
                 return;
             }

@@ -71,12 +71,20 @@ impl<'a> Addressee<'a> {
 
     /// The same on all nodes. An answer does not outlast its issuer, nor a change of the URL.
     pub(super) fn key(&self) -> Key {
-        let service = format!("{} {}", self.issuer.created, self.service.url);
-        let client = format!("{:?}", (&self.login.client_id, self.common_name()));
         Key {
-            user: Fingerprint::new(self.subject, &[], &service),
-            client: Fingerprint::new(self.subject, client.as_bytes(), &service),
+            user: self.fingerprint_of(""),
+            client: self.fingerprint_of(&format!("{:?}", (&self.login.client_id, self.common_name()))),
         }
+    }
+
+    /// Stands for the user with its certificate, whatever the client identifier.
+    pub(super) fn holder(&self) -> Fingerprint {
+        self.fingerprint_of(&format!("{:?}", self.common_name()))
+    }
+
+    fn fingerprint_of(&self, client: &str) -> Fingerprint {
+        let service = format!("{} {}", self.issuer.created, self.service.url);
+        Fingerprint::new(self.subject, client.as_bytes(), &service)
     }
 
     pub(super) fn fingerprint(&self) -> Fingerprint {

@@ -13,7 +13,7 @@ use crate::jwt::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, attribute};
 const DEFAULT_LIFETIME_S: u64 = 24 * 3600;
 
 /// An accepting answer, as far as it has an effect.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Grant {
     roles: BTreeSet<String>,
     attributes: BTreeMap<String, String>,

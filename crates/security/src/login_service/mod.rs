@@ -1,7 +1,8 @@
 //! Logins that the service of an issuer checks.
 //!
 //! A node asks the service at each login, unless it has an answer of the last minute. If the service fails or is slow, the last answer
-//! for that client and password counts, until the issuer's grace after its expiry. Without one the client is told "unavailable".
+//! for that client and password counts, or else the user's last one, until the issuer's grace after its expiry. Without one the client is
+//! told "unavailable". A refusal ends all remembered answers for its password, and the access that they have given.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -9,11 +10,13 @@
 //! | `calls` | the bounds of calls |
 //! | `grant` | what an answer permits |
 //! | `answers` | the last answers, shared between nodes |
+//! | `recall` | the end of the access that a remembered answer has given |
 
 mod addressee;
 mod answers;
 mod calls;
 mod grant;
+mod recall;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +35,9 @@ pub use self::answers::{AnswersCursor, AnswersPage};
 pub use self::calls::{CallService, ServiceResponse};
 use self::calls::{Calls, Outcome};
 use self::grant::Grant;
+pub(crate) use self::recall::Recall;
 use crate::attempts::Attempts;
+use crate::proof::{Means, Proved};
 use crate::{Login, LoginError, Rules};
 
 /// An answer spares further calls for this long, microseconds. Clients of HTTP send their password with each request.
@@ -82,27 +87,23 @@ impl LoginServices {
     /// Whether any issuer has a service.
     #[must_use]
     pub fn are_in_use(&self) -> bool {
-        self.0
-            .rules
-            .directory()
-            .issuers()
-            .values()
-            .any(|issuer| issuer.login.is_some())
+        self.0.rules.directory().issuers().values().any(|issuer| issuer.login.is_some())
     }
 
-    /// The credential by an answer that makes a call needless.
-    pub(crate) fn recent(&self, addressee: Addressee<'_>, directory: &Directory) -> Option<Credential> {
-        let (answer, now_us) = (self.known(addressee)?, self.0.rules.log_time_us());
-        let fresh_us = FRESH_US.min(answer.grant.as_ref()?.lifetime_us);
-        let is_fresh =
-            now_us < answer.at_us.saturating_add(fresh_us) && answer.address == addressee.login.address.to_canonical();
+    /// The proof by an answer that makes a call needless.
+    pub(crate) fn recent(&self, addressee: Addressee<'_>, directory: &Directory) -> Option<Proved> {
+        let (now_us, address) = (self.0.rules.log_time_us(), addressee.login.address.to_canonical());
         let is_paused = self
             .0
             .paused
             .lock()
             .get(&addressee.key())
             .is_some_and(|until| Instant::now() < *until);
-        credential(addressee, &answer, directory, now_us).filter(|_| is_fresh || is_paused)
+        let is_fresh = |answer: &Answer| {
+            let fresh_us = answer.grant.as_ref().map_or(0, |grant| FRESH_US.min(grant.lifetime_us));
+            now_us < answer.at_us.saturating_add(fresh_us) && answer.address == address
+        };
+        self.remembered(addressee, directory, |own| is_paused || own.is_some_and(is_fresh))
     }
 
     /// Asks the service. Only a node that `is_current` does: any other might send the password of a stored user that it does not know.
@@ -111,9 +112,8 @@ impl LoginServices {
         addressee: Addressee<'_>,
         directory: &Directory,
         is_current: bool,
-    ) -> Result<Credential, LoginError> {
-        let by = |answer: &Answer| credential(addressee, answer, directory, self.0.rules.log_time_us());
-        let remembered = || by(&*self.known(addressee)?);
+    ) -> Result<Proved, LoginError> {
+        let remembered = || self.remembered(addressee, directory, |_| true);
         let is_known = remembered().is_some();
         if !is_known
             && !self
@@ -130,25 +130,49 @@ impl LoginServices {
             (true, true) => timeout(KNOWN_WAIT_MAX, self.ask(addressee)).await.ok(),
         };
         match outcome {
-            Some(Ok(answer)) => by(&answer).ok_or(LoginError::Invalid),
+            Some(Ok(answer)) => credential(addressee, &answer, directory, self.0.rules.log_time_us())
+                .map(Proved::by_token)
+                .ok_or(LoginError::Invalid),
             None | Some(Err(LoginError::Unavailable)) => {
-                let credential = remembered().filter(|_| has_grace).ok_or(LoginError::Unavailable)?;
+                let proved = remembered().filter(|_| has_grace).ok_or(LoginError::Unavailable)?;
                 let (now, mut paused) = (Instant::now(), self.0.paused.lock());
                 *paused.entry(addressee.key(), |until| *until <= now).or_insert(now) = now + PAUSE;
-                Ok(credential)
+                Ok(proved)
             }
             Some(Err(error)) => Err(error),
         }
     }
 
-    fn known(&self, addressee: Addressee<'_>) -> Option<Arc<Answer>> {
-        let (key, password) = (addressee.key(), addressee.fingerprint());
-        self.0.answers.lock().get(key, password)
+    /// The proof by the client's own answer, or else by the newest for another client identifier. `None` unless it `is_wanted` in view
+    /// of the client's own answer.
+    fn remembered(
+        &self,
+        addressee: Addressee<'_>,
+        directory: &Directory,
+        is_wanted: impl FnOnce(Option<&Answer>) -> bool,
+    ) -> Option<Proved> {
+        let (key, holder, password) = (addressee.key(), addressee.holder(), addressee.fingerprint());
+        let now_us = self.0.rules.log_time_us();
+        // Held until the recall is registered, so that it misses no refusal.
+        let mut answers = self.0.answers.lock();
+        let own = answers.get(key, password);
+        // A service may accept a password only with certain client identifiers.
+        if own.as_ref().is_some_and(|own| own.grant.is_none()) || !is_wanted(own.as_deref()) {
+            return None;
+        }
+        let mut candidates = own.into_iter().chain(answers.newest_of(holder, password));
+        candidates.find_map(|answer| {
+            Some(Proved {
+                credential: credential(addressee, &answer, directory, now_us)?,
+                means: Means::Remembered(answers.recall(key, &answer)),
+            })
+        })
     }
 
     async fn ask(&self, addressee: Addressee<'_>) -> Outcome {
         let (services, name, issuer) = (self.clone(), Arc::clone(addressee.name), Arc::clone(addressee.issuer));
         let (key, password, subject) = (addressee.key(), addressee.fingerprint(), addressee.subject.to_owned());
+        let holder = addressee.holder();
         let (address, grace_us) = (addressee.login.address.to_canonical(), addressee.service.grace_us);
         // The time of a revocation comes from the administrator's clock, which may be ahead.
         let now_us = self.0.rules.log_time_us();
@@ -158,22 +182,25 @@ impl LoginServices {
             let grant = granted
                 .map_err(|error| services.fail(&name, error))?
                 .map(|(grant, _)| grant);
-            let mut answers = services.0.answers.lock();
-            let until_us = if let Some(grant) = &grant {
-                at_us.saturating_add(grant.lifetime_us).saturating_add(grace_us)
-            } else {
-                services.0.attempts.fail(address, &subject, Instant::now());
-                // A wrong guess must not make the cluster forget the right password.
-                answers.get(key, password).ok_or(LoginError::Invalid)?.until_us
-            };
-            let answer = Arc::new(Answer {
+            let mut answer = Answer {
                 password,
                 address,
                 at_us,
-                until_us,
+                until_us: 0,
                 grant,
-            });
-            answers.add(key, Arc::clone(&answer), now_us);
+                holder: None,
+            };
+            let Some(grant) = &answer.grant else {
+                services.0.attempts.fail(address, &subject, Instant::now());
+                // A late refusal also ends the answers that were given while it was awaited.
+                answer.at_us = at_us.max(services.0.rules.log_time_us());
+                services.0.answers.lock().refuse(key, answer, now_us);
+                return Err(LoginError::Invalid);
+            };
+            answer.until_us = at_us.saturating_add(grant.lifetime_us).saturating_add(grace_us);
+            answer.holder = Some(holder);
+            let answer = Arc::new(answer);
+            services.0.answers.lock().add(key, Arc::clone(&answer), now_us);
             Ok(answer)
         };
         let outcome = self.0.calls.join(addressee, record).await;

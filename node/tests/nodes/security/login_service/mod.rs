@@ -1,5 +1,6 @@
 //! Passwords that the team's own service checks.
 
+mod refusals;
 pub(crate) mod service;
 
 use std::net::SocketAddr;
@@ -35,7 +36,11 @@ fn with_service() -> (Node, Service) {
 
 /// The client identifier is the user name. Waits for a node that takes clients.
 fn connect(address: SocketAddr, user: &str, password: &str) -> Result<Client, ReasonCode> {
-    let mut options = login(user, By::User(user));
+    connect_as(address, user, user, password)
+}
+
+fn connect_as(address: SocketAddr, client_id: &str, user: &str, password: &str) -> Result<Client, ReasonCode> {
+    let mut options = login(client_id, By::User(user));
     options.connect.password = Some(Bytes::copy_from_slice(password.as_bytes()));
     until("a CONNACK", READY_TIMEOUT, || {
         match Client::connect(address, &options) {

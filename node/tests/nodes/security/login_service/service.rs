@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use ring::hmac;
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::watch;
 
 use crate::security::PASSWORD;
 
@@ -22,6 +23,8 @@ struct State {
     /// By user; `None`: no answer ever comes.
     answers: BTreeMap<String, Option<(StatusCode, String)>>,
     requests: Vec<Value>,
+    /// Answers wait while it is true.
+    is_held: watch::Sender<bool>,
 }
 
 /// Unless it is told otherwise, it accepts every user with [`PASSWORD`]. It stops when it is dropped.
@@ -69,7 +72,9 @@ impl Service {
         let shared = Arc::clone(&state);
         let handler = move |headers: HeaderMap, body: Bytes| {
             let answer = shared.lock().answer(&headers, &body);
+            let mut is_held = shared.lock().is_held.subscribe();
             async move {
+                is_held.wait_for(|is_held| !is_held).await.unwrap();
                 match answer {
                     Some(answer) => answer,
                     None => std::future::pending().await,
@@ -92,6 +97,11 @@ impl Service {
 
     pub(super) fn never_answer(&self, user: &str) {
         self.state.lock().answers.insert(user.to_owned(), None);
+    }
+
+    /// While `is_held`, it chooses its answers but does not send them.
+    pub(super) fn hold(&self, is_held: bool) {
+        self.state.lock().is_held.send_replace(is_held);
     }
 
     /// The signed requests since the last call.
