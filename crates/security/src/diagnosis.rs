@@ -91,6 +91,9 @@ fn of_password(login: &Login, directory: &Directory) -> &'static str {
         (_, proved) if is_certified && (is_missing || proved.is_none()) => {
             "a certificate counts only without a user name; see the setting ignore_wrong_logins"
         }
+        (None, _) if directory.login_services().next().is_some() && directory.login_service_of(name).is_none() => {
+            "the user does not exist, and its name selects no login service"
+        }
         (None, _) => "the user does not exist",
         _ if is_missing => "the password is missing",
         (_, None) => "the user has no password",

@@ -15,6 +15,7 @@
 //! | `session`, `stored` | requests as an administrator; the definitions that a cluster has |
 //! | `plan`, `conflicts`, `risks` | the differences in their order; those that a node would refuse; those that need a confirmation |
 //! | `check` | the refusals and warnings of a node, before the first change |
+//! | `login_default` | the default login service, if the files do not name it |
 //! | `resent`, `replaced` | the secrets that `--secrets` selects; the passwords among them that the cluster has replaced |
 //! | `widening` | the access that a step adds |
 //! | `change`, `lacking`, `execute` | showing the changes, and the definitions that only the cluster has; making the changes |
@@ -26,6 +27,7 @@ mod execute;
 mod file;
 mod kind;
 mod lacking;
+mod login_default;
 mod plan;
 mod render;
 mod replaced;
@@ -117,10 +119,12 @@ impl Apply {
         let imported = self.kinds.format.users_in(&self.kinds.imported)?;
         wanted.definitions.retain(|id, _| self.kinds.has(id.kind));
         let session = Session::new(client).with_administrators_of(&wanted);
-        let stored = stored::read(&session, Kind::value_variants().iter().copied())?;
+        let mut stored = stored::read(&session, Kind::value_variants().iter().copied())?;
+        login_default::skip_omitted(&wanted, &mut stored);
         let lacking = plan::lacking(&wanted, &stored).filter(|id| self.kinds.has(id.kind) && !imported.contains(id));
         let (pruned, lacking): (Vec<_>, _) = lacking.partition(|_| self.prune);
-        let steps = plan::steps(&wanted, &stored, &self.options.secrets, &pruned)?;
+        let mut steps = plan::steps(&wanted, &stored, &self.options.secrets, &pruned)?;
+        login_default::decide(&session, (&wanted, &stored), &mut steps)?;
         let left_out = LeftOut {
             lacking,
             skipped: Vec::new(),

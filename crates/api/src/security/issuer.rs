@@ -57,6 +57,10 @@ pub struct IssuerSettings {
     /// Permits a `login_url` without TLS on another machine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub login_insecure: bool,
+    /// Whether that service also checks the user names without an issuer's prefix. `true` takes this from any other issuer. A `PUT`
+    /// without this member changes nothing, except that the first service of a cluster becomes the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login_default: Option<bool>,
     /// The users that are refused: common names of certificates, or subjects of tokens. A `PUT` without this member keeps
     /// the list, so that a program that does not know it admits nobody by accident.
     #[serde(default, skip_serializing_if = "Option::is_none")]

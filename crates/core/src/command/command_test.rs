@@ -449,6 +449,7 @@ fn security_changes() -> [SecurityChange; 15] {
             },
             clears_denied: false,
             login_secret: String::new(),
+            login_default: None,
         },
         SecurityChange::PutIssuer {
             name: "fleet".into(),
@@ -461,6 +462,7 @@ fn security_changes() -> [SecurityChange; 15] {
             },
             clears_denied: false,
             login_secret: "secret".to_owned(),
+            login_default: Some(false),
         },
         SecurityChange::DeleteIssuer("idp".into()),
         SecurityChange::Tenant("acme".into(), TenantChange::Remove),

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::body::Body;
 use super::{Condition, Operation};
 use crate::feature::{
-    DENIES_JOINING, HAS_CA_ISSUERS, HAS_FORMER_PASSWORDS, HAS_GENERATED_PASSWORDS, HAS_IMPORTED_USERS, HAS_PROVIDERS,
-    HAS_TENANTS, MANAGES_TENANTS, Need,
+    DENIES_JOINING, HAS_CA_ISSUERS, HAS_DEFAULT_LOGIN_SERVICE, HAS_FORMER_PASSWORDS, HAS_GENERATED_PASSWORDS,
+    HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_TENANTS, MANAGES_TENANTS, Need,
 };
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
@@ -92,6 +92,8 @@ pub enum SecurityChange {
         clears_denied: bool,
         /// The secret for the login service of `issuer`, if it has one; empty: the stored secret stays.
         login_secret: String,
+        /// Whether that service is the [default](crate::security::LoginRouting); `None`: it stays what it is.
+        login_default: Option<bool>,
     },
     /// Deletes an issuer.
     DeleteIssuer(Arc<str>),
@@ -141,6 +143,9 @@ impl SecurityChange {
         const IMPORTED_USER: Need = Need::of(HAS_IMPORTED_USERS, "a user with such a name, or with `password_hash`");
         const FAST_HASH: Need = Need::of(HAS_GENERATED_PASSWORDS, "the fast hash of a generated password");
         Some(match self {
+            Self::PutIssuer {
+                login_default: Some(_), ..
+            } => Need::of(HAS_DEFAULT_LOGIN_SERVICE, "choosing the default login service"),
             Self::PutUser { user, .. } if user.password.as_deref().is_some_and(User::is_fast_hash) => FAST_HASH,
             Self::SetPassword { password, .. } if User::is_fast_hash(password) => FAST_HASH,
             Self::Rehash(users) if users.iter().any(|user| User::is_fast_hash(&user.hash)) => FAST_HASH,
@@ -302,6 +307,7 @@ impl Body for ChangeSecurity {
                 issuer,
                 clears_denied,
                 login_secret,
+                login_default,
             } => {
                 put_name(
                     if *clears_denied {
@@ -315,6 +321,7 @@ impl Body for ChangeSecurity {
                 issuer.encode(out);
                 if issuer.login.is_some() {
                     put_field(out, login_secret.as_bytes());
+                    out.extend(login_default.map(u8::from));
                 }
             }
             SecurityChange::DeleteIssuer(name) => put_name(DELETE_ISSUER, name, out),
@@ -372,11 +379,14 @@ impl Body for ChangeSecurity {
             kind @ (PUT_ISSUER | PUT_ISSUER_CLEARING) => {
                 let (name, issuer) = (reader.text()?.into(), Issuer::decode(reader)?);
                 let login_secret = issuer.login.as_ref().map(|_| reader.text()).transpose()?;
+                let has_default = login_secret.is_some() && !reader.is_at_end();
+                let login_default = has_default.then(|| reader.flags(1)).transpose()?;
                 SecurityChange::PutIssuer {
                     name,
                     issuer,
                     clears_denied: kind == PUT_ISSUER_CLEARING,
                     login_secret: login_secret.unwrap_or_default(),
+                    login_default: login_default.map(|flag| flag == 1),
                 }
             }
             DELETE_ISSUER => SecurityChange::DeleteIssuer(reader.text()?.into()),

@@ -7,8 +7,8 @@ use imbl::{OrdMap, OrdSet};
 
 use super::account::{CLIENT_ID, TENANT};
 use super::{
-    Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Limits, Mode, Rights, RightsChanges, Role, Rule,
-    RuleSet, Subject, Tenant, Token, User, deciding_rule,
+    Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Limits, LoginRouting, Mode, Rights, RightsChanges,
+    Role, Rule, RuleSet, Subject, Tenant, Token, User, deciding_rule,
 };
 use crate::topic::TopicName;
 
@@ -34,6 +34,7 @@ pub struct Directory {
     /// The user, the parent and the identifier of each token.
     tokens_by_user: OrdSet<TokenKey>,
     issuers: OrdMap<Arc<str>, Arc<Issuer>>,
+    login_routing: Option<Arc<LoginRouting>>,
     tenants: OrdMap<Arc<str>, Tenant>,
     /// Enabled users with the right `admin` and a way to log in.
     administrators: OrdSet<Arc<str>>,
@@ -61,6 +62,7 @@ impl Default for Directory {
             tokens: OrdMap::new(),
             tokens_by_user: OrdSet::new(),
             issuers: OrdMap::new(),
+            login_routing: None,
             tenants: OrdMap::new(),
             administrators: OrdSet::new(),
             limited_count: 0,
@@ -192,6 +194,10 @@ impl Directory {
     #[must_use]
     pub const fn tenants(&self) -> &OrdMap<Arc<str>, Tenant> {
         &self.tenants
+    }
+
+    pub(crate) const fn login_routing(&self) -> Option<&Arc<LoginRouting>> {
+        self.login_routing.as_ref()
     }
 
     /// Enabled users that may do everything and can log in.
@@ -554,6 +560,10 @@ impl Directory {
     fn administrators_among<'a>(&self, names: impl Iterator<Item = &'a Arc<str>>) -> OrdSet<Arc<str>> {
         let administrators = names.filter(|name| self.user(name).is_some_and(|user| self.is_administrator(user)));
         administrators.cloned().collect()
+    }
+
+    pub(crate) fn set_login_routing(&mut self, routing: Option<Arc<LoginRouting>>) {
+        self.login_routing = routing;
     }
 
     pub(crate) fn set_token(&mut self, id: &Arc<str>, token: Option<Arc<Token>>) {

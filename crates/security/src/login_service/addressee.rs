@@ -25,23 +25,17 @@ pub(crate) struct Addressee<'a> {
 }
 
 impl<'a> Addressee<'a> {
-    /// The issuer that the user name begins with, or else the oldest one with a service. `None` if there is none, or if the credentials
+    /// The issuer that the user name begins with, or else the default one. `None` if there is none, or if the credentials
     /// are the cluster's own business: those of a stored user, its tokens in any field, and the JSON Web Tokens of its issuers.
     pub(crate) fn of(login: &'a Login, directory: &'a Directory) -> Option<Self> {
-        let issuers = directory.issuers().iter();
-        let services = issuers.filter_map(|(name, issuer)| Some((name, issuer, issuer.login.as_ref()?)));
-        let (credentials, mut services) = (&login.credentials, Vec::from_iter(services));
-        services.sort_by_key(|(_, issuer, _)| issuer.created);
-        let (oldest, user) = (services.first()?, credentials.user.as_deref()?);
+        let credentials = &login.credentials;
+        let user = credentials.user.as_deref()?;
+        let (name, issuer, subject) = directory.login_service_of(user)?;
+        let service = issuer.login.as_ref()?;
         let password = credentials
             .password
             .as_deref()
             .filter(|password| !password.is_empty())?;
-        // HTTP Basic cannot send a name with a colon.
-        let named = user
-            .split_once([':', '/'])
-            .and_then(|(prefix, subject)| Some((services.iter().find(|(name, ..)| ***name == *prefix)?, subject)));
-        let (&(name, issuer, service), subject) = named.unwrap_or((oldest, user));
         let client_id = login.client_id.as_deref().unwrap_or_default();
         let is_of_issuer = |text| {
             !matches!(

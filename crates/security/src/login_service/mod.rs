@@ -87,7 +87,7 @@ impl LoginServices {
     /// Whether any issuer has a service.
     #[must_use]
     pub fn are_in_use(&self) -> bool {
-        self.0.rules.directory().issuers().values().any(|issuer| issuer.login.is_some())
+        self.0.rules.directory().login_services().next().is_some()
     }
 
     /// The proof by an answer that makes a call needless.
@@ -239,7 +239,7 @@ impl LoginServices {
         let directory = self.0.rules.directory();
         let Some(addressee) = Addressee::of(login, &directory) else {
             return CheckedLogin {
-                cause: Some("no service is asked: no issuer has a `login_url`, the name is of a stored user or unusable, or the password is empty or a token".to_owned()),
+                cause: Some("no service is asked: the name selects none (see `issuer set --login-default`), is of a stored user or is unusable, or the password is empty or a token".to_owned()),
                 ..CheckedLogin::default()
             };
         };

@@ -109,6 +109,7 @@ fn details(settings: &IssuerSettings) -> Vec<String> {
             .map(|claim| format!("--tenant-from {claim}")),
     );
     lines.extend(settings.login_grace_s.map(|seconds| format!("--grace {seconds}s")));
+    lines.extend(settings.login_default.map(|is| format!("--login-default {is}")));
     lines.extend(
         settings
             .audience_from

@@ -60,6 +60,9 @@ pub(crate) struct Set {
     /// Permit a --login-url without TLS on another machine, although the network can then read the passwords
     #[arg(long, requires = "login_url")]
     login_insecure: bool,
+    /// Let that service also check user names without an issuer's prefix, in place of any other. The first service of a cluster does
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    login_default: Option<bool>,
     /// Refuse the user with this common name or subject, and end its connections; can be repeated
     #[arg(long, value_name = "NAME")]
     deny: Vec<String>,
@@ -162,6 +165,8 @@ impl Set {
             settings.login_secret = Some(secret?);
         }
         settings.login_grace_s = self.grace.or(settings.login_grace_s);
+        // The issuer's revision does not cover it, so the value that was read may be outdated.
+        settings.login_default = self.login_default;
         Ok(())
     }
 

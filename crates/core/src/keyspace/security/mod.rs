@@ -7,6 +7,7 @@
 //! | 0x03, name | [`Role`] |
 //! | 0x04, identifier | [`Token`] |
 //! | 0x05, name | [`Issuer`] |
+//! | 0x06 | [`LoginRouting`] |
 //! | 0x07, name | [`Tenant`] |
 //!
 //! ```text
@@ -22,6 +23,7 @@
 //!         | not_before_us u64 if bit 0 | issuer | audience | keys | role* | claimed role* | CA if bit 1 | denied name* if bit 2
 //!         | URL of the keys if bit 3 | paths if bit 4 | more if bit 7
 //! more    flags u8: bit 0 login service, 1 tenant, 2 its claim | if bit 0: URL, grace_us u64 | tenant or claim if bit 1 or 2
+//! routing flags u8: bit 0 default | its name and URL if bit 0 | name of a former service*
 //! paths   of the audience* | of roles* | (value | role)* | (attribute | path)*
 //! tenant  is suspended u8 | revision of its last removal u64 | log time of that u64
 //! credential  flags u8: bit 0 token, 1 claims, 2 tenant | created u64 | user | token if bit 0 | tenant if bit 2 | claims if bit 1
@@ -36,7 +38,7 @@ use bytes::Bytes;
 
 use super::KeyKind;
 use super::record::FormatError;
-use crate::security::{Issuer, Mode, Role, Tenant, Token, User};
+use crate::security::{Issuer, LoginRouting, Mode, Role, Tenant, Token, User};
 use crate::wire::{DecodeError, FieldReader};
 
 const VERSION: u8 = 1;
@@ -46,6 +48,7 @@ const USER: u8 = 2;
 const ROLE: u8 = 3;
 const TOKEN: u8 = 4;
 const ISSUER: u8 = 5;
+const LOGIN_ROUTING: u8 = 6;
 const TENANT: u8 = 7;
 
 /// A row of this kind, or its removal.
@@ -61,6 +64,8 @@ pub enum SecurityRow {
     Token(Arc<str>, Option<Arc<Token>>),
     /// An issuer, by name.
     Issuer(Arc<str>, Option<Arc<Issuer>>),
+    /// The default login service, and former services.
+    LoginRouting(Option<Arc<LoginRouting>>),
     /// A tenant, by name.
     Tenant(Arc<str>, Option<Tenant>),
 }
@@ -86,6 +91,7 @@ impl SecurityRow {
             Self::Role(name, _) => (ROLE, &**name),
             Self::Token(id, _) => (TOKEN, &**id),
             Self::Issuer(name, _) => (ISSUER, &**name),
+            Self::LoginRouting(_) => (LOGIN_ROUTING, ""),
             Self::Tenant(name, _) => (TENANT, &**name),
         };
         Bytes::from([&[KeyKind::Security as u8, kind], name.as_bytes()].concat())
@@ -105,6 +111,7 @@ impl SecurityRow {
             Self::Role(_, role) => role.as_ref()?.encode(&mut out),
             Self::Token(_, token) => token.as_ref()?.encode(&mut out),
             Self::Issuer(_, issuer) => issuer.as_ref()?.encode(&mut out),
+            Self::LoginRouting(routing) => routing.as_ref()?.encode(&mut out),
             Self::Tenant(_, tenant) => tenant.as_ref()?.encode(&mut out),
         }
         Some(Bytes::from(out))
@@ -142,6 +149,7 @@ impl SecurityRow {
             TOKEN => Self::Token(name()?, Some(Arc::new(Token::decode(&mut reader)?))),
             ISSUER => Self::Issuer(name()?, Some(Arc::new(Issuer::decode(&mut reader)?))),
             TENANT => Self::Tenant(name()?, Some(Tenant::decode(&mut reader)?)),
+            LOGIN_ROUTING => Self::LoginRouting(Some(Arc::new(LoginRouting::decode(&mut reader)?))),
             other => return Err(DecodeError::Kind(other)),
         };
         reader.finish()?;
@@ -232,6 +240,11 @@ mod tests {
             SecurityRow::Token("k7m2q9xa".into(), Some(Arc::new(token))),
             SecurityRow::Issuer("idp".into(), Some(Arc::new(issuer))),
             SecurityRow::Issuer("old".into(), Some(Arc::default())),
+            SecurityRow::LoginRouting(Some(Arc::default())),
+            SecurityRow::LoginRouting(Some(Arc::new(LoginRouting {
+                default: Some(("idp".into(), "https://app.example.org/login".to_owned())),
+                retired: vec!["gone".into()],
+            }))),
             SecurityRow::Tenant(
                 "acme".into(),
                 Some(Tenant {

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use super::rows::{ROW_WORK, Rows};
 use super::{OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeSecurity, SecurityChange};
+use crate::feature::HAS_DEFAULT_LOGIN_SERVICE;
 use crate::keyspace::KeyKind;
 use crate::keyspace::job::login_secret_key;
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
@@ -103,11 +104,14 @@ impl Access {
             return Outcome::ConditionFailed { current };
         }
         let (revision, now_us) = (rows.revision() + 1, rows.log_time_us());
-        let planned = match self.directory.plan(&request.change, revision, now_us, rows.level()) {
+        let mut planned = match self.directory.plan(&request.change, revision, now_us, rows.level()) {
             Ok(Some(planned)) => planned,
             Ok(None) => return Outcome::NotFound,
             Err(refusal) => return Outcome::SecurityRefused(refusal),
         };
+        if rows.level() >= HAS_DEFAULT_LOGIN_SERVICE {
+            planned.rows.extend(self.directory.routing_row(&request.change));
+        }
         let former = Arc::clone(&self.directory);
         let mut next = Directory::clone(&former);
         planned.rows.iter().for_each(|row| next.set_row(row));
@@ -192,8 +196,24 @@ impl Directory {
             SecurityRow::Role(name, role) => self.set_role(name, role.clone()),
             SecurityRow::Token(id, token) => self.set_token(id, token.clone()),
             SecurityRow::Issuer(name, issuer) => self.set_issuer(name, issuer.clone()),
+            SecurityRow::LoginRouting(routing) => self.set_login_routing(routing.clone()),
             SecurityRow::Tenant(name, tenant) => self.set_tenant(name, *tenant),
         }
+    }
+
+    /// The routing of logins after `change`, if that concerns a login service.
+    fn routing_row(&self, change: &SecurityChange) -> Option<SecurityRow> {
+        let routing = match change {
+            SecurityChange::PutIssuer {
+                name,
+                issuer,
+                login_default,
+                ..
+            } => self.login_routing_with(name, issuer.login.as_ref().map(|login| &*login.url), *login_default),
+            SecurityChange::DeleteIssuer(name) => self.login_routing_with(name, None, None),
+            _ => None,
+        };
+        Some(SecurityRow::LoginRouting(Some(Arc::new(routing?))))
     }
 
     /// The stored row with the key of `row`.
@@ -208,6 +228,7 @@ impl Directory {
             }
             SecurityRow::Token(id, _) => SecurityRow::Token(Arc::clone(id), self.token(id).cloned()),
             SecurityRow::Issuer(name, _) => SecurityRow::Issuer(Arc::clone(name), self.issuer(name).cloned()),
+            SecurityRow::LoginRouting(_) => SecurityRow::LoginRouting(self.login_routing().cloned()),
             SecurityRow::Tenant(name, _) => SecurityRow::Tenant(Arc::clone(name), self.tenants().get(name).copied()),
         };
         stored.value()
@@ -221,7 +242,7 @@ fn store_login_secret(rows: &mut Rows, change: &SecurityChange, former: &Directo
         SecurityChange::DeleteIssuer(name) => (name, ""),
         _ => return,
     };
-    let has_service = |directory: &Directory| directory.issuer(name).is_some_and(|issuer| issuer.login.is_some());
+    let has_service = |directory: &Directory| directory.login_service(name).is_some();
     match (has_service(former), has_service(next)) {
         (_, true) if !secret.is_empty() => rows.store_secret(&login_secret_key(name), secret.as_bytes()),
         (true, false) => rows.store_secret(&login_secret_key(name), &[]),

@@ -229,6 +229,7 @@ fn an_issuer_keeps_its_denied_names_unless_they_are_replaced_or_cleared() {
             },
             clears_denied,
             login_secret: String::new(),
+            login_default: None,
         });
         let denied = &node.state.directory().issuer("idp").unwrap().denied;
         denied.iter().map(ToString::to_string).collect::<Vec<_>>()
@@ -250,6 +251,7 @@ fn an_issuer_gives_existing_roles() {
         },
         clears_denied: false,
         login_secret: String::new(),
+        login_default: None,
     };
     let refused = |refusal| Outcome::SecurityRefused(refusal);
     assert_eq!(
@@ -420,6 +422,7 @@ fn put_issuer(name: &str, url: &str) -> SecurityChange {
         issuer,
         clears_denied: false,
         login_secret: String::new(),
+        login_default: None,
     }
 }
 

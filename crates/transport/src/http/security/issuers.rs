@@ -16,7 +16,7 @@ use banyan_security::{Cluster, usable_authorities, usable_keys};
 use banyan_service::Consistency;
 use banyan_service::warnings::Defined;
 
-use super::login_services::{service_of, try_service};
+use super::login_services::{lacks_default, service_of, try_service};
 use super::users::end_sessions;
 use super::{ACCOUNT_NAME, answer, apply, change, invalid, list_of, one_of, tenant_named};
 use crate::http::access::{Caller, sentence};
@@ -25,13 +25,17 @@ use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 
 pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
-    list_of(&caller, &target, Directory::issuers, render)
+    let directory = caller.service.authenticator().rules().directory();
+    list_of(&caller, &target, Directory::issuers, |name, issuer| {
+        render(name, issuer, &directory)
+    })
 }
 
 pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answer {
     let name = target.name(&ACCOUNT_NAME)?;
+    let directory = caller.service.authenticator().rules().directory();
     one_of(&caller, &name, Directory::issuers, |name, issuer| {
-        (issuer.revision, render(name, issuer))
+        (issuer.revision, render(name, issuer, &directory))
     })
 }
 
@@ -46,13 +50,16 @@ pub(in crate::http) async fn put(
     let url = keys_url_of(&settings)?;
     let has_service = settings.login_url.is_some();
     let state = caller.service.reader().read(Consistency::Linearizable).await?;
+    let is_default_unstated =
+        has_service && settings.login_default.is_none() && state.directory().login_service(&name).is_none();
     let changed = apply(&caller, &headers, plan(&name, settings, state.directory())?).await?;
     let mut warnings = caller.warnings(Defined::Issuer(&name));
     warnings.extend(match url {
-        Some(url) => fetch_keys(&caller, name, &url).await,
+        Some(url) => fetch_keys(&caller, Arc::clone(&name), &url).await,
         None if has_service => try_service(&caller, &name).await,
         None => Vec::new(),
     });
+    warnings.extend(lacks_default(&caller, &name).filter(|_| is_default_unstated));
     answer(&caller, &changed, warnings).await
 }
 
@@ -64,6 +71,10 @@ pub(in crate::http) fn plan(
 ) -> Result<SecurityChange, Failure> {
     let former = directory.issuer(name).map(AsRef::as_ref);
     let login = service_of(&settings, former)?;
+    // A cluster that cannot store the choice yet accepts the value that it has anyway, so that its dump can be applied.
+    let login_default = settings
+        .login_default
+        .filter(|is_default| login.is_some() && !directory.implies_login_default(name, *is_default));
     let (keys, ca) = trust_of(&settings)?;
     let claims = claims_of(&settings)?;
     let tenancy = tenancy_of(&settings, former)?;
@@ -101,6 +112,7 @@ pub(in crate::http) fn plan(
         issuer,
         clears_denied,
         login_secret: settings.login_secret.unwrap_or_default(),
+        login_default,
     })
 }
 
@@ -223,7 +235,7 @@ pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, heade
     Ok(answer)
 }
 
-fn render(name: &str, issuer: &Issuer) -> api::Issuer {
+fn render(name: &str, issuer: &Issuer, directory: &Directory) -> api::Issuer {
     let names = |names: &BTreeSet<Arc<str>>| -> Vec<_> { names.iter().map(ToString::to_string).collect() };
     let login = issuer.login.as_ref();
     api::Issuer {
@@ -244,6 +256,7 @@ fn render(name: &str, issuer: &Issuer) -> api::Issuer {
             login_grace_s: login.map(|login| login.grace_us / 1_000_000),
             login_insecure: login
                 .is_some_and(|login| RemoteUrl::parse_document(&login.url).is_ok_and(|url| url.is_exposed())),
+            login_default: login.map(|_| directory.is_default_login_service(name)),
             deny: Some(names(&issuer.denied)).filter(|deny| !deny.is_empty()),
             tenant: issuer.fixed_tenant().map(ToString::to_string),
             tenant_from: issuer.tenant_claim().map(str::to_owned),

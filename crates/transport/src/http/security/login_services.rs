@@ -18,7 +18,8 @@ use crate::http::respond::problem::{Answer, Failure};
 /// The service that `settings` give to an issuer.
 pub(super) fn service_of(settings: &IssuerSettings, former: Option<&Issuer>) -> Result<Option<LoginService>, Failure> {
     let Some(url) = &settings.login_url else {
-        return match settings.login_secret.is_some() || settings.login_grace_s.is_some() || settings.login_insecure {
+        let has_flag = settings.login_insecure || settings.login_default == Some(true);
+        return match settings.login_secret.is_some() || settings.login_grace_s.is_some() || has_flag {
             true => Err(invalid("login_url: the other settings of a login service need it.")),
             false => Ok(None),
         };
@@ -47,6 +48,20 @@ pub(super) fn service_of(settings: &IssuerSettings, former: Option<&Issuer>) -> 
             .unwrap_or(banyan_api::security::LOGIN_GRACE_S_DEFAULT)
             .saturating_mul(1_000_000),
     }))
+}
+
+/// The warning for a new service that has not become the default.
+pub(super) fn lacks_default(caller: &Caller, name: &str) -> Option<String> {
+    let directory = caller.service.authenticator().rules().directory();
+    let others = match directory.default_login_service() {
+        Some((default, _)) if **default == *name => return None,
+        Some((default, _)) => format!("go to the issuer {default}"),
+        None => "are refused".to_owned(),
+    };
+    Some(format!(
+        "Its users need the prefix `{name}:` or `{name}/`; names without a prefix {others}. To change that, set `login_default` \
+         (--login-default)."
+    ))
 }
 
 /// Tries an invented login at the service of the issuer `name`, and returns warnings. The issuer stays if its service is down: users

@@ -319,14 +319,18 @@ fn of_security(change: &SecurityChange) -> String {
             issuer,
             clears_denied,
             login_secret,
+            login_default,
         } => format!(
-            "issuer {name} set: {}, roles {}, claim_roles {}, not_before {}, deny {}{}",
+            "issuer {name} set: {}{}, roles {}, claim_roles {}, not_before {}, deny {}{}",
             match (&issuer.login, &issuer.ca) {
                 (Some(login), _) if login_secret.is_empty() => format!("logins at {}", login.url),
                 (Some(login), _) => format!("logins at {} with a new secret", login.url),
                 (None, Some(_)) => "a CA".to_owned(),
                 (None, None) => issuer.issuer.clone(),
             },
+            login_default
+                .map(|is| format!(", login_default {is}"))
+                .unwrap_or_default(),
             list(&issuer.roles),
             list(&issuer.claim_roles),
             or_none(issuer.not_before_us),

@@ -1,6 +1,7 @@
 //! Passwords that the team's own service checks.
 
 mod refusals;
+mod routing;
 pub(crate) mod service;
 
 use std::net::SocketAddr;
