@@ -17,9 +17,10 @@
 //! | `check` | the refusals and warnings of a node, before the first change |
 //! | `login_default` | the default login service, if the files do not name it |
 //! | `resent`, `replaced` | the secrets that `--secrets` selects; the passwords among them that the cluster has replaced |
-//! | `widening` | the access that a step adds |
+//! | `widening`, `accounts` | the access that a step adds; the same for other imports |
 //! | `change`, `lacking`, `execute` | showing the changes, and the definitions that only the cluster has; making the changes |
 
+pub(super) mod accounts;
 mod change;
 mod check;
 mod conflicts;

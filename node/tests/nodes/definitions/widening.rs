@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Site, assert_contains};
+use crate::security::former_passwords::IMPORTED;
 
 #[test]
 fn an_omitted_key_is_marked_and_needs_no_confirmation() {
@@ -161,4 +162,27 @@ fn a_history_that_is_erased_without_a_question_is_named_at_the_end() {
     assert_eq!(site.apply(history, "--yes", 0).stderr, "");
     let ran = site.apply(&history.replace("a/#", "b/#"), "--yes", 0);
     assert_contains(&ran.stderr, "warning: earlier values are erased: histories.h");
+}
+
+#[test]
+fn a_repeated_import_from_mosquitto_names_what_it_would_undo() {
+    let site = Site::new();
+    site.write("passwd", format!("ann:{IMPORTED}\n"));
+    site.write("mosquitto.conf", "password_file passwd\n");
+    let import = |options| {
+        site.run(&format!("import mosquitto mosquitto.conf {options}"), 0)
+            .stderr
+    };
+    assert!(!import("").contains("widens access"));
+    site.run("user password ann --generate", 0);
+    site.run("user set ann --disable", 0);
+    let warnings = import("");
+    assert_contains(&warnings, "replaced in the cluster; --yes sets them again (ann)");
+    assert_contains(
+        &warnings,
+        "widens access: admits logins that are refused at present (users.ann)",
+    );
+    assert!(!site.admits("ann", "secret"));
+    assert_contains(&import("--yes"), "widens access: sets a replaced password again (ann)");
+    assert!(site.admits("ann", "secret"));
 }

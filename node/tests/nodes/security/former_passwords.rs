@@ -12,7 +12,7 @@ use crate::in_process::Node;
 
 const USER: &str = "/v1/security/users/ana";
 /// Mosquitto's hash of `secret`.
-pub(super) const IMPORTED: &str =
+pub(crate) const IMPORTED: &str =
     "$6$dHdlbHZlIGJ5dGVz$oVMYq+bpyGSukllfY8G/BwgLqTIAw9BrXgAOPSc8vg1V/thNI/ExEbZhTQHqP/DIk0w9bWIDUve2ZYQQLGvYUw==";
 
 fn password(text: &str) -> Value {

@@ -53,7 +53,7 @@ mod ends;
 mod escapes;
 mod failover;
 mod first_administrator;
-mod former_passwords;
+pub(crate) mod former_passwords;
 mod forwarded;
 mod guest;
 mod history;

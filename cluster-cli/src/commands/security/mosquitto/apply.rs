@@ -2,20 +2,29 @@
 
 use std::collections::BTreeMap;
 
-use banyan_api::security::{Role, RoleSettings, SecurityStatus, User};
+use banyan_api::problem::ProblemKind;
+use banyan_api::security::{Role, RoleSettings, SecurityStatus, User, UserSettings};
 use banyan_core::security::EVERYONE;
 use ureq::http::Method;
 
 use super::differences::Differences;
 use super::plan::Plan;
 use super::roles::PREFIX;
-use crate::client::{Call, Client};
+use crate::client::{Call, Client, Retrying};
+use crate::commands::definitions::accounts::Accounts;
 use crate::commands::security::{change, fetch_all, path, warn};
 use crate::error::CliError;
 use crate::output::{Output, counted};
 use crate::progress::ProgressLine;
 
-pub(super) fn apply(plan: &Plan, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+/// `sets_replaced`: also set the passwords that the cluster has replaced since an earlier import.
+pub(super) fn apply(
+    plan: &Plan,
+    sets_replaced: bool,
+    client: &Client,
+    output: &mut Output<'_>,
+) -> Result<(), CliError> {
+    let before = Accounts::read(client)?;
     let roles = fetch_all::<Role>(client, "roles", ("", None))?.items;
     for (name, rules) in &plan.roles {
         if !roles.iter().any(|role| role.name == *name && role.rules == *rules) {
@@ -32,7 +41,10 @@ pub(super) fn apply(plan: &Plan, client: &Client, output: &mut Output<'_>) -> Re
         }
     }
     let mut notes = Differences::default();
-    let imported = put_users(plan, client, &mut notes)?;
+    let imported = put_users(plan, sets_replaced, client, &mut notes)?;
+    for (text, definition) in before.widenings(&Accounts::read(client)?) {
+        notes.add("widens access", text, Some(&definition));
+    }
     let mut link_count = 0;
     for link in &plan.links {
         match link.put(client) {
@@ -68,7 +80,7 @@ pub(super) fn apply(plan: &Plan, client: &Client, output: &mut Output<'_>) -> Re
 }
 
 /// Returns the number of users that were written.
-fn put_users(plan: &Plan, client: &Client, notes: &mut Differences) -> Result<usize, CliError> {
+fn put_users(plan: &Plan, sets_replaced: bool, client: &Client, notes: &mut Differences) -> Result<usize, CliError> {
     let users = fetch_all::<User>(client, "users", ("", None))?.items;
     let mut existing: BTreeMap<_, _> = users.iter().map(|user| (&user.name, user)).collect();
     let is_imported = |user: &User| {
@@ -85,14 +97,17 @@ fn put_users(plan: &Plan, client: &Client, notes: &mut Differences) -> Result<us
             );
             continue;
         }
-        let changed = change(
-            client,
-            Method::PUT,
-            &path("users", name),
-            Some(settings),
-            former.map(|user| user.revision),
-        );
-        changed.inspect_err(|_| warn("", &[format!("stopped at the user {name}; the import can be repeated")]))?;
+        let is_replaced = put_user(client, name, settings, former, sets_replaced)
+            .inspect_err(|_| warn("", &[format!("stopped at the user {name}; the import can be repeated")]))?;
+        match (is_replaced, sets_replaced) {
+            (true, true) => notes.add("widens access", "sets a replaced password again", Some(name)),
+            (true, false) => notes.add(
+                "passwords",
+                "skipped, because they were replaced in the cluster; --yes sets them again",
+                Some(name),
+            ),
+            (false, _) => {}
+        }
         count += 1;
         progress.show(count as u64, Some(plan.users.len() as u64), 0);
     }
@@ -104,4 +119,35 @@ fn put_users(plan: &Plan, client: &Client, notes: &mut Differences) -> Result<us
         );
     }
     Ok(count)
+}
+
+/// Returns whether the cluster has replaced the password of `settings`.
+fn put_user(
+    client: &Client,
+    name: &str,
+    settings: &UserSettings,
+    former: Option<&User>,
+    sets_replaced: bool,
+) -> Result<bool, CliError> {
+    let (path, seen) = (path("users", name), former.map(|user| user.revision));
+    let mut is_replaced = false;
+    if let (Some(revision), Some(_)) = (seen, &settings.password_hash) {
+        let call = Call {
+            method: Method::PUT,
+            path: &path,
+            query: vec![("unless_replaced", Some("true".to_owned()))],
+            headers: vec![("If-Match", Some(format!("\"{revision}\"")))],
+            body: serde_json::to_vec(settings)?,
+        };
+        match Retrying::new(client).send(&call)? {
+            Ok(_) => return Ok(false),
+            Err(problem) if problem.kind() == Some(ProblemKind::PasswordReplaced) => is_replaced = true,
+            // A node before 0.6 lacks the parameter.
+            Err(problem) if problem.kind() == Some(ProblemKind::InvalidParameter) => {}
+            Err(problem) => return Err(problem.into()),
+        }
+    }
+    let mut settings = settings.clone();
+    settings.password_hash.take_if(|_| is_replaced && !sets_replaced);
+    change(client, Method::PUT, &path, Some(&settings), seen).map(|_| is_replaced)
 }

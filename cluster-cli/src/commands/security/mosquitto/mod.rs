@@ -51,6 +51,9 @@ pub(crate) struct Mosquitto {
     /// If listeners have different users or rights: the one whose users and rights are imported
     #[arg(long, value_name = "PORT")]
     listener: Option<u16>,
+    /// Also set a password that the cluster has replaced since an earlier import
+    #[arg(long)]
+    yes: bool,
 }
 
 impl Mosquitto {
@@ -60,7 +63,7 @@ impl Mosquitto {
         plan.print(output)?;
         match self.dry_run {
             true => Ok(()),
-            false => apply::apply(&plan, client, output),
+            false => apply::apply(&plan, self.yes, client, output),
         }
     }
 }
