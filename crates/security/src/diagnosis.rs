@@ -44,6 +44,10 @@ impl Diagnosis {
             }
             .to_owned()
         } else if let Some(verdict) = &verdict {
+            user = verdict
+                .result
+                .as_ref()
+                .map_or(user, |credential| Some(credential.user.to_string()));
             verdict.refusal().unwrap_or_else(|| OTHER_NETWORK.to_owned())
         } else if credentials.user.as_ref().is_some_and(|name| !name.is_empty()) {
             of_password(login, directory).to_owned()

@@ -267,6 +267,9 @@ impl LoginServices {
         let credential = grant
             .credential(addressee, directory, u64::MAX, u64::MAX)
             .ok_or(denied)?;
+        if directory.tenant_of(&credential).is_suspended {
+            return Err(LoginError::Suspended.to_string());
+        }
         let roles = directory.roles_of(&credential).ok_or(denied)?;
         let others = Some(Vec::from_iter(others).join(", ")).filter(|others| !others.is_empty());
         Ok(CheckedLogin {
@@ -303,5 +306,5 @@ fn credential(addressee: Addressee<'_>, answer: &Answer, directory: &Directory, 
         expires_at_us = grace_end_us.min(now_us.saturating_add(grant.lifetime_us));
     }
     let credential = grant.credential(addressee, directory, answer.at_us, expires_at_us)?;
-    (expires_at_us > now_us && directory.roles_of(&credential).is_some()).then_some(credential)
+    (expires_at_us > now_us && directory.accepts(&credential)).then_some(credential)
 }

@@ -109,7 +109,7 @@ fn a_suspension_covers_the_users_of_issuers_and_survives_a_restore() {
     );
     for options in &logins {
         let refused = Client::connect(shared.cluster.mqtt(0), options);
-        assert!(matches!(refused, Err(ClientError::Refused(_))));
+        assert!(matches!(refused, Err(ClientError::Refused(ReasonCode::NotAuthorized))));
     }
 
     let cluster = Cluster::new(1, &[]);
