@@ -43,6 +43,7 @@ const CHANGES: &[(&str, &str, &str, &str)] = &[
     ("DELETE /v1/topics", "/v1/topics?filter=a/%2B", "", "delete of a/+: 2 deleted"),
     ("POST /v1/history/revert", "/v1/history/revert", r#"{"filter":"a/1","to":{revision},"unchanged_since":{latest}}"#, "revert of a/1: 1 written, 0 deleted"),
     ("POST /v1/transactions", "/v1/transactions", r#"{"then":[{"delete":{"filter":"a/#"}}],"else":[{"delete":{"filter":"b/#"}}]}"#, "delete of a/#: 1 deleted"),
+    ("DELETE /v1/history", "/v1/history?filter=a/1", "", "earlier values of a/1 erased"),
     ("DELETE /v1/histories/{name}", "/v1/histories/h", "", "history h deleted"),
     ("PUT /v1/sources/{name}", "/v1/sources/s", r#"{"filters":["s/#"],"from":"mqtt://127.0.0.1:1","paused":true}"#, "source s set: filters s/#, from mqtt://127.0.0.1:1, strip none, prefix none, paused true"),
     ("POST /v1/sources/{name}/run", "/v1/sources/s/run", "", "source s set: filters s/#, from mqtt://127.0.0.1:1, strip none, prefix none, paused false"),
@@ -80,6 +81,11 @@ const CHANGES: &[(&str, &str, &str, &str)] = &[
     ("PUT /v1/security/users/{name}", "/v1/security/users/u", r#"{"roles":["r"],"password":"{secret}","disabled":true}"#, "user u set: roles r, password set, certificate false, disabled true"),
     ("DELETE /v1/security/roles/{name}", "/v1/security/roles/r", "", "failed: role r deleted"),
     ("DELETE /v1/security/users/{name}", "/v1/security/users/u", "", "user u deleted"),
+    ("PUT /v1/security/users/{name}", "/v1/security/users/u", r#"{"tenant":"t"}"#, "user u of tenant t set"),
+    ("POST /v1/security/tenants/{name}/suspend", "/v1/security/tenants/t/suspend", "", "tenant t suspended"),
+    ("POST /v1/security/tenants/{name}/resume", "/v1/security/tenants/t/resume", "", "tenant t resumed"),
+    ("POST /v1/security/tenants/{name}/suspend", "/v1/security/tenants/t/suspend", "", "tenant t suspended"),
+    ("DELETE /v1/security/tenants/{name}", "/v1/security/tenants/t?subtree=", "", "users of tenant t deleted"),
     ("PUT /v1/security/issuers/{name}", "/v1/security/issuers/i", r#"{"issuer":"https://id.example.org","audience":"b","keys":{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}}"#, "issuer i set: https://id.example.org"),
     ("DELETE /v1/security/issuers/{name}", "/v1/security/issuers/i", "", "issuer i deleted"),
     ("POST /v1/security/tokens", "/v1/security/tokens", r#"{"rules":["allow read t"]}"#, "for admin created: client_ids any, networks any; allow read t"),
@@ -210,7 +216,9 @@ fn each_route_that_changes_something_has_one_line() {
             if by == ADMIN { &Value::Null } else { &token["id"] }.clone(),
             "{line}"
         );
-        assert!(line["change"].as_str().unwrap().contains(&change), "{line}");
+        let logged = line["change"].as_str().unwrap();
+        assert!(logged.contains(&change), "{line}");
+        assert_eq!(logged.starts_with("failed"), change.starts_with("failed"), "{line}");
         let answered = serde_json::from_str::<Value>(&answer.text).unwrap_or_default();
         if line["revision"].is_u64() && answered["revision"].is_u64() {
             assert_eq!(line["revision"], answered["revision"], "{line}");
