@@ -243,21 +243,25 @@ impl Answers {
         self.by_number.insert(number, key);
     }
 
-    /// Removes useless answers, and then the oldest ones of the users who have most.
+    /// Removes useless answers, and then those of the parties that have most: the oldest ones of their users who have most.
     fn shrink_to(&mut self, bytes_max: usize, now_us: u64) {
-        let mut all = Vec::from_iter(
-            self.by_key
-                .iter()
-                .map(|(key, (_, answer))| (*key, answer.at_us, answer.until_us)),
-        );
-        let mut ranked = Vec::with_capacity(all.len());
+        let mut all = Vec::from_iter(self.by_key.iter().map(|(key, (_, answer))| (*key, &**answer)));
+        let mut by_user = Vec::with_capacity(all.len());
         for of_user in all.chunk_by_mut(|one, other| one.0.user == other.0.user) {
-            of_user.sort_unstable_by_key(|(_, at_us, _)| Reverse(*at_us));
-            let places = of_user.iter().enumerate();
-            ranked.extend(
-                places.map(|(place, &(key, at_us, until_us))| (until_us <= now_us, place, Reverse(at_us), key)),
-            );
+            of_user.sort_unstable_by_key(|(_, answer)| Reverse(answer.at_us));
+            by_user.extend(of_user.iter().enumerate().map(|(place, (key, answer))| {
+                let party = answer.grant.as_ref().and_then(|grant| grant.party);
+                (answer.until_us <= now_us, place, Reverse(answer.at_us), *key, party)
+            }));
         }
+        by_user.sort_unstable();
+        let mut counts = BTreeMap::<u64, usize>::new();
+        let mut ranked = Vec::from_iter(by_user.into_iter().map(|(is_useless, place, at_us, key, party)| {
+            let place = party.map_or(place, |party| {
+                *counts.entry(party).and_modify(|count| *count += 1).or_default()
+            });
+            (is_useless, place, at_us, key)
+        }));
         ranked.sort_unstable();
         while self.bytes > bytes_max
             && let Some((.., key)) = ranked.pop()
@@ -414,6 +418,19 @@ mod tests {
         answers.shrink_to(3 * FIXED_BYTES, 300);
         let kept = Vec::from_iter(answers.by_number.values().copied());
         assert_eq!(kept, [key(1, 1), key(3, 98), key(3, 99)]);
+    }
+
+    #[test]
+    fn the_tenant_with_the_most_answers_gives_way() {
+        let mut answers = Answers::new(1);
+        for user in 0..10 {
+            let mut answer = Answer::clone(&answer(user, 100));
+            answer.grant.as_mut().unwrap().party = Some(u64::from(user > 1));
+            answers.add(key(user, 0), Arc::new(answer), 0);
+        }
+        answers.shrink_to(4 * FIXED_BYTES, 0);
+        let kept = Vec::from_iter(answers.by_number.values().copied());
+        assert_eq!(kept, [0, 1, 8, 9].map(|user| key(user, 0)));
     }
 
     #[test]

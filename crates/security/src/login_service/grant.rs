@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use banyan_api::security::LoginAnswer;
 use banyan_core::security::{Claims, Credential, Directory, Issuer, is_name};
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::Addressee;
 use crate::jwt::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, attribute};
@@ -19,6 +20,9 @@ pub(super) struct Grant {
     attributes: BTreeMap<String, String>,
     tenant: Option<String>,
     pub(super) lifetime_us: u64,
+    /// A hash of the tenant for whose share of the answers it counts, whether the service or the issuer names that tenant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) party: Option<u64>,
 }
 
 impl Grant {
@@ -50,7 +54,9 @@ impl Grant {
         }
         let roles = answer.roles.into_iter().flatten();
         let (roles, others) = roles.partition(|role| issuer.claim_roles.contains(role.as_str()));
+        let party = tenant.as_deref().or(issuer.fixed_tenant().map(AsRef::as_ref));
         let grant = Self {
+            party: party.map(|tenant| xxh3_64(tenant.as_bytes())),
             roles,
             attributes,
             tenant,
