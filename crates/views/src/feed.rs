@@ -204,9 +204,12 @@ impl ViewFeed {
     /// See [`ViewError`].
     pub async fn next(&mut self, topics_max: usize) -> Result<FeedBatch, ViewError> {
         let _still_following = self.snapshots.take();
+        // The topics of an earlier tenant of the same name must not appear, not even as deletions.
+        let removed_at = self.access.tenant_removed_at().unwrap_or(0);
+        let revision_min = self.revision_min.max(self.since.revision()).max(removed_at);
         let (active, snapshot) = self
             .views
-            .snapshot(&self.access, &self.name, self.revision_min.max(self.since.revision()))
+            .snapshot(&self.access, &self.name, revision_min)
             .await
             .map_err(|error| self.unless_replaced(error))?;
         let rights = self.readable(&snapshot)?.mark();
@@ -214,7 +217,9 @@ impl ViewFeed {
             Since::Beginning => FeedCursor::default(),
             Since::Now => FeedCursor::at(&snapshot),
             Since::Cursor(cursor, former)
-                if cursor.revision >= active.since && former.is_none_or(|former| former == rights) =>
+                if cursor.revision >= active.since
+                    && !cursor.is_behind(removed_at)
+                    && former.is_none_or(|former| former == rights) =>
             {
                 cursor.clone()
             }

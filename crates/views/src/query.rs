@@ -75,7 +75,11 @@ impl Views {
             query,
         };
         Reading {
-            revision_min: Some(if planted(Bug::P36) { 0 } else { revision_min }),
+            revision_min: Some(if planted(Bug::P36) {
+                0
+            } else {
+                revision_min.max(access.tenant_removed_at().unwrap_or(0))
+            }),
             ..self.reading(access, name, cursor)
         }
     }
@@ -83,9 +87,12 @@ impl Views {
     /// Continues a query.
     ///
     /// # Errors
-    /// [`ViewError::InvalidCursor`].
+    /// [`ViewError::InvalidCursor`], [`ViewError::Expired`].
     pub fn resume(self: &Arc<Self>, access: &Arc<Access>, name: String, cursor: &str) -> Result<Reading, ViewError> {
-        let cursor = opaque::decode(&name, cursor).ok_or(ViewError::InvalidCursor)?;
+        let cursor: Cursor = opaque::decode(&name, cursor).ok_or(ViewError::InvalidCursor)?;
+        if access.predates_tenant(cursor.id.revision) {
+            return Err(ViewError::Expired);
+        }
         Ok(self.reading(access, name, cursor))
     }
 

@@ -76,6 +76,16 @@ impl FeedCursor {
         }
     }
 
+    /// Whether its reader may get deletions from before `revision`.
+    #[must_use]
+    pub const fn is_behind(&self, revision: u64) -> bool {
+        match self.copy {
+            CopyState::Empty => false,
+            CopyState::Loading { base: known, .. } | CopyState::Behind { revision: known, .. } => known < revision,
+            CopyState::Exact | CopyState::Groups { .. } => self.revision < revision,
+        }
+    }
+
     const fn is_exact(&self) -> bool {
         matches!(self.copy, CopyState::Exact | CopyState::Groups { totals: Some(_), .. })
     }

@@ -52,6 +52,12 @@ impl Access {
         seen.own.load(Ordering::Relaxed)
     }
 
+    /// Whether the state at `revision` may have values of a removed tenant that had the name of its own.
+    #[must_use]
+    pub fn predates_tenant(&self, revision: u64) -> bool {
+        self.tenant_removed_at().is_some_and(|removed_at| revision < removed_at)
+    }
+
     /// Waits until its rights may differ from those at `revision`, or the mode has changed. Returns the revision of that change.
     pub async fn changed_after(&self, revision: u64) -> u64 {
         let Some(rules) = &self.rules else {

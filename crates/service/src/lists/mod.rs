@@ -235,6 +235,10 @@ impl Lists {
         let (rules, readable) = (access.revision(), position.listing.readable(access));
         let is_own = node_id == self.replica.node_id();
         let (listing, revision) = (position.listing.clone(), position.revision);
+        // Earlier states come from histories, which the removal of a tenant has erased.
+        if earlier.is_none() && !listing.selects_node_topics() && access.predates_tenant(revision) {
+            return Err(ListError::Expired);
+        }
         // Snapshots of the same revision are identical on all nodes.
         let snapshot = earlier.or_else(|| self.leases.get(revision));
         if is_own && listing.selects_node_topics() {
