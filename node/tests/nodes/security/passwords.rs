@@ -185,3 +185,17 @@ fn an_administrator_drops_its_own_tokens() {
     assert_eq!(ran.code, 0, "{}", ran.stderr);
     get(&node, By::Token(&token), "/v1/security/users").problem(401);
 }
+
+#[test]
+fn a_user_that_leaves_its_tenant_loses_its_tokens_also_below_level_7() {
+    let node = Node::start_with(|settings| settings.feature_level_max = banyan_core::feature::HAS_TENANTS);
+    enforce(&node);
+    let set_tenant = |tenant| put(&node, ADMIN, "/v1/security/users/d42", &json!({ "tenant": tenant })).ok();
+    set_tenant("acme");
+    let (_, token) = add_token(&node, "d42", json!({ "rules": ["allow read #"] }));
+    let status = || get(&node, By::Token(&token), "/v1/security/me").status;
+    set_tenant("acme");
+    assert_eq!(status(), 200);
+    set_tenant("globex");
+    assert_eq!(status(), 401);
+}
