@@ -116,7 +116,7 @@ pub(super) fn run(
 type Assessed<'a> = Vec<(Step<'a>, Change)>;
 
 /// Definitions that a warning names.
-const NAMED_MAX: usize = 5;
+pub(super) const NAMED_MAX: usize = 5;
 
 fn warn_of<'a>(text: &str, ids: impl Iterator<Item = &'a Id>) {
     let names = Vec::from_iter(ids.map(ToString::to_string));

@@ -8,8 +8,8 @@ use clap::Args;
 use encoding_rs::Encoding;
 use serde_json::{Value, json};
 
-use super::change::Skipped;
-use super::execute::{self, LeftOut, RunOptions};
+use super::change::{Skipped, first_of};
+use super::execute::{self, LeftOut, NAMED_MAX, RunOptions};
 use super::file::{Definition, Wanted, name_of, refuse};
 use super::kind::{Id, Kind};
 use super::plan::{self, texts};
@@ -92,6 +92,17 @@ fn has_column(rows: &[TextRow], name: &str) -> bool {
     cells.any(|(column, _)| is_same(column, name))
 }
 
+fn repeated_columns(rows: &[TextRow]) -> impl Iterator<Item = &str> {
+    let cells = rows.first().map_or(&[][..], |row| &row.cells);
+    let is_repeated =
+        |(at, (column, _)): &(usize, &(String, String))| cells[..*at].iter().any(|(other, _)| is_same(other, column));
+    cells
+        .iter()
+        .enumerate()
+        .filter(is_repeated)
+        .map(|(_, (column, _))| column.as_str())
+}
+
 fn user_in(row: &TextRow, name_column: &str) -> Id {
     let name = row.cells.iter().find(|(column, _)| is_same(column, name_column));
     Kind::Users.named(name.map_or("", |(_, name)| name))
@@ -135,6 +146,11 @@ impl Import {
         {
             return Err(CliError::Usage(format!("the table has no column `{column}`")));
         }
+        crate::warnings::print(
+            repeated_columns(&rows).map(|column| {
+                format!("the table has several columns `{column}`, and only one counts; remove the others")
+            }),
+        );
         let session = Session::new(client);
         // Attributes also fill the topics of presence and keep rules.
         let kinds = [Kind::Presence, Kind::Keeps, Kind::Roles, Kind::Users];
@@ -251,10 +267,21 @@ impl Import {
         };
         let mut passwords = read_passwords(path)?;
         let former_count = passwords.len();
+        let mut reused = Vec::new();
         for (id, user) in lacking {
+            reused.extend(passwords.contains_key(&id.name).then(|| id.name.clone()));
             let password = passwords.entry(id.name.clone()).or_insert_with(new_password);
             user.secrets
                 .insert(vec!["password".to_owned()], Reference::Given(password.clone()));
+        }
+        // That is right after an interruption, but not if the name has passed to another device or customer.
+        if !reused.is_empty() {
+            crate::warnings::print([format!(
+                "these users get the password that {} has from an earlier import: {}. If a former owner may know it, run `banyanctl \
+                 user password NAME --generate`",
+                path.display(),
+                first_of(reused.into_iter(), NAMED_MAX, ", ")
+            )]);
         }
         if self.options.dry_run || passwords.len() == former_count {
             return Ok(());

@@ -514,7 +514,7 @@ fn explanation(reason: ReasonCode) -> &'static str {
     match reason {
         ReasonCode::QuotaExceeded => "the node could not buffer all changes for the client; subscribe again",
         ReasonCode::UseAnotherServer => "the cluster has lost contact with this node; connect to another",
-        ReasonCode::NotAuthorized => "the user or token was deleted or disabled",
+        ReasonCode::NotAuthorized => "the user or token was deleted or disabled, or its login is no longer accepted",
         ReasonCode::MaximumConnectTime => "the credentials have expired",
         ReasonCode::AdministrativeAction => "an operator has ended the session",
         _ => "",

@@ -230,7 +230,7 @@ fn apply_reports_a_refusal_with_its_line_before_the_first_change() {
     for (text, expected) in [
         (
             format!("[roles.r]\n{rules}\n[users.u]\nroles = ['r']"),
-            "line 3: roles.r: ",
+            "line 4: roles.r.rules: there are 257, but a role has at most 256",
         ),
         (
             "[roles.everyone]\nrules = ['allow mint']".to_owned(),

@@ -186,3 +186,17 @@ fn a_repeated_import_from_mosquitto_names_what_it_would_undo() {
     assert_contains(&import("--yes"), "widens access: sets a replaced password again (ann)");
     assert!(site.admits("ann", "secret"));
 }
+
+#[test]
+fn an_import_warns_of_a_reused_password_and_of_a_repeated_column() {
+    let site = Site::new();
+    site.write("t.csv", "name,tenant,tenant\nd1,a,b\n");
+    let import = || site.run("user import t.csv --generate-passwords p.csv", 0).stderr;
+    let first = import();
+    assert!(
+        first.contains("several columns `tenant`") && !first.contains("earlier import"),
+        "{first}"
+    );
+    site.run("user delete d1", 0);
+    assert_contains(&import(), "p.csv has from an earlier import: d1.");
+}

@@ -23,6 +23,7 @@ use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
 use banyan_api::security::{LIMIT_MAX, Refusal, Refusals, SecurityChanged, SecurityPage, SecurityStatus, SetMode};
 use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
+use banyan_core::limits::{RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX};
 use banyan_core::security::{Directory, Mode, Rule, is_name};
 use banyan_core::state::{Outcome, SecurityRefusal};
 use imbl::OrdMap;
@@ -214,6 +215,13 @@ fn not_found() -> Failure {
 }
 
 fn rules(texts: &[String]) -> Result<Vec<Rule>, Failure> {
+    if texts.len() > RULES_PER_ROLE_MAX {
+        return Err(invalid(&format!(
+            "rules: there are {}, but a role has at most {RULES_PER_ROLE_MAX} and a token {RULES_PER_TOKEN_MAX}. Use wildcards or \
+             placeholders, or divide the rules among several roles.",
+            texts.len()
+        )));
+    }
     let parse = |(at, text): (usize, &String)| {
         let refuse = |error: &dyn Display| invalid(&format!("Rule {} (`{text}`): {error}.", at + 1));
         let rule = text.parse().map_err(|error| refuse(&error))?;
