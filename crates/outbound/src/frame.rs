@@ -1,6 +1,6 @@
 //! The parts that the runners of all kinds of jobs share: their start and end, and their waits after errors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,28 +38,52 @@ pub struct JobParts {
 /// gets a new task. For a moment, two nodes may run the same job.
 pub(crate) async fn supervise<K: JobKind, F: Future<Output = ()> + Send + 'static>(
     parts: &Arc<JobParts>,
-    run: impl Fn(Arc<JobParts>, Assignment<K>) -> F,
+    run: fn(Arc<JobParts>, Assignment<K>) -> F,
 ) {
     let (node, mut running) = (&parts.node, BTreeMap::new());
+    // The jobs that this node has run, and that may return to it.
+    let mut left = BTreeSet::new();
     // Until then its state may be outdated, or that of a backup whose jobs are not paused yet.
     while !node.is_ready() {
         sleep(INTERVAL).await;
     }
     loop {
         let mut former = std::mem::take(&mut running);
-        for (name, row) in K::all(&node.definitions()) {
+        let definitions = node.definitions();
+        let jobs = K::all(&definitions);
+        for (name, row) in jobs {
             if row.node_id == node.id() && !row.is_paused {
                 let key = (name.clone(), row.revision);
                 let task = former.remove(&key).unwrap_or_else(|| {
                     let (node, name, row) = (Arc::clone(node), name.clone(), row.clone());
-                    blocking::spawn_aside(run(Arc::clone(parts), Assignment { node, name, row }))
+                    let (parts, mut job, returns) =
+                        (Arc::clone(parts), Assignment { node, name, row }, left.remove(&key));
+                    blocking::spawn_aside(async move {
+                        if returns {
+                            settle(&mut job).await;
+                        }
+                        run(parts, job).await;
+                    })
                 });
                 running.insert(key, task);
             }
         }
-        drop(former);
+        left.extend(former.into_keys());
+        left.retain(|(name, revision)| jobs.get(name).is_some_and(|row| row.revision == *revision));
+        drop(definitions);
         sleep(INTERVAL).await;
     }
+}
+
+/// Lets a job that returns to this node continue the last report of its former runner here. That report may still be on its way, and
+/// would release messages that the new runner has not counted.
+async fn settle<K: JobKind>(job: &mut Assignment<K>) {
+    job.row = loop {
+        match job.settled_row().await {
+            Some(row) => break row,
+            None => sleep(INTERVAL).await,
+        }
+    };
 }
 
 /// The waits of one runner after its errors.

@@ -179,6 +179,20 @@ impl<K: JobKind> Assignment<K> {
         Ok(Some(self.node.read().await?).filter(|snapshot| self.is_valid_in(snapshot)))
     }
 
+    /// Waits until the reports of this node's earlier runner have taken effect or failed, and returns the row after them. `None` if that is
+    /// not known yet, or the assignment is no longer valid.
+    pub async fn settled_row(&self) -> Option<Job<K::Input>> {
+        // Apply refuses a report for revision 0, but only after the earlier commands of this node.
+        let no_job = Job {
+            revision: 0,
+            ..self.row.clone()
+        };
+        let barrier = K::command(&self.name, &no_job, JobChange::Report(self.node.id(), Bytes::new()));
+        self.node.write(barrier.into()).await.ok()?;
+        let snapshot = Some(self.node.snapshot()).filter(|snapshot| self.is_valid_in(snapshot))?;
+        K::all(snapshot.definitions()).get(&self.name).cloned()
+    }
+
     /// Stores `report`, unless the row has it already. Returns `false` if the assignment is no longer valid.
     ///
     /// # Errors

@@ -71,6 +71,8 @@ pub struct Node {
     pub write_count: Mutex<usize>,
     /// Whether retention drops all messages between the proposal and the commit of each command.
     pub trims_before_commit: Mutex<bool>,
+    /// An earlier command of the node, which commits just before its next one.
+    pub in_flight: Mutex<Option<Operation>>,
 }
 
 impl Cluster {
@@ -106,6 +108,7 @@ impl Cluster {
             dials: Mutex::default(),
             write_count: Mutex::default(),
             trims_before_commit: Mutex::default(),
+            in_flight: Mutex::default(),
         });
         let database = self.database.clone();
         tokio::spawn(run_jobs(JobParts {
@@ -354,6 +357,9 @@ impl LocalNode for Node {
 
     fn write(&self, operation: Operation) -> BoxFuture<'_, Reply> {
         *self.write_count.lock() += 1;
+        if let Some(earlier) = self.in_flight.lock().take() {
+            self.cluster.write(earlier);
+        }
         if *self.trims_before_commit.lock() {
             self.cluster.trim();
         }

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use banyan_api::job::JobState;
 use banyan_core::command::JobChange;
-use banyan_service::jobs::JobKind;
+use banyan_service::jobs::{JobKind, encode};
 use banyan_service::sinks::SinkKind;
 use banyan_service::sources::SourceKind;
 use banyan_service::sync_jobs::SyncKind;
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, Node, put};
+use crate::cluster::{Cluster, NAME, Node, put};
 use crate::{A_WHILE, gaps_s, sinks, sources, sync_jobs, until};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -157,6 +157,21 @@ async fn a_job_with_unreadable_settings_shows_an_error_and_does_not_connect<K: T
     sleep(A_WHILE).await;
     assert_eq!(node.dial_count(), 0);
     assert!(status::<K>(&cluster).1.unwrap().contains("upgrade all nodes"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_returns_continues_the_last_report_of_its_former_runner() {
+    let (cluster, node) = cluster_with::<SinkKind>();
+    until("some attempts", || node.dial_count() == 2).await;
+    cluster.change::<SinkKind>(JobChange::Assign(2));
+    assert_rests(&node).await;
+    let mut report = cluster.report::<SinkKind>();
+    report.passed.delivered = 7;
+    let late = SinkKind::command(NAME, &cluster.row::<SinkKind>(), JobChange::Report(1, encode(&report)));
+    *node.in_flight.lock() = Some(late.into());
+    cluster.change::<SinkKind>(JobChange::Assign(1));
+    until("further attempts", || node.dial_count() == 5).await;
+    assert_eq!(cluster.report::<SinkKind>().passed.delivered, 7);
 }
 
 /// Makes a module of each rule, with one test for each kind.
