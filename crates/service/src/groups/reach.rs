@@ -20,17 +20,20 @@ pub fn warnings(snapshot: &StateSnapshot, scope: PolicyScope<'_>, policy: &Group
         return Vec::new();
     }
     let filter = scope.filter.and_then(|text| TopicFilter::parse(text).ok());
+    let has_tenant = Qualified::of(scope.name).tenant.is_some();
     let strangers = strangers(snapshot, scope, filter.as_ref()).map(|[one, other]| {
-        format!("The policy applies to the groups of different users: {one} and {other}. Give it a filter or a tenant.")
+        let or_else = if has_tenant { "" } else { " or a tenant" };
+        format!("The policy applies to the groups of different users: {one} and {other}. Give it a filter{or_else}.")
     });
     let reader = outside_reader(snapshot, scope, filter, policy).map(|user| {
         let subtree = policy.dead_letters_of(scope.name);
+        let or_else = if has_tenant { "another topic for its dead letters" } else { "a tenant" };
         format!(
             "The user {user} may read the dead letters at {subtree}, but not every message that can become one. Give the policy a \
-             filter that this user may read, or a tenant."
+             filter that this user may read, or {or_else}."
         )
     });
-    let is_unscoped = scope.filter.is_none() && Qualified::of(scope.name).tenant.is_none();
+    let is_unscoped = scope.filter.is_none() && !has_tenant;
     let unknown = policy.dead_letters.as_ref().filter(|_| is_unscoped && !snapshot.directory().issuers().is_empty()).map(|topic| {
         format!("Users of an issuer who may read {topic} get the dead letters of all groups of this name. Give the policy a filter or a tenant.")
     });
