@@ -82,6 +82,7 @@ fn list(client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
 fn show(name: &str, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
     let tenant: Tenant = client.fetch(&Call::get(&path("tenants", name)))?;
     let users = fetch_all::<User>(client, "users", ("tenant", Some(name)))?.items;
+    warn("", &tenant.warnings);
     if output.is_json() {
         return output.json(&json!({ "tenant": tenant, "users": users }));
     }

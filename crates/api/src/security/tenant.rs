@@ -19,6 +19,9 @@ pub struct Tenant {
     pub issuers: Vec<String>,
     /// Number of its MQTT sessions, with or without a connection.
     pub sessions: u64,
+    /// What its suspension or removal would not reach. A list of tenants omits this.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Answer to `DELETE /v1/security/tenants/{name}`: what this request has deleted. Of a dry run: what the whole removal would delete.

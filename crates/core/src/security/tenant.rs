@@ -1,6 +1,8 @@
 //! The stored facts about a [tenant](crate::tenant). Only one that is suspended, or was removed, has any.
 
-use super::{Credential, Directory};
+use super::account::TENANT;
+use super::{Credential, Directory, Effect, Placeholder, Rule, User};
+use crate::topic::{LEVEL_SEPARATOR, TopicFilter};
 use crate::wire::{DecodeError, FieldReader, put_numbers};
 
 /// A tenant that is suspended, or whose name was that of a removed one.
@@ -32,6 +34,41 @@ impl Tenant {
             removed: reader.u64()?,
             removed_at_us: reader.u64()?,
         })
+    }
+}
+
+impl Rule {
+    /// If it allows topics with `%{tenant}`: those of all users of `tenant`, and the index of the first level that has its name.
+    #[must_use]
+    pub fn topics_of_tenant(&self, tenant: &str) -> Option<(TopicFilter, usize)> {
+        let Self::Topics {
+            effect: Effect::Allow,
+            filter,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        let text = filter.has_placeholders().then(|| filter.to_string())?;
+        let is_tenant = |level: &str| Placeholder::parse(level) == Some(Placeholder::Attribute(TENANT));
+        let index = text.split(LEVEL_SEPARATOR).position(is_tenant)?;
+        let levels = text
+            .split(LEVEL_SEPARATOR)
+            .map(|level| match Placeholder::parse(level) {
+                Some(Placeholder::Attribute(TENANT)) => tenant,
+                Some(_) => "+",
+                None => level,
+            });
+        Some((TopicFilter::parse(&Vec::from_iter(levels).join("/")).ok()?, index))
+    }
+}
+
+impl User {
+    /// The attribute that fills `%{tenant}` because the user has no tenant.
+    #[must_use]
+    pub fn tenant_attribute(&self) -> Option<&str> {
+        let attribute = self.attributes.get(TENANT).filter(|_| self.tenant.is_none());
+        attribute.map(String::as_str)
     }
 }
 

@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::spelling::{of_name, of_rules, of_template};
+use crate::dead_letter::LetterOwner;
 use crate::security::account::TENANT;
 use crate::security::pattern::is_level;
 use crate::security::{
-    COMMON_NAME, ClusterRight, Directory, EVERYONE, FilterPattern, Issuer, Placeholder, Role, Rule, Token, User,
+    COMMON_NAME, ClusterRight, Directory, EVERYONE, FilterPattern, Issuer, Placeholder, Role, Rule, Token, User, meet,
 };
 use crate::spelling::{is_same, meant};
-use crate::topic::LEVEL_SEPARATOR;
+use crate::topic::{LEVEL_SEPARATOR, TopicFilter};
 
 /// Most names among which the nearest is searched.
 const CANDIDATES_MAX: usize = 1_000;
@@ -140,6 +141,7 @@ impl<'a> Accounts<'a> {
         if let Some(tenant) = &user.tenant {
             warnings.extend(of_name(tenant).map(|text| format!("tenant: {text}")));
             warnings.extend(beyond_tenant(&roles, &format!("`{tenant}`")));
+            warnings.extend(self.of_tenant(tenant, &roles));
         }
         let lacking = needs_of(&roles).filter(|(_, need)| !has_value(name, user, need.placeholder));
         warnings.extend(lacking.take(PLACEHOLDERS_MAX).map(|(role, need)| {
@@ -176,6 +178,9 @@ impl<'a> Accounts<'a> {
         if issuer.tenancy.is_some() {
             warnings.extend(beyond_tenant(&roles, "that of the user"));
         }
+        if let Some(tenant) = issuer.fixed_tenant() {
+            warnings.extend(self.of_tenant(tenant, &roles));
+        }
         let unfilled = needs_of(&roles).filter_map(|(role, need)| {
             let cause = match (supply(issuer, need.placeholder), need.placeholder) {
                 (Supply::Never, Placeholder::Attribute(name)) => {
@@ -205,6 +210,14 @@ impl<'a> Accounts<'a> {
         });
         let unknown = unknown.map(|cause| format!("`{template}` gives no topic: {cause}"));
         Vec::from_iter(of_template(template).into_iter().chain(unknown).take(PLACEHOLDERS_MAX))
+    }
+
+    /// The warnings about the tenant of an account with `roles`.
+    fn of_tenant(&self, tenant: &str, roles: &[(&str, &Role)]) -> impl Iterator<Item = String> + use<> {
+        let suspended = self.directory.tenant(Some(tenant)).is_suspended.then(|| {
+            format!("The tenant `{tenant}` is suspended, so its users cannot log in until `banyanctl tenant resume {tenant}`.")
+        });
+        suspended.into_iter().chain(letters_of_others(roles, tenant))
     }
 
     fn roles<'r>(&'r self, names: impl Iterator<Item = &'r Arc<str>>) -> Vec<(&'r str, &'r Role)> {
@@ -390,6 +403,30 @@ fn beyond_tenant(roles: &[(&str, &Role)], tenant: &str) -> Option<String> {
     Some(format!(
         "The role `{role}` has the right `{right}`, which reaches all tenants, not only {tenant}."
     ))
+}
+
+/// The warning that the name `tenant` makes a rule reach the dead letters of other tenants.
+fn letters_of_others(roles: &[(&str, &Role)], tenant: &str) -> Option<String> {
+    const OTHER: &str = "%";
+    let roots = LetterOwner::subtrees_of_tenant(OTHER);
+    if roots
+        .iter()
+        .all(|root| root.split(LEVEL_SEPARATOR).all(|level| level != tenant))
+    {
+        return None;
+    }
+    let letters = roots.map(|root| TopicFilter::parse(&format!("{root}/#")).ok());
+    let reaches = |rule: &Rule, tenant: &str| {
+        let own = rule.topics_of_tenant(tenant);
+        own.is_some_and(|(own, _)| letters.iter().flatten().any(|letters| meet(&own, letters).is_some()))
+    };
+    roles.iter().find_map(|(name, role)| {
+        let rule = role.rules.iter().find(|rule| reaches(rule, tenant) && !reaches(rule, OTHER))?;
+        Some(format!(
+            "For the tenant `{tenant}`, the rule `{rule}` of the role `{name}` reaches the dead letters of all tenants. Give the tenant \
+             another name."
+        ))
+    })
 }
 
 fn attributes_of(user: &User) -> impl Iterator<Item = &str> {

@@ -149,6 +149,27 @@ fn rights_over_the_cluster_reach_all_tenants() {
 }
 
 #[test]
+fn the_name_of_a_tenant_can_reach_the_dead_letters_of_all() {
+    for (rule, name, count) in [
+        ("allow read %{tenant}/#", "dead-letters", 2),
+        ("allow read dead-letters/%{tenant}/#", "tenants", 2),
+        ("allow read %{tenant}/#", "tenants", 0),
+        ("allow read fleet/%{tenant}/#", "dead-letters", 0),
+        ("allow read dead-letters/tenants/%{tenant}/#", "dead-letters", 0),
+    ] {
+        let (tenant, tenancy) = (Some(name.into()), Some(Tenancy::Fixed(name.into())));
+        let (user, issuer) = (User { tenant, ..user(&[]) }, Issuer { tenancy, ..issuer() });
+        let directory = with_role(&[rule]);
+        let all = of_user(&directory, "a", &user) + &of_issuer(&directory, &issuer);
+        assert_eq!(
+            all.matches("dead letters of all tenants").count(),
+            count,
+            "{rule}: {all}"
+        );
+    }
+}
+
+#[test]
 fn a_template_needs_an_attribute_that_somebody_has_or_is_expected_to_have() {
     let found = |directory: &Directory, template| Accounts::new(directory).of_template(template).concat();
     let mut directory = with_role(&[VEHICLE]);

@@ -5,12 +5,13 @@
 //! | [`authors`] | the true user of a message |
 //! | [`names`] | client identifiers and groups that both use |
 //! | [`quotas`] | bounds on subtrees |
-//! | [`suspension`], [`removal`], [`cursors`] | tenants as a whole, and devices that move |
+//! | [`suspension`], [`removal`], [`ownership`], [`cursors`] | tenants as a whole, and devices that move |
 //! | [`shares`] | limits that both share, and those of roles |
 
 mod authors;
 mod cursors;
 mod names;
+mod ownership;
 mod quotas;
 mod removal;
 mod shares;

@@ -3,9 +3,11 @@
 //! | file | responsibility |
 //! |---|---|
 //! | this one | lists, suspends and resumes tenants |
+//! | `ownership` | tells from the rules whose topics a subtree has |
 //! | `scope` | finds what belongs to a tenant |
 //! | `removal` | deletes it, step by step |
 
+mod ownership;
 pub(in crate::http) mod removal;
 mod scope;
 
@@ -42,8 +44,10 @@ pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answ
 
 pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answer {
     let name = target.name(&ACCOUNT_NAME)?;
-    let (_, tenants) = read(&caller, &target).await?;
-    Ok(Json(tenants.get(&*name).ok_or_else(|| not_found(&name))?).into_response())
+    let (snapshot, tenants) = read(&caller, &target).await?;
+    let mut tenant = tenants.get(&*name).ok_or_else(|| not_found(&name))?.clone();
+    tenant.warnings.extend(outsiders(&caller, &snapshot, &name).await);
+    Ok(Json(tenant).into_response())
 }
 
 /// Also suspends a tenant that does not exist: an issuer may name it at any time.
@@ -51,8 +55,13 @@ pub(in crate::http) async fn suspend(caller: Caller, target: RequestTarget) -> A
     let name = target.name(&ACCOUNT_NAME)?;
     let (snapshot, tenants) = read(&caller, &target).await?;
     let unknown = (!tenants.contains_key(&*name))
-        .then(|| format!("The tenant {name} has no user, issuer or session so far; check its name."));
-    let warnings = Vec::from_iter(unknown.into_iter().chain(unenforced(snapshot.directory())));
+        .then(|| format!("The tenant {name} has no user, issuer or session. That is normal if only tokens name it, or if its last user is gone."));
+    let outsiders = outsiders(&caller, &snapshot, &name).await;
+    let warnings = Vec::from_iter(
+        [unknown, unenforced(snapshot.directory()), outsiders]
+            .into_iter()
+            .flatten(),
+    );
     answer(&caller, &change(&caller, &name, TenantChange::Suspend).await?, warnings).await
 }
 
@@ -98,11 +107,19 @@ fn unenforced(directory: &Directory) -> Option<String> {
     })
 }
 
+async fn outsiders(caller: &Caller, snapshot: &StateSnapshot, name: &str) -> Option<String> {
+    let name = name.to_owned();
+    let search = move |snapshot: &StateSnapshot| ownership::outsiders(snapshot.directory(), &name);
+    caller.service.inspector().run(snapshot, search).await
+}
+
 fn not_found(name: &str) -> Failure {
-    Failure::new(
+    let mut failure = Failure::new(
         ProblemKind::AccountNotFound,
         format!("No tenant has the name {name}. List them with `banyanctl tenant list` or GET /v1/security/tenants."),
-    )
+    );
+    "There is no such tenant".clone_into(&mut failure.0.title);
+    failure
 }
 
 /// The latest state, and its tenants.

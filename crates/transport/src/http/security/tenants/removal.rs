@@ -25,7 +25,7 @@ use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
 use super::scope::{Definition, Scope, beneath};
-use super::{ACCOUNT_NAME, Tenants, change, not_found, read};
+use super::{ACCOUNT_NAME, Tenants, change, not_found, ownership, read};
 use crate::http::access::Caller;
 use crate::http::extract::target::RequestTarget;
 use crate::http::history::erase::erase;
@@ -52,10 +52,13 @@ pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget) -> An
     let subtrees = subtrees(&caller, &query, &name, &tenants)?;
     check_removable(&caller, &snapshot, &name, &tenants)?;
     let begin = move |snapshot: &StateSnapshot| {
+        if let Some(reason) = ownership::trespass(snapshot.directory(), &tenants, &name, &subtrees) {
+            return Err(Failure::parameter("subtree", &reason));
+        }
         let scope = Scope::new(name, subtrees, snapshot);
         let answer = match is_dry_run {
             true => scope.preview(snapshot),
-            false => Ok(scope.outline(snapshot)),
+            false => scope.outline(snapshot),
         };
         answer.map(|answer| (scope, answer))
     };
@@ -117,7 +120,7 @@ fn check_removable(caller: &Caller, snapshot: &StateSnapshot, name: &str, tenant
     let directory = snapshot.directory();
     if !tenants.contains_key(name) && !directory.tenants().contains_key(name) {
         let mut failure = not_found(name);
-        failure.0.detail += " To remove a tenant that only its values show, suspend it first.";
+        failure.0.detail += " To remove a tenant that has no user, issuer or session, suspend it first.";
         return Err(failure);
     }
     match caller.access.credential().and_then(|own| own.tenant).as_deref() == Some(name) {

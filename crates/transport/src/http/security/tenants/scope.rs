@@ -2,7 +2,7 @@
 //!
 //! The functions that read values block.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use banyan_api::security::{COUNTED_VALUES_MAX, TenantRemoval};
@@ -11,6 +11,7 @@ use banyan_core::command::{
     SyncChange,
 };
 use banyan_core::dead_letter::{DEFAULT_ROOT, LetterOwner};
+use banyan_core::keyspace::history::Stamp;
 use banyan_core::keyspace::job::SourceJob;
 use banyan_core::keyspace::{Selection, TopicRecord};
 use banyan_core::security::{Directory, is_covered, meet};
@@ -22,6 +23,9 @@ use banyan_service::jobs::JobKind;
 use banyan_service::sinks::{SinkKind, dead_letters};
 use banyan_service::sources::SourceKind;
 use banyan_service::sync_jobs::SyncKind;
+
+use super::ownership;
+use crate::http::respond::problem::Failure;
 
 /// Values of one read, and their approximate size.
 const CHUNK_ROWS: usize = 1_024;
@@ -237,7 +241,7 @@ impl Scope {
     }
 
     /// What a removal would delete.
-    pub(super) fn preview(&self, snapshot: &StateSnapshot) -> Result<TenantRemoval, StoreError> {
+    pub(super) fn preview(&self, snapshot: &StateSnapshot) -> Result<TenantRemoval, Failure> {
         let mut values = self.scattered_values(snapshot)?.len() as u64;
         for filter in &self.filters {
             visit(snapshot, filter, |_, _| {
@@ -257,18 +261,53 @@ impl Scope {
             groups: self.group_count(snapshot),
             values: values.min(COUNTED_VALUES_MAX),
             definitions: definitions.map(|definition| definition.label).collect(),
-            ..self.outline(snapshot)
+            ..self.outline(snapshot)?
         })
     }
 
     /// The answer to a request that has deleted nothing yet.
-    pub(super) fn outline(&self, snapshot: &StateSnapshot) -> TenantRemoval {
-        TenantRemoval {
+    pub(super) fn outline(&self, snapshot: &StateSnapshot) -> Result<TenantRemoval, Failure> {
+        let mut warnings = self.values_left(snapshot)?;
+        warnings.extend(ownership::outsiders(snapshot.directory(), &self.tenant));
+        warnings.extend(self.warnings(snapshot));
+        Ok(TenantRemoval {
             revision: snapshot.revision,
             filters: self.filters.iter().map(ToString::to_string).collect(),
-            warnings: self.warnings(snapshot),
+            warnings,
             ..TenantRemoval::default()
+        })
+    }
+
+    /// A warning for each subtree in which the rules give the tenant a value or an earlier value that the removal would leave.
+    fn values_left(&self, snapshot: &StateSnapshot) -> Result<Vec<String>, Failure> {
+        let mut own = ownership::filters_of(snapshot.directory(), &self.tenant);
+        own.retain(|filter, _| !filter.is_reserved() && !is_covered(filter, &self.filters));
+        if own.is_empty() {
+            return Ok(Vec::new());
         }
+        let (scattered, mut by_root) = (self.scattered_values(snapshot)?, BTreeMap::new());
+        let is_outside = |topic: &TopicName| !self.filters.iter().any(|filter| filter.matches(topic));
+        for (filter, index) in own {
+            let mut left = None;
+            visit(snapshot, &filter, |topic, _| {
+                if scattered.contains(topic) || !is_outside(topic) {
+                    return ControlFlow::Continue(());
+                }
+                left = Some(("values", topic.detach()));
+                ControlFlow::Break(())
+            })?;
+            if left.is_none() {
+                left = first_in_history(snapshot, &filter, is_outside)?.map(|topic| ("earlier values", topic));
+            }
+            let Some((kind, topic)) = left else { continue };
+            let root = Vec::from_iter(topic.levels().take(index + 1)).join("/");
+            let warning = format!(
+                "The {kind} of {filter} outside of the subtrees stay, such as those of {topic}, and the rules give them to the next \
+                 tenant of this name. To delete them, run the command with `--subtree {root}`."
+            );
+            by_root.entry(root).or_insert(warning);
+        }
+        Ok(by_root.into_values().collect())
     }
 
     fn warnings(&self, snapshot: &StateSnapshot) -> Vec<String> {
@@ -277,8 +316,14 @@ impl Scope {
             let mut parsed = filters.iter().filter_map(|text| TopicFilter::parse(text).ok());
             !self.covers(filters) && parsed.any(|filter| self.meets(&filter))
         };
+        let mut letters_of_sinks = Vec::new();
         for (name, sink) in snapshot.sinks() {
-            if SinkKind::definition(sink).is_ok_and(|definition| meets(&definition.settings.filters)) {
+            let filters = SinkKind::definition(sink).map(|definition| definition.settings.filters);
+            let filters = filters.unwrap_or_default();
+            if meets(&filters) || self.covers(&filters) {
+                letters_of_sinks.extend(beneath(&dead_letters::subtree_of_sink(snapshot, name)));
+            }
+            if meets(&filters) {
                 warnings.push(format!(
                     "The sink {name} stays, because it also has other topics. Delete at its target what it has sent."
                 ));
@@ -306,7 +351,10 @@ impl Scope {
         let letters = self
             .policies(snapshot)
             .filter_map(|(scope, policy)| beneath(&policy.dead_letters_of(scope.name)));
-        for filter in widest(letters.chain(self.presence.clone()), &self.filters) {
+        for filter in widest(
+            letters.chain(letters_of_sinks).chain(self.presence.clone()),
+            &self.filters,
+        ) {
             if snapshot.histories().meet(&filter) {
                 warnings.push(format!(
                     "The earlier values of {filter} stay, because others may be among them. `banyanctl history erase` erases them."
@@ -326,6 +374,32 @@ fn written_filters(source: &SourceJob) -> Vec<String> {
         Vec::from_iter(levels.chain(filter.split('/').skip(stripped_count))).join("/")
     };
     settings.filters.iter().map(rename).collect()
+}
+
+/// The first wanted topic of `filter` of which a history shows anything. It may have been deleted.
+fn first_in_history(
+    snapshot: &StateSnapshot,
+    filter: &TopicFilter,
+    is_wanted: impl Fn(&TopicName) -> bool,
+) -> Result<Option<TopicName>, Failure> {
+    let Ok(past) = snapshot.past(Some(std::slice::from_ref(filter))) else {
+        return Ok(None);
+    };
+    let now = past.with_deleted()?;
+    let mut scan = now.scan(Selection::Filter(filter.clone()), Direction::Ascending);
+    loop {
+        let mut rows = Vec::new();
+        let has_more = scan.next_chunk_with_absent(CHUNK_ROWS, CHUNK_BYTES, &mut rows)?;
+        for (topic, current) in rows.into_iter().filter(|(topic, _)| is_wanted(topic)) {
+            let mut versions = past.versions(&topic, current, Stamp::default()..Stamp::END, Direction::Ascending);
+            if versions.next().transpose()?.is_some() {
+                return Ok(Some(topic.detach()));
+            }
+        }
+        if !has_more {
+            return Ok(None);
+        }
+    }
 }
 
 /// Passes each value of `filter` to `each`.
