@@ -4,6 +4,8 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync, statSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { json } from 'node:stream/consumers'
 
 import { connect } from '../../clients/js/src/index.js'
 import { becomes, eventually, PATIENCE_MS, range, step, ticks, withLifetime } from '../support/check.mjs'
@@ -241,6 +243,30 @@ await check('IndexedDB flushes the queue to the disk, and only the queue', async
     return seen.map(({ durability }) => durability)
   })
   assert.deepEqual(durabilities, ['strict', 'default'])
+})
+
+await check('a device that serves before it is connected outlasts its login service', async () => {
+  let isDown = false
+  const service = createServer(async (request, response) => {
+    const { user, client_id } = await json(request)
+    response.writeHead(isDown ? 500 : user === client_id ? 200 : 401).end('{}')
+  })
+  await once(service.listen(0, '127.0.0.1'), 'listening')
+  await asAdmin(node, 'PUT', 'security/roles/van', { rules: ['allow read,write vans/#'] })
+  await asAdmin(node, 'PUT', 'security/issuers/vans', {
+    login_url: `http://127.0.0.1:${service.address().port}/`,
+    login_secret: `whsec_${btoa('s'.repeat(32))}`,
+    roles: ['van'],
+  })
+  const names = range(5).map((index) => `van-${index}`)
+  for (const [index, username] of names.entries()) {
+    const device = connect(address, { username, password: PASSWORD, mqtt: { clientId: username } })
+    await Promise.all(range(1 + (index % 2)).map((number) => device.serve(`vans/${number}`, () => {}).ready))
+    await device.close()
+  }
+  isDown = true
+  for (const username of names) await (await stockClient(node, { username, clientId: username })).endAsync()
+  await asAdmin(node, 'DELETE', 'security/issuers/vans')
 })
 
 await check('a second connection leaves the locks of a store', async () => {

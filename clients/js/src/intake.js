@@ -11,6 +11,7 @@ import { matches } from './topics.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
 /** @import { ConnectOptions, Disconnect } from '../index.js' */
+/** @import { Connection } from './connection.js' */
 /** @import { Copy } from './copy.js' */
 
 /**
@@ -28,6 +29,7 @@ import { matches } from './topics.js'
 
 /** The node shortens it to `session_expiry_max_s`. */
 const FOR_EVER_S = 2 ** 32 - 1
+const BAD_PASSWORD = 0x86
 const JOINED = 'a service shares this connection: reconnecting as a worker'
 const LEFT = 'a service has left its group: reconnecting to return its messages'
 
@@ -41,6 +43,8 @@ export class Intake extends Emitter {
   #filter
   #subscription
   #mayShare
+  /** @type {Connection | undefined} of the database. A login service has refused the password since, so the nodes no longer cache its login. */
+  #uncached
   /** @type {(() => unknown)[]} */
   #stops = []
 
@@ -68,7 +72,10 @@ export class Intake extends Emitter {
     const link = (this.link = new Link(host.urls, { ...host.options, mqtt }, worker))
     this.#stops = [
       link.on('message', (packet) => this.emit('message', packet)),
-      link.on('disconnect', (cause) => (this.#mayShare && LOGIN_REFUSED.includes(cause.code)) || host.disconnected(cause)),
+      link.on('disconnect', (cause) => {
+        if (cause.code === BAD_PASSWORD) this.#uncached = host.link.connection
+        if (!this.#mayShare || !LOGIN_REFUSED.includes(cause.code)) host.disconnected(cause)
+      }),
       link.on('state', () => {
         if (link.error instanceof NotAllowed && this.#mayShare) host.hasOneConnection = true
         if (link.error) this.#fail(link.error)
@@ -83,7 +90,8 @@ export class Intake extends Emitter {
     const subscribe = this.#subscription === this.#filter ? this.#useCopy() : this.#joinGroup()
     const follow = () => {
       if (link.error) return this.#fail(link.error)
-      if (link.session && !link.connection?.isWorker) return link.connection?.handBack(JOINED)
+      const { session, connection } = link
+      if (session && (!connection?.isWorker || connection === this.#uncached)) return connection?.handBack(JOINED)
       subscribe()
     }
     this.#mayShare = false
