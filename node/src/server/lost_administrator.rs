@@ -37,9 +37,11 @@ async fn recover(service: &Service, request: &Request) {
         user.roles.insert(ADMIN.into());
         user.password = Some(Arc::clone(&request.password));
         user.disabled = false;
-        let directory = service.authenticator().rules().directory();
-        user.tenant
-            .take_if(|tenant| directory.tenant(Some(tenant)).is_suspended);
+        service
+            .authenticator()
+            .rules()
+            .directory()
+            .leave_suspended_tenants(&mut user);
         user.bounds = Bounds::default();
         let change = ChangeSecurity {
             condition: former.map_or(Condition::Absent, |former| Condition::Revision(former.revision)),

@@ -145,11 +145,8 @@ impl Rules {
     }
 
     fn is_enabled(&self, user: &User) -> bool {
-        !user.is_disabled
-            && user
-                .tenant
-                .as_ref()
-                .is_none_or(|tenant| !self.suspended.contains(tenant))
+        let tenant = user.tenant.as_ref().or_else(|| user.attributes.get("tenant"));
+        !user.is_disabled && tenant.is_none_or(|tenant| !self.suspended.contains(tenant))
     }
 
     /// The token of a client, and the one that has made it.

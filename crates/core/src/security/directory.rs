@@ -423,7 +423,8 @@ impl Directory {
     fn is_administrator(&self, user: &User) -> bool {
         let can_log_in = user.password.is_some() || user.certificate;
         let has_right = |name: &Arc<str>| self.role(name).is_some_and(|role| role.makes_administrators());
-        let is_enabled = !user.disabled && !self.tenant(user.tenant.as_deref()).is_suspended;
+        let tenant = user.tenant.as_deref().or_else(|| user.tenant_attribute());
+        let is_enabled = !user.disabled && !self.tenant(tenant).is_suspended;
         is_enabled && can_log_in && user.roles.iter().any(has_right)
     }
 }

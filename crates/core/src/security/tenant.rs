@@ -80,9 +80,30 @@ impl Directory {
         stored.copied().unwrap_or_default()
     }
 
-    /// The facts about the tenant of `credential`.
+    /// The value of `%{tenant}` for `credential`: its tenant, or else its attribute of that name.
+    #[must_use]
+    pub fn tenant_name_of<'a>(&'a self, credential: &'a Credential) -> Option<&'a str> {
+        credential.tenant.as_deref().or_else(|| match &credential.claims {
+            Some(claims) => claims.attributes.get(TENANT).map(String::as_str),
+            None => self.user(&credential.user)?.tenant_attribute(),
+        })
+    }
+
+    /// The facts about the tenant that `%{tenant}` names for `credential`.
     #[must_use]
     pub fn tenant_of(&self, credential: &Credential) -> Tenant {
-        self.tenant(credential.tenant.as_deref())
+        // Each check of a right comes here, and most clusters have no such facts.
+        match self.tenants().is_empty() {
+            true => Tenant::default(),
+            false => self.tenant(self.tenant_name_of(credential)),
+        }
+    }
+
+    /// Removes the tenant of `user` and its attribute `tenant`, as far as they name a suspended tenant.
+    pub fn leave_suspended_tenants(&self, user: &mut User) {
+        let is_suspended = |tenant: &str| self.tenant(Some(tenant)).is_suspended;
+        user.tenant.take_if(|tenant| is_suspended(tenant));
+        user.attributes
+            .retain(|name, value| name != TENANT || !is_suspended(value));
     }
 }

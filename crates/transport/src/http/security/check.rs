@@ -58,8 +58,12 @@ pub(in crate::http) async fn post(caller: Caller, body: JsonBody<Check>) -> Answ
     let suspended = credential
         .as_ref()
         .filter(|credential| directory.tenant_of(credential).is_suspended);
-    let suspension =
-        suspended.and_then(|credential| Some(format!("the tenant {} is suspended", credential.tenant.as_ref()?)));
+    let suspension = suspended.and_then(|credential| {
+        Some(format!(
+            "the tenant {} is suspended",
+            directory.tenant_name_of(credential)?
+        ))
+    });
     let note = suspension.as_deref().or(note);
     let is_named = credential
         .as_ref()

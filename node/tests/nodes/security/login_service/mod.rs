@@ -107,6 +107,31 @@ fn an_answer_may_name_a_tenant_and_have_members_that_are_null() {
 }
 
 #[test]
+fn a_suspension_and_a_removal_cover_the_attribute_tenant() {
+    let (node, service) = with_service();
+    let shell = Shell::of(&node);
+    let set_user = |name: &str, roles: &[&str]| {
+        let user = json!({ "roles": roles, "password": PASSWORD, "attributes": { "tenant": "acme" } });
+        put(&node, ADMIN, &format!("/v1/security/users/{name}"), &user)
+    };
+    set_user("stored", &["device"]).ok();
+    service.answer("0042", 200, r#"{"attributes":{"tenant":"acme"}}"#);
+    service.answer("other", 200, r#"{"tenant":"other","attributes":{"tenant":"acme"}}"#);
+    let devices = ["0042", "stored"].map(|user| connect(node.mqtt(), user, PASSWORD).unwrap());
+
+    shell.admin(&["tenant", "suspend", "acme"]);
+    let refused = ReasonCode::NotAuthorized;
+    assert_eq!(devices.map(|mut device| device.end_reason()), [refused; 2]);
+    let refusals = ["0042", "stored", "other"].map(|user| refusal(&node, user, PASSWORD));
+    assert_eq!(refusals, [Some(refused), Some(refused), None]);
+    assert_eq!(set_user("admin", &["admin"]).problem(409).0, "last-administrator");
+
+    delete(&node, ADMIN, "/v1/security/tenants/acme?subtree=acme").ok();
+    drop(service);
+    assert_eq!(refusal(&node, "0042", PASSWORD), Some(ServerUnavailable));
+}
+
+#[test]
 fn the_credentials_of_the_cluster_are_never_sent() {
     let (node, service) = with_service();
     let (_, token) = add_token(&node, "admin", json!({ "rules": ["allow read #"] }));
