@@ -11,18 +11,16 @@ use axum::http::StatusCode;
 use axum::http::header::{ACCEPT, CONTENT_TYPE, USER_AGENT};
 use banyan_api::security::{LoginAnswer, LoginRequest};
 use banyan_api::url::RemoteUrl;
-use banyan_security::login_service::CallService;
+use banyan_security::login_service::{CallService, SECRET_MISSING};
 use banyan_service::Service;
 use banyan_settings::Remotes;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::connection::{Ca, ConnectError, Connection, Connector, IDLE_TIME_MAX, excerpt};
 use crate::signature::{SigningKey, sign};
 
-/// Time for a call, with its connection.
-const TIMEOUT: Duration = Duration::from_secs(5);
 /// Largest answer, bytes.
 const BYTES_MAX: usize = 64 * 1024;
 /// After this time, the trusted authorities and the proxy are read again.
@@ -53,8 +51,7 @@ pub fn caller(service: Service) -> CallService {
     Box::new(move |url, login| {
         let caller = Arc::clone(&caller);
         Box::pin(async move {
-            let answer = timeout(TIMEOUT, caller.post(&url, &login)).await;
-            let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {TIMEOUT:?}").into()));
+            let answer = caller.post(&url, &login).await;
             answer.map_err(|error| excerpt(&error.to_string()))
         })
     })
@@ -103,8 +100,7 @@ impl Caller {
 
     fn request(&self, url: &RemoteUrl, login: &LoginRequest) -> Result<Request> {
         let secret = self.service.reader().local().login_secret(&login.issuer)?;
-        let secret =
-            secret.ok_or("its secret is missing, as after a restore; give it to `issuer set --secret-file`")?;
+        let secret = secret.ok_or(SECRET_MISSING)?;
         let (key, body) = (SigningKey::parse(str::from_utf8(&secret)?)?, serde_json::to_vec(login)?);
         let request = Request::post(&url.path)
             .header(CONTENT_TYPE, "application/json")

@@ -147,12 +147,14 @@ impl Logins {
     pub fn call_services(&self, call: CallService) -> impl Future<Output = ()> + use<> {
         let (call, services) = (Arc::new(call), self.authenticator.services().clone());
         let (alarms, node_id) = (self.alarms.clone(), self.replica.node_id());
+        let replica = Arc::clone(&self.replica);
         services.call_with(&call);
         async move {
             let _call = call;
             loop {
                 tokio::time::sleep(PASSWORDS_INTERVAL).await;
-                alarms.set(AlarmKind::LoginService, node_id, services.failures());
+                let lacks_secret = |name: &str| matches!(replica.snapshot().login_secret(name), Ok(None));
+                alarms.set(AlarmKind::LoginService, node_id, services.failures(lacks_secret));
             }
         }
     }

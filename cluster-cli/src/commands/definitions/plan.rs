@@ -98,7 +98,7 @@ fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinit
         } else {
             member
         };
-        former.is_some_and(|former| former.secrets.contains(member) || id.kind == Kind::Jobs)
+        former.is_some_and(|former| former.secrets.contains(member) && !former.lacks_secrets || id.kind == Kind::Jobs)
     };
     let drops_secrets = replaces || id.kind.recipient().iter().any(|pointer| differs(pointer));
     let is_sent = |member: &Member| drops_secrets || resent.has(id, member) || !is_set(member);

@@ -19,6 +19,8 @@ pub(super) struct StoredDefinition {
     pub(super) settings: Value,
     /// The secrets that it has. The cluster does not show whether a job has a token.
     pub(super) secrets: BTreeSet<Member>,
+    /// Whether the cluster has lost them, as in a restore.
+    pub(super) lacks_secrets: bool,
 }
 
 pub(super) fn read(session: &Session<'_>, kinds: impl Iterator<Item = Kind>) -> Result<Stored, CliError> {
@@ -28,7 +30,15 @@ pub(super) fn read(session: &Session<'_>, kinds: impl Iterator<Item = Kind>) -> 
             let places = ["/replacement/definition", "/definition", "/quota", "/policy"];
             let settings = places.iter().find_map(|place| item.pointer(place)).unwrap_or(&item);
             let (settings, secrets) = ((Form::of(kind).stored)(settings)?, secrets_of(kind, &item));
-            stored.insert(id, StoredDefinition { settings, secrets });
+            let lacks_secrets = item["login_secret_missing"] == true;
+            stored.insert(
+                id,
+                StoredDefinition {
+                    settings,
+                    secrets,
+                    lacks_secrets,
+                },
+            );
         }
     }
     Ok(stored)

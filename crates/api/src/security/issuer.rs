@@ -90,6 +90,9 @@ pub struct Issuer {
     /// What was set.
     #[serde(flatten)]
     pub settings: IssuerSettings,
+    /// Whether the cluster lacks the secret of its login service, as after a restore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub login_secret_missing: bool,
     /// Revision of its last change.
     pub revision: u64,
 }

@@ -77,15 +77,16 @@ impl Directory {
     /// The name of the issuer whose service may get the password of `user`, that issuer, and the user's name there.
     #[must_use]
     pub fn login_service_of<'a>(&'a self, user: &'a str) -> Option<(&'a Arc<str>, &'a Arc<Issuer>, &'a str)> {
-        // HTTP Basic cannot send a name with a colon.
-        if let Some((prefix, subject)) = user.split_once([':', '/']) {
-            if let Some((name, issuer)) = self.login_service(prefix) {
-                return Some((name, issuer, subject));
-            }
-            let mut retired = self.login_routing().into_iter().flat_map(|routing| &routing.retired);
-            if retired.any(|name| **name == *prefix) {
-                return None;
-            }
+        // HTTP Basic cannot send a name with a colon: `NAME:user` arrives as `NAME`, and the rest is part of the password.
+        let (prefix, subject) = user.split_once([':', '/']).unzip();
+        let prefix = prefix.unwrap_or(user);
+        if let Some((name, issuer)) = self.login_service(prefix) {
+            let subject = subject.or_else(|| self.is_default_login_service(name).then_some(user))?;
+            return Some((name, issuer, subject));
+        }
+        let mut retired = self.login_routing().into_iter().flat_map(|routing| &routing.retired);
+        if retired.any(|name| **name == *prefix) {
+            return None;
         }
         self.default_login_service().map(|(name, issuer)| (name, issuer, user))
     }

@@ -82,6 +82,8 @@ pub(super) struct Answers {
     grants: BTreeSet<(Fingerprint, u64, u64)>,
     /// The number of the newest grant of each holder.
     by_holder: BTreeMap<Fingerprint, u64>,
+    /// The time and the tenant of the newest grant of each user. They outlast a refusal of that grant.
+    tenants: BTreeMap<Fingerprint, (u64, u64)>,
     bytes: usize,
     /// Refusals of passwords without a grant, the newer ones first. Most are wrong guesses, which must not displace answers. But a
     /// grant may be on its way from the service or another node.
@@ -128,16 +130,19 @@ impl Answers {
             by_number: BTreeMap::new(),
             grants: BTreeSet::new(),
             by_holder: BTreeMap::new(),
+            tenants: BTreeMap::new(),
             bytes: 0,
             unmatched: Default::default(),
             recalls: Recalls::default(),
         }
     }
 
-    /// The answer for this client, if it is about this password.
+    /// The answer for this client, if it is about this password, and the user has no other tenant since.
     pub(super) fn get(&self, key: Key, password: Fingerprint) -> Option<Arc<Answer>> {
         let (_, answer) = self.by_key.get(&key)?;
-        (answer.password == password).then(|| Arc::clone(answer))
+        let tenants = answer.grant.as_ref().zip(self.tenants.get(&key.user));
+        let has_moved = tenants.is_some_and(|(grant, (_, tenant))| grant.tenant_hash() != *tenant);
+        (answer.password == password && !has_moved).then(|| Arc::clone(answer))
     }
 
     /// The newest grant for any client of `holder`, if it is about this password.
@@ -229,8 +234,12 @@ impl Answers {
         self.remove(key);
         let number = self.end.next_number;
         self.end.next_number += 1;
-        if answer.grant.is_some() {
+        if let Some(grant) = &answer.grant {
             self.grants.insert((answer.password, answer.at_us, number));
+            let newest = self.tenants.entry(key.user).or_default();
+            if newest.0 <= answer.at_us {
+                *newest = (answer.at_us, grant.tenant_hash());
+            }
         }
         if let Some(holder) = answer.holder {
             let newest = self.by_holder.get(&holder);
@@ -268,6 +277,8 @@ impl Answers {
         {
             self.remove(key);
         }
+        let users = BTreeSet::from_iter(self.by_key.keys().map(|key| key.user));
+        self.tenants.retain(|user, _| users.contains(user));
     }
 
     fn remove(&mut self, key: Key) {

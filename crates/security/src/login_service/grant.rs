@@ -85,6 +85,12 @@ impl Grant {
         Some(credential.claiming(self.tenant.as_deref()))
     }
 
+    /// A hash of the value that it gives to `%{tenant}`.
+    pub(super) fn tenant_hash(&self) -> u64 {
+        let tenant = self.tenant.as_ref().or_else(|| self.attributes.get("tenant"));
+        tenant.map_or(0, |tenant| xxh3_64(tenant.as_bytes()))
+    }
+
     /// Its approximate memory, bytes.
     pub(super) fn held_bytes(&self) -> usize {
         let texts = self.roles.iter().chain(self.attributes.iter().flat_map(<[_; 2]>::from));

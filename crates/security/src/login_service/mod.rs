@@ -49,6 +49,9 @@ const PAUSE: Duration = Duration::from_secs(10);
 /// A failure is reported for this long.
 const FAILURE_SHOWN: Duration = Duration::from_secs(60);
 
+/// The failure of a service whose requests cannot be signed.
+pub const SECRET_MISSING: &str = "its secret is missing, as after a restore; give it to `issuer set --secret-file`";
+
 /// The login services of all issuers; cheap to clone.
 #[derive(Clone)]
 pub struct LoginServices(Arc<Inner>);
@@ -126,8 +129,8 @@ impl LoginServices {
         let has_grace = addressee.service.grace_us > 0;
         let outcome = match (is_current, is_known && has_grace) {
             (false, _) => None,
-            (true, false) => Some(self.ask(addressee).await),
-            (true, true) => timeout(KNOWN_WAIT_MAX, self.ask(addressee)).await.ok(),
+            (true, false) => Some(self.ask(addressee, false).await),
+            (true, true) => timeout(KNOWN_WAIT_MAX, self.ask(addressee, true)).await.ok(),
         };
         match outcome {
             Some(Ok(answer)) => credential(addressee, &answer, directory, self.0.rules.log_time_us())
@@ -169,7 +172,7 @@ impl LoginServices {
         })
     }
 
-    async fn ask(&self, addressee: Addressee<'_>) -> Outcome {
+    async fn ask(&self, addressee: Addressee<'_>, is_known: bool) -> Outcome {
         let (services, name, issuer) = (self.clone(), Arc::clone(addressee.name), Arc::clone(addressee.issuer));
         let (key, password, subject) = (addressee.key(), addressee.fingerprint(), addressee.subject.to_owned());
         let holder = addressee.holder();
@@ -203,7 +206,7 @@ impl LoginServices {
             services.0.answers.lock().add(key, Arc::clone(&answer), now_us);
             Ok(answer)
         };
-        let outcome = self.0.calls.join(addressee, record).await;
+        let outcome = self.0.calls.join(addressee, is_known, record).await;
         outcome.unwrap_or_else(|| Err(self.fail(addressee.name, "more clients log in than it answers".to_owned())))
     }
 
@@ -223,14 +226,19 @@ impl LoginServices {
         LoginError::Unavailable
     }
 
-    /// Describes the services that have failed within the last minute.
+    /// Describes the services that have failed within the last minute, and those for whose name `lacks_secret` is true.
     #[must_use]
-    pub fn failures(&self) -> Option<String> {
+    pub fn failures(&self, lacks_secret: impl Fn(&str) -> bool) -> Option<String> {
+        let directory = self.0.rules.directory();
+        let names = directory.login_services().map(|(name, _)| name);
+        let unsigned = Vec::from_iter(names.filter(|name| lacks_secret(name)));
         let mut failures = self.0.failures.lock();
         failures.retain(|_, (at, _)| at.elapsed() < FAILURE_SHOWN);
-        let texts = failures
+        let mut errors = BTreeMap::from_iter(failures.iter().map(|(name, (_, error))| (name, error.as_str())));
+        errors.extend(unsigned.into_iter().map(|name| (name, SECRET_MISSING)));
+        let texts = errors
             .iter()
-            .map(|(name, (_, error))| format!("the login service of issuer {name}: {error}"));
+            .map(|(name, error)| format!("the login service of issuer {name}: {error}"));
         Some(Vec::from_iter(texts).join("; ")).filter(|text| !text.is_empty())
     }
 

@@ -25,7 +25,14 @@ fn widenings(common: &str, before: &str, after: &str) -> Vec<String> {
     let defined = defined.map(|(id, definition)| (id, definition.settings));
     let stored = Stored::from_iter(initial.into_iter().chain(defined).map(|(id, settings)| {
         let secrets = BTreeSet::new();
-        (id, StoredDefinition { settings, secrets })
+        (
+            id,
+            StoredDefinition {
+                settings,
+                secrets,
+                lacks_secrets: false,
+            },
+        )
     }));
     let wanted = wanted(&format!("{common}\n{after}"));
     let pruned = Vec::from_iter(plan::lacking(&wanted, &stored));

@@ -11,31 +11,32 @@ use banyan_api::url::RemoteUrl;
 use banyan_core::command::SecurityChange;
 use banyan_core::limits::ISSUER_DENIED_MAX;
 use banyan_core::security::{ClaimPaths, Directory, Issuer, Tenancy, is_name};
+use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
 use banyan_security::{Cluster, usable_authorities, usable_keys};
 use banyan_service::Consistency;
 use banyan_service::warnings::Defined;
 
-use super::login_services::{lacks_default, service_of, try_service};
+use super::login_services::{inherited_default, lacks_default, service_of, try_service};
 use super::users::end_sessions;
-use super::{ACCOUNT_NAME, answer, apply, change, invalid, list_of, one_of, tenant_named};
+use super::{ACCOUNT_NAME, answer, apply, invalid, list_of, one_of, tenant_named};
 use crate::http::access::{Caller, sentence};
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 
 pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
-    let directory = caller.service.authenticator().rules().directory();
+    let state = caller.service.reader().local();
     list_of(&caller, &target, Directory::issuers, |name, issuer| {
-        render(name, issuer, &directory)
+        render(name, issuer, &state)
     })
 }
 
 pub(in crate::http) async fn get(caller: Caller, target: RequestTarget) -> Answer {
     let name = target.name(&ACCOUNT_NAME)?;
-    let directory = caller.service.authenticator().rules().directory();
+    let state = caller.service.reader().local();
     one_of(&caller, &name, Directory::issuers, |name, issuer| {
-        (issuer.revision, render(name, issuer, &directory))
+        (issuer.revision, render(name, issuer, &state))
     })
 }
 
@@ -228,14 +229,17 @@ pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, heade
     let name = target.name(&ACCOUNT_NAME)?;
     let directory = caller.service.authenticator().rules().directory();
     let former = directory.issuer(&name).map(|issuer| issuer.created);
-    let answer = change(&caller, &headers, SecurityChange::DeleteIssuer(Arc::from(name))).await?;
+    let was_default = directory.is_default_login_service(&name);
+    let changed = apply(&caller, &headers, SecurityChange::DeleteIssuer(Arc::from(name))).await?;
+    let warnings = Vec::from_iter(inherited_default(&caller).filter(|_| was_default));
+    let answer = answer(&caller, &changed, warnings).await?;
     if let Some(created) = former {
         tasks::spawn(end_sessions(caller.service.clone(), created));
     }
     Ok(answer)
 }
 
-fn render(name: &str, issuer: &Issuer, directory: &Directory) -> api::Issuer {
+fn render(name: &str, issuer: &Issuer, state: &StateSnapshot) -> api::Issuer {
     let names = |names: &BTreeSet<Arc<str>>| -> Vec<_> { names.iter().map(ToString::to_string).collect() };
     let login = issuer.login.as_ref();
     api::Issuer {
@@ -256,7 +260,7 @@ fn render(name: &str, issuer: &Issuer, directory: &Directory) -> api::Issuer {
             login_grace_s: login.map(|login| login.grace_us / 1_000_000),
             login_insecure: login
                 .is_some_and(|login| RemoteUrl::parse_document(&login.url).is_ok_and(|url| url.is_exposed())),
-            login_default: login.map(|_| directory.is_default_login_service(name)),
+            login_default: login.map(|_| state.directory().is_default_login_service(name)),
             deny: Some(names(&issuer.denied)).filter(|deny| !deny.is_empty()),
             tenant: issuer.fixed_tenant().map(ToString::to_string),
             tenant_from: issuer.tenant_claim().map(str::to_owned),
@@ -264,6 +268,7 @@ fn render(name: &str, issuer: &Issuer, directory: &Directory) -> api::Issuer {
             claim_roles: names(&issuer.claim_roles),
             not_before: issuer.not_before_us,
         },
+        login_secret_missing: login.is_some() && matches!(state.login_secret(name), Ok(None)),
         revision: issuer.revision,
     }
 }

@@ -101,6 +101,46 @@ fn a_late_refusal_ends_the_connections_and_streams_that_the_fallback_has_admitte
 }
 
 #[test]
+fn a_refusal_counts_after_the_call_has_been_reported_as_failed() {
+    let (node, service) = with_service();
+    connect_as(node.mqtt(), "a", "0042", PASSWORD).unwrap();
+    service.answer("0042", 401, "");
+    service.hold(true);
+    let mut admitted = connect_as(node.mqtt(), "b", "0042", PASSWORD).unwrap();
+    until("the alarm", READY_TIMEOUT, || {
+        get(&node, ADMIN, "/v1/cluster").text.find("no answer within")
+    });
+    service.hold(false);
+    assert_eq!(admitted.end_reason(), NotAuthorized);
+}
+
+#[test]
+fn no_answer_counts_after_a_newer_one_with_another_tenant() {
+    let (node, service) = with_service();
+    let attempt = |client_id, user, password| connect_as(node.mqtt(), client_id, user, password).err();
+    let tenant_of = |user| get(&node, By::User(user), ME).ok().json()["tenant"].clone();
+    for user in ["moved", "stays", "same-password"] {
+        service.answer(user, 200, r#"{"tenant":"one"}"#);
+        assert_eq!(attempt("m1", user, "old"), None);
+    }
+    assert_eq!(tenant_of("same-password"), "one");
+    for (user, password, answer) in [
+        ("moved", "new", r#"{"attributes":{"tenant":"two"}}"#),
+        ("stays", "new", r#"{"tenant":"one"}"#),
+        ("same-password", PASSWORD, r#"{"tenant":"two"}"#),
+    ] {
+        service.answer(user, 200, answer);
+        assert_eq!(attempt("m2", user, password), None);
+    }
+    service.answer("moved", 401, "");
+    assert_eq!(attempt("m3", "moved", "new"), Some(BadUserNameOrPassword));
+    drop(service);
+    assert_eq!(attempt("m1", "moved", "old"), Some(ServerUnavailable));
+    assert_eq!(attempt("m1", "stays", "old"), None);
+    assert_eq!(tenant_of("same-password"), "two");
+}
+
+#[test]
 fn a_refusal_at_one_node_counts_at_all() {
     let (cluster, service) = (secured_cluster(3, &[]), Service::start());
     set_up(cluster.http(0), &service);

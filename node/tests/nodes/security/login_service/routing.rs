@@ -53,7 +53,8 @@ impl Site {
     }
 
     fn delete(&self, name: &str) {
-        self.ask("DELETE", name, &Value::Null).ok();
+        let deleted = self.ask("DELETE", name, &Value::Null).ok();
+        assert!(!deleted.text.contains("passwords"), "{deleted:?}");
     }
 
     /// The issuer in whose name the password of `user` is sent; `-` if it is not sent.
@@ -113,10 +114,15 @@ fn no_service_inherits_the_default() {
     site.add("oldest");
     let addressees = ["x", "second/x", "other/x"].map(|user| site.addressee(user));
     assert_eq!(addressees, ["first", "second", "first"]);
+    // HTTP Basic ends the name at its first colon.
+    assert_eq!(["second:x", "first"].map(|user| site.addressee(user)), ["-", "first"]);
 
     site.delete("second");
     site.ask("PUT", "oldest", &of_tokens).ok();
-    assert_eq!(["second/x", "oldest/x"].map(|user| site.addressee(user)), ["-", "-"]);
+    assert_eq!(
+        ["second/x", "second:x", "oldest/x"].map(|user| site.addressee(user)),
+        ["-"; 3]
+    );
     site.add("second");
     assert_eq!(site.addressee("second/x"), "second");
 
@@ -192,7 +198,10 @@ fn an_upgrade_keeps_the_oldest_service_as_the_default() {
     )
     .ok();
     let site = Site::at(cluster.http(0));
-    assert_eq!(site.apply(&site.table("z", "")).code, 0);
+    assert_eq!(site.apply(&site.table("former", "")).code, 0);
+    site.add("z");
+    let deleted = site.ask("DELETE", "former", &Value::Null).ok();
+    assert!(deleted.text.contains("issuer z now gets the passwords"), "{deleted:?}");
     site.add("a");
     site.add("b");
     let dump = site.dump();
@@ -207,4 +216,37 @@ fn an_upgrade_keeps_the_oldest_service_as_the_default() {
     cluster.restart(0);
     cluster.wait_until_ready(0);
     assert_eq!(["x", "z/x", "a/x"].map(|user| site.addressee(user)), ["-", "-", "a"]);
+}
+
+#[test]
+fn a_restored_cluster_reports_the_missing_secret_and_apply_sends_it() {
+    let (node, cluster) = (secured(), Cluster::new(1, &[]));
+    let site = Site::of(&node);
+    let table = site.table("a", "");
+    assert_eq!(site.apply(&table).code, 0);
+    let (directory, file) = (cluster.data_dir(0), site.folder.path().join("backup"));
+    let (directory, file, peer) = (directory.display(), file.display(), cluster.peer(0));
+    for line in [
+        format!("snapshot save {file}"),
+        format!("snapshot restore {file} --data-dir {directory} --node-id 1 --member 1@{peer}"),
+    ] {
+        Shell::of(&node).admin(&Vec::from_iter(line.split(' ')));
+    }
+    cluster.start_all();
+    let site = Site {
+        address: cluster.http(0),
+        ..site
+    };
+    let wait_for_alarm = |is_raised| {
+        until("the state of the alarm", READY_TIMEOUT, || {
+            let status = ask_at(site.address, ADMIN, "GET", "/v1/cluster", &[], &Value::Null).ok();
+            (status.text.contains("its secret is missing") == is_raised).then_some(())
+        });
+    };
+    wait_for_alarm(true);
+    assert!(site.dump().contains("login_secret"));
+    assert_eq!(site.apply(&table).code, 0);
+    assert_eq!(site.addressee("x"), "a");
+    wait_for_alarm(false);
+    assert!(site.apply(&table).stdout.contains("no changes"));
 }
