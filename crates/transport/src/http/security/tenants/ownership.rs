@@ -118,7 +118,7 @@ pub(super) fn outsiders(directory: &Directory, tenant: &str) -> Option<String> {
         count => format!(" and {count} more"),
     };
     Some(format!(
-        "A suspension or removal of {tenant} does not reach the users that only have the attribute tenant={tenant}, which fills \
+        "A removal of {tenant} does not delete the users that only have the attribute tenant={tenant}, which fills \
          `%{{tenant}}` too: {list}{rest}. Give each the tenant, as with `banyanctl user set {first} --tenant {tenant}`."
     ))
 }

@@ -123,7 +123,8 @@ fn check_removable(caller: &Caller, snapshot: &StateSnapshot, name: &str, tenant
         failure.0.detail += " To remove a tenant that has no user, issuer or session, suspend it first.";
         return Err(failure);
     }
-    match caller.access.credential().and_then(|own| own.tenant).as_deref() == Some(name) {
+    let own = caller.access.credential();
+    match own.as_ref().and_then(|own| directory.tenant_name_of(own)) == Some(name) {
         true => Err(Failure::new(
             ProblemKind::UnsafeChange,
             format!("Your own user belongs to the tenant {name}. Remove it as an administrator who does not."),
