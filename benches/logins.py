@@ -108,7 +108,9 @@ def main() -> None:
             for kind, values in rates.items():
                 report(f"{kind}: logins/s", *values)
             for kind in "generated", "chosen":
-                report(f"{kind} / tokens", *(one / other for one, other in zip(rates[kind], rates["tokens"], strict=True)))
+                report(
+                    f"{kind} / tokens", *(one / other for one, other in zip(rates[kind], rates["tokens"], strict=True))
+                )
                 report(f"{kind}: slow hashes in all rounds", hashes[kind])
             until(lambda: metric("banyan_sessions") == 0)
             kinds = "generated", "chosen", "unknown"

@@ -69,7 +69,9 @@ def changes(rounds: int) -> None:
         pid, admin, numbers = cluster.nodes[0].pid, enforce(), itertools.count()
         ask(admin, "PUT", "roles/device", {"rules": ["allow read,write devices/%u/#"]})
         kinds: dict[str, Callable[[], object]] = {
-            "user": lambda: ask(admin, "PUT", "users/d0", {"roles": ["device"], "attributes": {"n": str(next(numbers))}}),
+            "user": lambda: ask(
+                admin, "PUT", "users/d0", {"roles": ["device"], "attributes": {"n": str(next(numbers))}}
+            ),
             "token": lambda: ask(admin, "DELETE", f"tokens/{add_token(admin, 'd0')['id']}"),
         }
         medians: dict[str, list[float]] = {kind: [] for kind in kinds}
