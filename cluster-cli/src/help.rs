@@ -13,7 +13,7 @@ const GROUPS: [(&str, &str); 6] = [
     ("Views and copies", "view sync sink source export import"),
     ("Monitoring", "status health top session group presence"),
     ("Cluster", "apply dump member leader node time snapshot recover"),
-    ("Security", "security user role token issuer acl cert"),
+    ("Security", "security user role token tenant issuer acl cert"),
     ("Installation", "completion man"),
 ];
 
