@@ -134,7 +134,8 @@ impl Writer<'_> {
         let former = std::mem::replace(&mut row.setting, setting);
         let created = former.is_none();
         if former.as_ref().map(|former| &former.topic) != row.setting.as_ref().map(|setting| &setting.topic) {
-            if row.swept_through.is_some() {
+            // A sweep without a former template, as after a user's change, can begin again.
+            if row.swept_through.is_some() && (row.former.is_some() || self.rows.level() < MANAGES_TENANTS) {
                 return Ok(Outcome::HistoryRefused(HistoryRefusal::PresenceChanging));
             }
             (row.former, row.swept_through) = (former, Some(String::new()));
