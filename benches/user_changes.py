@@ -18,7 +18,7 @@ from users import Http, enforce
 CONNECTIONS = sized((500, 5_000), (5, 50))
 # Changes are spread over a period, so that the time includes the work that they cause later.
 PERIOD_S = sized(3.0, 0.2)
-CHANGES = sized(60, 2)
+CHANGES = sized((60, 600), (2,))
 
 
 def cpu_ms(pid: int) -> float:
@@ -52,12 +52,12 @@ def connect(admin: Http, name: str) -> socket.socket:
     return client
 
 
-def period_ms(pid: int, change: Callable[[], object]) -> float:
-    """The CPU time of a period with `CHANGES` calls of `change`, and of the second and a half after it."""
+def period_ms(pid: int, change: Callable[[], object], count: int) -> float:
+    """The CPU time of a period with `count` calls of `change`, and of the second and a half after it."""
     before, began = cpu_ms(pid), time.monotonic()
-    for number in range(1, CHANGES + 1):
+    for number in range(1, count + 1):
         change()
-        time.sleep(max(0, began + PERIOD_S * number / CHANGES - time.monotonic()))
+        time.sleep(max(0, began + PERIOD_S * number / count - time.monotonic()))
     time.sleep(PERIOD_S / 2)
     return cpu_ms(pid) - before
 
@@ -74,16 +74,17 @@ def changes(rounds: int) -> None:
             ),
             "token": lambda: ask(admin, "DELETE", f"tokens/{add_token(admin, 'd0')['id']}"),
         }
-        medians: dict[str, list[float]] = {kind: [] for kind in kinds}
+        medians: dict[str, list[float]] = {}
         for first, count in itertools.pairwise((0, *CONNECTIONS)):
             for number in range(first, count):
                 clients.enter_context(connect(admin, f"d{number}"))
-            for kind, change in kinds.items():
-                costs = [(period_ms(pid, change) - period_ms(pid, lambda: None)) / CHANGES for _ in range(rounds)]
-                report(f"{kind}_with_{count}_ms", *costs)
-                medians[kind].append(statistics.median(costs))
-        for kind, (few, many) in medians.items():
-            report(f"{kind}_many_to_few", many / few)
+            for calls, (kind, change) in itertools.product(CHANGES, kinds.items()):
+                name = f"{kind}_at_{calls / PERIOD_S:.0f}_per_s"
+                extra = [period_ms(pid, change, calls) - period_ms(pid, lambda: None, calls) for _ in range(rounds)]
+                report(f"{name}_with_{count}_ms", *(each / calls for each in extra))
+                medians.setdefault(name, []).append(statistics.median(extra))
+        for name, (few, many) in medians.items():
+            report(f"{name}_many_to_few", many / few)
 
 
 if __name__ == "__main__":
