@@ -13,7 +13,7 @@ use crate::Rules;
 use crate::password::Passwords;
 use crate::password_hash::HashKind;
 
-/// Hashes in one command. After each command, all nodes examine their connections.
+/// Hashes in one command.
 const BATCH: usize = 64;
 
 /// The right passwords of users with an outdated hash, by user.
