@@ -1,14 +1,12 @@
 //! Problems of a cluster, one line each.
 
 use banyan_api::cluster::{Alarm, ClusterStatus, Member};
+pub(super) use banyan_api::verdict::{has_quorum, is_voter};
 
 use crate::output::printable;
 
 /// Number of log entries that a member may be behind without a warning.
 const LAG_MAX: u64 = 10_000;
-
-/// Kind of the alarm of a node that cannot serve.
-const NO_QUORUM: &str = "no-quorum";
 
 /// A problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,22 +86,6 @@ pub(super) fn all(cluster: &ClusterStatus) -> Vec<Concern> {
 fn alarm_text(alarm: &Alarm) -> String {
     let (kind, detail) = (printable(&alarm.kind), printable(&alarm.detail));
     format!("{kind}, node {}: {detail}", alarm.node_id)
-}
-
-/// Whether the answering node has a leader and a quorum. The leader alone is no evidence: a restarted node reports the
-/// one from before its start, and raises its alarm only seconds later.
-pub(super) fn has_quorum(cluster: &ClusterStatus) -> bool {
-    let is_cut_off = |alarm: &Alarm| alarm.kind == NO_QUORUM && alarm.node_id == cluster.node_id;
-    let reachable = cluster
-        .members
-        .iter()
-        .filter(|member| is_voter(member) && member.reachable);
-    cluster.leader.is_some() && reachable.count() >= cluster.quorum && !cluster.alarms.iter().any(is_cut_off)
-}
-
-/// Whether a member has a vote.
-pub(super) fn is_voter(member: &Member) -> bool {
-    matches!(member.role.as_str(), "leader" | "voter")
 }
 
 fn is_serving(member: &Member) -> bool {

@@ -4,10 +4,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use banyan_api::cluster::{Alarm, ClusterStatus};
 use banyan_api::timestamp::format_utc;
+use banyan_api::verdict::{Cause, Condition, Verdict};
 use banyan_runtime::clock::format_rough;
 use serde::Serialize;
 
-use super::concern::has_quorum;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, printable};
@@ -15,15 +15,6 @@ use crate::output::{Output, printable};
 /// Exit code while there are alarms.
 const ALARMS: u8 = 1;
 const UNAVAILABLE: u8 = 4;
-/// The kinds of alarms that explain why a member has no quorum, or lags.
-const MEMBER_CAUSES: [&str; 6] = [
-    "damaged",
-    "divergence",
-    "running-out",
-    "disk-slow",
-    "network-slow",
-    "unreachable",
-];
 /// Maximum characters per line, except for the first.
 const LINE_CHARACTERS: usize = 100;
 
@@ -49,49 +40,6 @@ struct Health<'a> {
     last_backup_at: Option<u64>,
 }
 
-/// A problem with its mildest remedy.
-#[derive(Debug, Serialize)]
-struct Cause {
-    cause: String,
-    remedy: String,
-}
-
-impl Cause {
-    /// The most severe problem that does not follow from another one. A member is unwell for seconds before it has an alarm.
-    fn of(status: &ClusterStatus) -> Option<Self> {
-        let is_symptom = |alarm: &&Alarm| matches!(alarm.kind.as_str(), "no-quorum" | "lagging");
-        let is_of_member = |alarm: &&Alarm| MEMBER_CAUSES.contains(&alarm.kind.as_str());
-        let first = status.alarms.first();
-        let behind_symptom = first.filter(is_symptom).and(status.alarms.iter().find(is_of_member));
-        if let Some(alarm) = behind_symptom.or(first) {
-            let remedy = alarm.action.split_inclusive(';').next().unwrap_or_default();
-            return Some(Self {
-                cause: format!("{} at node {}: {}", alarm.kind, alarm.node_id, alarm.detail),
-                remedy: remedy
-                    .split(". ")
-                    .next()
-                    .unwrap_or_default()
-                    .trim_end_matches([';', '.'])
-                    .to_owned(),
-            });
-        }
-        status.members.iter().find_map(|member| {
-            let (cause, remedy) = match &member.not_ready {
-                _ if !member.reachable => ("does not answer".to_owned(), "Start the node, or repair the network"),
-                Some(reason) => (
-                    format!("is not ready: {reason}"),
-                    "Wait, and read its log if this lasts",
-                ),
-                None => return None,
-            };
-            Some(Self {
-                cause: format!("node {} {cause}", member.id),
-                remedy: remedy.to_owned(),
-            })
-        })
-    }
-}
-
 /// Queries any node and prints the alarms. Fails with 1 while there are alarms or a member does not work, with 4 while the answering node can
 /// serve neither writes nor linearizable reads.
 #[expect(clippy::disallowed_methods, reason = "people want to know how long ago it began")]
@@ -105,36 +53,19 @@ pub(super) fn run(client: &Client, output: &mut Output<'_>) -> Result<(), CliErr
 }
 
 fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Result<(), CliError> {
-    let is_unavailable = !has_quorum(status);
-    let cause = Cause::of(status);
-    let name = match (is_unavailable, cause.is_none()) {
-        (true, _) => "unavailable",
-        (false, false) => "alarms",
-        (false, true) => "healthy",
-    };
+    let verdict = Verdict::of(status);
     if output.is_json() {
         output.json(&Health {
-            status: name,
+            status: verdict.condition.name(),
             node_id: status.node_id,
             leader: status.leader,
-            cause: cause.as_ref(),
+            cause: verdict.cause.as_ref(),
             alarms: &status.alarms,
             notices: &status.notices,
             last_backup_at: status.last_backup_at,
         })?;
     } else {
-        let answering = status.members.iter().filter(|member| member.reachable).count();
-        let leader = match status.leader.filter(|_| !is_unavailable) {
-            Some(leader) => format!("leader {leader}"),
-            None => "no leader with a quorum".to_owned(),
-        };
-        let count = status.members.len();
-        let cause = cause.map(|Cause { cause, remedy }| format!("; {cause}. {remedy}."));
-        output.line(&format!(
-            "{name}: {answering} of {count} members answer, {leader}, according to node {}{}",
-            status.node_id,
-            printable(&cause.unwrap_or_default())
-        ))?;
+        output.line(&printable(&verdict.line(status)))?;
         if let Some(at) = status.last_backup_at {
             output.line(&format!(
                 "last backup: {} ago",
@@ -147,10 +78,10 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
             }
         }
     }
-    match name {
-        "healthy" => Ok(()),
-        "alarms" => Err(CliError::Reported(ALARMS)),
-        _ => Err(CliError::Reported(UNAVAILABLE)),
+    match verdict.condition {
+        Condition::Healthy => Ok(()),
+        Condition::Alarms => Err(CliError::Reported(ALARMS)),
+        Condition::Unavailable => Err(CliError::Reported(UNAVAILABLE)),
     }
 }
 

@@ -25,6 +25,7 @@
 //! | [`source`], [`link`] | subscriptions at other brokers; the settings of a connection to one |
 //! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
+//! | [`verdict`] | the first line of `banyanctl health` |
 //! | [`history`] | the recent load of the members |
 //! | [`drain`] | the drain of a node before it stops |
 //! | [`session`] | MQTT sessions |
@@ -72,6 +73,7 @@ pub mod sync;
 pub mod timestamp;
 pub mod transaction;
 pub mod url;
+pub mod verdict;
 pub mod view;
 pub mod write;
 
