@@ -2,9 +2,9 @@
 
 use self::AlarmKind::{
     ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
-    InsecurePeers, Lagging, LoginService, MessagesDropped, NetworkSlow, NoQuorum, NotKept, OtherCluster, RunningOut,
-    SettingsDiffer, SinkBehind, SinkGap, SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable,
-    ViewBehind, WritesRefused,
+    InsecurePeers, Lagging, LoginService, MembersDiffer, MessagesDropped, NetworkSlow, NoQuorum, NotKept, OtherCluster,
+    Repaired, RunningOut, SettingsDiffer, SinkBehind, SinkGap, SourceFailing, SourceGap, SyncFailing, Takeovers,
+    TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -36,6 +36,8 @@ pub enum AlarmKind {
     Lagging,
     /// A member does not answer.
     Unreachable,
+    /// The members have differed from a node's list of nodes for some time.
+    MembersDiffer,
     /// The cluster has rules for clients, and a node accepts any other node.
     InsecurePeers,
     /// A node has another value than most members for a setting that must be equal.
@@ -64,6 +66,8 @@ pub enum AlarmKind {
     GroupStuck,
     /// Clients with the same identifier keep displacing each other.
     Takeovers,
+    /// A node has repaired damage by itself in the last days.
+    Repaired,
     /// The size of a history cuts it short of its `keep_s`.
     HistoryShort,
     /// A sync job waits after an error.
@@ -72,7 +76,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 31] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -86,6 +90,7 @@ impl AlarmKind {
         ClockSkew,
         Lagging,
         Unreachable,
+        MembersDiffer,
         InsecurePeers,
         SettingsDiffer,
         LoginService,
@@ -100,6 +105,7 @@ impl AlarmKind {
         ViewBehind,
         GroupStuck,
         Takeovers,
+        Repaired,
         HistoryShort,
         SyncFailing,
     ];
@@ -108,7 +114,7 @@ impl AlarmKind {
     /// are in neither the metric nor the topics of alarms.
     #[must_use]
     pub const fn is_notice(self) -> bool {
-        matches!(self, HistoryShort | SyncFailing)
+        matches!(self, Repaired | HistoryShort | SyncFailing)
     }
 
     /// The stable name of the kind.
@@ -128,6 +134,7 @@ impl AlarmKind {
             ClockSkew => "clock-skew",
             Lagging => "lagging",
             Unreachable => "unreachable",
+            MembersDiffer => "members-differ",
             InsecurePeers => "insecure-peers",
             SettingsDiffer => "settings-differ",
             LoginService => "login-service",
@@ -142,6 +149,7 @@ impl AlarmKind {
             ViewBehind => "view-behind",
             GroupStuck => "group-stuck",
             Takeovers => "takeovers",
+            Repaired => "repaired",
             HistoryShort => "history-short",
             SyncFailing => "sync-failing",
         }
@@ -206,6 +214,10 @@ impl AlarmKind {
                  longer for answers."
             }
             Unreachable => "The member does not answer: it is down, the network to it is interrupted, or TLS fails.",
+            MembersDiffer => {
+                "The members are not the nodes of this node's list, and the leader cannot change that. The cluster may survive \
+                 fewer failures than the list suggests."
+            }
             InsecurePeers => {
                 "The cluster has users and rules, but the node accepts other nodes without certificates: any program \
                  that reaches its peer port can read and write everything."
@@ -262,6 +274,10 @@ impl AlarmKind {
                 "Several MQTT clients use the same client identifier. Each connection ends the one before it, so these \
                  clients keep reconnecting, and miss messages. Other clients are not affected."
             }
+            Repaired => {
+                "The node has found wrong bytes on its disk, and has dropped them, rebuilt them, or copied them from other members. \
+                 Damage that returns is a sign of a failing disk or memory."
+            }
             HistoryShort => {
                 "A history is full, so it drops earlier values before they reach the age of keep_s. It drops the oldest of all its \
                  topics, whichever subtree has filled it."
@@ -296,8 +312,8 @@ impl AlarmKind {
                  add --replace ID. Keep the old directory for analysis; the node refuses to start on it."
             }
             Damaged => {
-                "Wait if the cluster has a list of nodes: the node then takes a fresh copy by itself. Otherwise move its data \
-                 directory aside, and replace it: banyanctl member add --replace ID. In both cases, check its disk."
+                "Check its disk. A node with a list of at least three nodes takes a fresh copy by itself, up to three times. Without a \
+                 list, move its data directory aside, and replace it: banyanctl member add --replace ID."
             }
             DiskSpace => {
                 "Free disk space or enlarge the file system; the alarm then clears by itself. Deleting topics frees \
@@ -330,6 +346,10 @@ impl AlarmKind {
                 "Start the node, repair the network, or renew the certificate if the error names one; the alarm \
                  then clears by itself. If the node is lost for good, start an empty node at its address, or take it off the \
                  list of nodes. Without such a list: banyanctl member add --replace ID, or banyanctl member remove ID."
+            }
+            MembersDiffer => {
+                "Start the listed nodes, and give every node the same list; the alarm then clears by itself. The leader's alarm \
+                 names the obstacle, and /health/ready of a node that waits has its reason."
             }
             InsecurePeers => {
                 "Set peer_certificate, peer_key and peer_ca on all nodes instead of insecure_peers (docs/operate/listeners.md, \
@@ -381,6 +401,10 @@ impl AlarmKind {
             Takeovers => {
                 "Find their addresses with banyanctl session ends --cause taken-over, and give each its own identifier. The \
                  alarm clears by itself a minute after the last takeover."
+            }
+            Repaired => {
+                "Check the disk and the memory of the machine. The notice clears a week after the last repair, or when you delete \
+                 the file `repairs` in the node's data directory."
             }
             HistoryShort => {
                 "Raise the size with banyanctl history set, or give each customer a history of its own. If the size is the intended \

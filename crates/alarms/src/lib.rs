@@ -13,6 +13,7 @@
 //! | `monitor`, `self_check`, `status_exchange`, `settings_exchange` | the tasks: watch the quorum, check this node, request status and settings of the others |
 //! | [`space`] | free disk space: floor and reserve |
 //! | `room` | decides whether client writes are accepted |
+//! | `repaired` | the notice about repairs |
 //! | `slow` | slow disks |
 //! | `succession` | the choice of another leader |
 //! | `skew` | clocks |
@@ -25,6 +26,7 @@ pub mod common_settings;
 mod divergence;
 mod kind;
 mod monitor;
+mod repaired;
 mod room;
 mod self_check;
 mod settings_exchange;
@@ -45,6 +47,7 @@ use banyan_consensus::Replica;
 use banyan_peer::Peers;
 use banyan_runtime::clock::Clock;
 use banyan_runtime::tasks::Tasks;
+use banyan_storage::repairs::Repairs;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -104,6 +107,8 @@ struct Inner {
     board: Mutex<Board>,
     /// Status of this node, without its alarms.
     own: Mutex<Vitals>,
+    /// The repairs of this node, as last read.
+    repairs: Mutex<Repairs>,
     /// Status of the others.
     received: Mutex<BTreeMap<u64, ReceivedStatus>>,
     /// The reason why client writes are refused, if they are.
@@ -131,6 +136,7 @@ impl Alarms {
             clock,
             board: Mutex::default(),
             own: Mutex::default(),
+            repairs: Mutex::default(),
             received: Mutex::default(),
             refusal: Mutex::default(),
             refuses: AtomicBool::new(false),
@@ -193,6 +199,12 @@ impl Alarms {
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.0.changes.subscribe()
+    }
+
+    /// The repairs that this node has made in its data directory.
+    #[must_use]
+    pub fn repairs(&self) -> Repairs {
+        self.0.repairs.lock().clone()
     }
 
     /// The reason why client writes are refused, if they are.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use banyan_core::security::Mode;
 use banyan_runtime::log_limit::LogLimit;
+use banyan_storage::repairs::Repairs;
 use tokio::time::Instant;
 
 use crate::board::Settled;
@@ -13,7 +14,7 @@ use crate::monitor::{INTERVAL, Watched, every, judge_room};
 use crate::space::SpaceWatch;
 use crate::succession::Succession;
 use crate::vitals::{DiskSpace, SyncTime, Vitals};
-use crate::{AlarmKind, Alarms, FRESH_MAX, STATUS_AGE_MAX, slow};
+use crate::{AlarmKind, Alarms, FRESH_MAX, STATUS_AGE_MAX, repaired, slow};
 
 /// Entries committed longer ago than this must be applied; otherwise the node lags.
 const LAG_MAX: Duration = Duration::from_secs(5);
@@ -69,7 +70,7 @@ impl SelfCheck {
         let mut tick = every(INTERVAL);
         loop {
             tick.tick().await;
-            let disk = self.check_space().await;
+            let disk = self.check_data_dir().await;
             self.watched.replica.set_disk_low(disk.is_some_and(|disk| disk.is_low));
             let sync = self.watched.replica.log().sync_latency().map(|latency| SyncTime {
                 count: latency.count as u64,
@@ -93,14 +94,19 @@ impl SelfCheck {
         }
     }
 
-    async fn check_space(&mut self) -> Option<DiskSpace> {
+    /// Reads the repairs, and returns the free space.
+    async fn check_data_dir(&mut self) -> Option<DiskSpace> {
         let mut watch = self.space.take()?;
-        let (watch, checked) = banyan_runtime::blocking::run(move || {
+        let (disk, data_dir) = (Arc::clone(&self.watched.disk), self.alarms.0.settings.data_dir.clone());
+        let (watch, checked, repairs) = banyan_runtime::blocking::run(move || {
             let checked = watch.check();
-            (watch, checked)
+            (watch, checked, Repairs::read(&*disk, &data_dir))
         })
         .await;
         self.space = Some(watch);
+        let detail = repaired::detail(&repairs, self.alarms.0.clock.now_us());
+        *self.alarms.0.repairs.lock() = repairs;
+        self.alarms.set(AlarmKind::Repaired, self.alarms.0.node_id, detail);
         checked.unwrap_or_else(|error| {
             if let Some(suppressed) = self.space_errors.pass() {
                 tracing::warn!(%error, suppressed, "cannot read free disk space");

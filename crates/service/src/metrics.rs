@@ -10,6 +10,7 @@ use banyan_origin::measure::{CommandResult, CommandSource};
 use banyan_runtime::log_queue;
 use banyan_runtime::metrics::sample::{counter, gauge, histogram, info};
 use banyan_runtime::metrics::{Families, Gauge, process};
+use banyan_storage::repairs::RepairKind;
 
 use crate::Service;
 use crate::reader::READS;
@@ -88,6 +89,10 @@ impl Service {
         families.add(AlarmKind::ALL.into_iter().filter(|kind| !kind.is_notice()).map(|kind| {
             let is_raised = raised.iter().any(|alarm| alarm.kind == kind);
             gauge("banyan_alarm", is_raised, "1 while this node has raised an alarm of this kind, about itself or another member.").label("alarm", kind.name())
+        }));
+        let repairs = self.alarms().repairs();
+        families.add(RepairKind::ALL.map(|kind| {
+            counter("banyan_repairs", repairs.count(kind), "Damage that this node has repaired by itself. The count is stored, and survives a new id.").label("kind", kind.name())
         }));
         families.add([
             gauge("banyan_staleness", self.freshness().staleness(), "Upper bound of the age of this node's state.").seconds(),

@@ -9,6 +9,7 @@
 //! | [`os_error`] | errors of the operating system, and how to resolve them |
 //! | [`data_dir`] | the data directory: its lock and its node id |
 //! | [`verdict`] | the marks of a directory that has diverged, or is damaged |
+//! | [`repairs`], [`old_copies`] | the count of repairs, and the data that they have set aside |
 //! | [`fatal`] | errors that stop the node |
 
 pub mod data_dir;
@@ -16,8 +17,10 @@ pub mod disk;
 pub mod fatal;
 pub mod log;
 pub mod lsm;
+pub mod old_copies;
 mod open_error;
 pub mod os_error;
+pub mod repairs;
 mod stores;
 pub mod verdict;
 

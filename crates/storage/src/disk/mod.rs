@@ -90,6 +90,15 @@ pub trait Disk: Send + Sync {
     /// I/O errors.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
+    /// Removes the directory `path` with its contents. The default is for disks that have only the names of files.
+    ///
+    /// # Errors
+    /// I/O errors.
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        let names = self.list(path)?;
+        names.iter().try_for_each(|name| self.remove(&path.join(name)))
+    }
+
     /// Acquires the exclusive lock `path`, held until the returned lock is dropped or the process ends.
     ///
     /// # Errors
