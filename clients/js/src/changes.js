@@ -94,3 +94,38 @@ export function patchOf(patch, warn) {
     return Object.fromEntries(members)
   }
 }
+
+/** @type {(values: unknown[]) => Map<string, unknown[]> | undefined} of all objects among `values` and in their arrays */
+function membersOf(values) {
+  let members
+  const all = [...values]
+  for (const value of all) {
+    if (Array.isArray(value)) for (const item of value) all.push(item)
+    if (!isObject(value)) continue
+    members ??= new Map()
+    for (const [name, member] of Object.entries(value)) members.get(name)?.push(member) ?? members.set(name, [member])
+  }
+  return members
+}
+
+/**
+ * A warning if `draft` lacks a stored member that a schema has removed from `record`. No rule can tell a changed item from a new
+ * one, so the items of an array count as one.
+ *
+ * @type {(draft: Draft, record?: TopicRecord) => string | undefined}
+ */
+export function hiddenLoss(draft, record) {
+  if (!record || record.issues) return undefined
+  const levels = [{ path: '', values: [[decode(record)], [record.value], [decode(draft)]] }]
+  for (const { path, values } of levels) {
+    const [stored, seen, written] = values.map(membersOf)
+    if (!stored || !seen || !written) continue
+    for (const [name, members] of stored) {
+      const [inSeen, inWritten] = [seen.get(name), written.get(name)]
+      if (!inSeen && !inWritten)
+        return `put() deletes members of ${draft.topic} that the schema hides, such as ${path}${name}: use edit() or patch() to keep them`
+      if (inSeen && inWritten) levels.push({ path: `${path}${name}.`, values: [members, inSeen, inWritten] })
+    }
+  }
+  return undefined
+}

@@ -1,6 +1,6 @@
 // The calls of a program, and the subscriptions that they share.
 
-import { Former, patchOf } from './changes.js'
+import { Former, hiddenLoss, patchOf } from './changes.js'
 import { FIXED } from './connection.js'
 import { Copy, MARKER } from './copy.js'
 import { check, ConditionFailed, Refused } from './errors.js'
@@ -44,6 +44,8 @@ export class Database extends Emitter {
   #host
   /** @type {Set<Service>} */
   #services = new Set()
+  /** @type {Set<Live>} the open copies with a schema */
+  #checked = new Set()
   /** @type {Set<unknown>} */
   #warnings = new Set()
   /** @type {Map<string, Copy>} a connection has one subscription for each filter */
@@ -97,6 +99,7 @@ export class Database extends Emitter {
           ...this.#copiesOf(topic).map(({ records }) => +(records.get(topic)?.timestamp ?? 0) + 1),
         ),
       write: (draft, timestamp) => this.#write(draft, { timeout: Infinity }, { timestamp }),
+      draftOf: (topic, value, options) => this.#draftOfPut(topic, value, options),
       report: (event, detail) => this.#report(event, detail),
     })
     const timer = setInterval(() => this.#copies.forEach((copy) => copy.sync(() => {}).catch(() => {})), SYNC_MS)
@@ -161,7 +164,10 @@ export class Database extends Emitter {
     check(!schema || schema['~standard'], 'schema must be a Standard Schema')
     const [copy, release] = this.#acquire(filter)
     if (this.#store && !this.#kept.has(copy)) this.#kept.set(copy, this.#keep(copy))
-    return new Live({ link: this.#link, copy, queue: this.queue, schema, release, warn: this.#warn })
+    const live = new Live({ link: this.#link, copy, queue: this.queue, schema, release, warn: this.#warn })
+    if (schema) this.#checked.add(live)
+    live.on('state', (state) => state === 'closed' && this.#checked.delete(live))
+    return live
   }
 
   /** @param {Copy} copy */
@@ -218,9 +224,17 @@ export class Database extends Emitter {
     return this.#questions.view(name, options)
   }
 
+  /** @type {(topic: string, value: unknown, options: api.ValueOptions) => Draft} */
+  #draftOfPut(topic, value, options) {
+    const draft = draftOf('put', topic, value, options)
+    const loss = [...this.#checked].map((live) => hiddenLoss(draft, live.get(topic))).find(Boolean)
+    if (loss) this.#warn(loss)
+    return draft
+  }
+
   /** @type {api.Database['put']} */
   async put(topic, value, options = {}) {
-    return this.#writeInTurn(draftOf('put', topic, value, options), options)
+    return this.#writeInTurn(this.#draftOfPut(topic, value, options), options)
   }
 
   /** @type {api.Database['delete']} */

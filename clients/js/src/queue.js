@@ -28,6 +28,7 @@ import { Emitter } from './signals.js'
  * @property {Promise<Store> | undefined} store
  * @property {(topic: string) => number} latest the newest time that the program may have seen for a topic
  * @property {(draft: Draft, timestamp: string) => Promise<Written>} write
+ * @property {(topic: string, value: unknown, options: ValueOptions) => Draft} draftOf
  * @property {<E extends 'refused' | 'error' | 'warning'>(event: E, detail: DatabaseEvents[E]) => void} report
  */
 
@@ -111,7 +112,7 @@ export class Queue extends Emitter {
   /** @type {(topic: string, value: unknown, options?: ValueOptions) => Promise<void>} */
   async put(topic, value, options = {}) {
     options = takeOptions(options, VALUE_OPTIONS)
-    await this.#add(draftOf('put', topic, value, options))
+    await this.#add(this.#parts.draftOf(topic, value, options))
   }
 
   /** @type {(topic: string, options?: never) => Promise<void>} */

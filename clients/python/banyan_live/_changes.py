@@ -85,3 +85,44 @@ def patch_of(patch: object, warn: Callable[[str], object]) -> Callable[[object],
         return members
 
     return apply
+
+
+def _members_of(values: list[Any]) -> dict[str, list[Any]] | None:
+    """The members of all objects among `values` and in their arrays, by name. `None` if there is no object."""
+    members: dict[str, list[Any]] | None = None
+    values = [*values]
+    for value in values:
+        if isinstance(value, list):
+            values.extend(value)
+        elif isinstance(value, dict):
+            members = members or {}
+            for name, member in value.items():
+                members.setdefault(name, []).append(member)
+    return members
+
+
+def hidden_loss(draft: Draft, record: TopicRecord[Any] | None) -> str | None:
+    """A warning if `draft` lacks a stored member that a schema has removed from `record`.
+
+    No rule can tell a changed item from a new one, so the items of an array count as one.
+    """
+    if not record or record.issues:
+        return None
+    try:
+        seen = json.loads(encode([record.value])[0])
+    except (Refused, RecursionError):
+        # Such a value cannot be written back.
+        return None
+    stored, written = decode(record.bytes, record.content_type), decode(draft.payload, draft.content_type)
+    levels = [("", [stored], seen, [written])]
+    for path, *values in levels:
+        in_stored, in_seen, in_written = map(_members_of, values)
+        if in_stored is None or in_seen is None or in_written is None:
+            continue
+        for name, members in in_stored.items():
+            if name not in in_seen and name not in in_written:
+                advice = "use edit() or patch() to keep them"
+                return f"put() deletes members of {draft.topic} that the schema hides, such as {path}{name}: {advice}"
+            if name in in_seen and name in in_written:
+                levels.append((f"{path}{name}.", members, in_seen[name], in_written[name]))
+    return None

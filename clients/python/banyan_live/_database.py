@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal, Self, TypeVar, Unpack, get_args, overload
 
-from ._changes import DELETE, KEEP, Former, Marker, patch_of
+from ._changes import DELETE, KEEP, Former, Marker, hidden_loss, patch_of
 from ._connection import Received
 from ._copy import MARKER, Copy
 from ._errors import ConditionFailed, Refused, Unavailable
@@ -28,6 +28,7 @@ from ._options import (
     QueryOptions,
     RequestOptions,
     ServeOptions,
+    ValueOptions,
     ViewOptions,
     WriteOptions,
     check_options,
@@ -102,6 +103,8 @@ class Database:
         self._closed: asyncio.Task[None] | None = None
         self._signals = {event: Signal[Any]() for event in get_args(DatabaseEvent)}
         self._warnings: set[object] = set()
+        self._checked: dict[int, Live[Any]] = {}
+        """The open copies with a schema, by their identity."""
         subscribe = partial(self._acquire, needs_records=False)
         self._requests = Requests(link, subscribe, self._publish)
         self._questions = Questions(link, partial(self._report, "warning"))
@@ -115,6 +118,7 @@ class Database:
             self._store,
             self._latest,
             lambda draft, timestamp: self._write(draft, {"timestamp": timestamp, "timeout": math.inf}),
+            self._draft_of_put,
             self._report,
         )
         link.messages.on(self._receive)
@@ -143,7 +147,11 @@ class Database:
             copy.restart()
             earlier = [saved for other, saved in self._kept.items() if other.error]
             self._kept[copy] = asyncio.create_task(self._keep(self._store, copy, earlier))
-        return Live(self._link, copy, self.queue, validate, partial(self._release, copy))
+        live = Live[Any](self._link, copy, self.queue, validate, partial(self._release, copy))
+        if schema:
+            self._checked[id(live)] = live
+            live.on("state", lambda state: state == "closed" and self._checked.pop(id(live), None))
+        return live
 
     async def get(self, topic: str, *, timeout: float | None = None) -> TopicRecord[Any] | None:
         """Contains every write that was acknowledged before the call."""
@@ -200,7 +208,7 @@ class Database:
 
         Strings are written as text, bytes as they are, and all else as JSON.
         """
-        return self._write_in_turn(draft_of("put", topic, value, options), options)
+        return self._write_in_turn(self._draft_of_put(topic, value, options), options)
 
     @eager
     def delete(self, topic: str, **options: Unpack[WriteOptions]) -> Call[Written]:
@@ -344,6 +352,12 @@ class Database:
         await asyncio.gather(self.queue.finish(), *self._kept.values())
         if self._store:
             await self._store.close()
+
+    def _draft_of_put(self, topic: str, value: object, options: ValueOptions) -> Draft:
+        draft = draft_of("put", topic, value, options)
+        if loss := next(filter(None, (hidden_loss(draft, live.get(topic)) for live in self._checked.values())), None):
+            self._report("warning", loss)
+        return draft
 
     async def _write_in_turn(self, draft: Draft, options: WriteOptions) -> Written:
         check_options(options, WriteOptions)

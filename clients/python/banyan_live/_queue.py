@@ -90,12 +90,13 @@ class Queue:
         store: Store | None,
         latest: Callable[[str], float],
         write: Callable[[Draft, datetime], Awaitable[Written]],
+        draft_of_put: Callable[[str, object, ValueOptions], Draft],
         report: Callable[[str, object], None],
     ) -> None:
         self.entries: dict[str, Queued] = {}
         self.steps = Signal[list[str]]()
         self._link, self._store, self._latest, self._write, self._report = link, store, latest, write, report
-        self._count = 0
+        self._draft_of_put, self._count = draft_of_put, 0
         self._direct: dict[str, set[asyncio.Future[float]]] = {}
         """The unfinished direct writes."""
         self._adding = asyncio.Lock()
@@ -112,7 +113,7 @@ class Queue:
     def put(self, topic: str, value: object, **options: Unpack[ValueOptions]) -> Call[None]:
         """Returns when the write is kept locally."""
         check_options(options, ValueOptions)
-        return self._add(draft_of("put", topic, value, options))
+        return self._add(self._draft_of_put(topic, value, options))
 
     async def delete(self, topic: str) -> None:
         await self._add(draft_of("delete", topic, "", {}))
