@@ -1,6 +1,5 @@
 """The arguments of the calls."""
 
-import asyncio
 import functools
 import inspect
 import os
@@ -180,5 +179,6 @@ def eager(begin: Callable[P, Call[T]]) -> Callable[P, Call[T]]:
     if sys.version_info >= (3, 12):
         inspect.markcoroutinefunction(call)
     else:
-        vars(call)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+        # In 3.11, `inspect` reads only this flag. The interpreter makes coroutines by an instruction, not by the flag.
+        call.__code__ = call.__code__.replace(co_flags=call.__code__.co_flags | inspect.CO_COROUTINE)
     return call

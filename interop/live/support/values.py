@@ -2,14 +2,16 @@
 
 import asyncio
 import enum
+import inspect
 import json
 import unittest
 from collections.abc import Iterable
 from datetime import date
 from typing import Any
+from unittest import mock
 
 import pydantic
-from banyan_live import Database, blocking
+from banyan_live import Database, Live, Queue, Refused, Service, blocking, connect
 from banyan_live._json import Original
 from banyan_live._records import draft_of
 
@@ -29,6 +31,17 @@ class Holder(pydantic.BaseModel):
 
 class Level(enum.IntEnum):
     HIGH = 2
+
+
+# All public methods that are coroutine functions. A released one must stay one.
+ASYNCHRONOUS: dict[type, str] = {
+    Database: "close delete edit get history history_steps list object patch publish put query_once request "
+    "transaction update",
+    Queue: "delete finish flushed put",
+    Live: "sync",
+    Service: "close wait",
+    blocking.Database: "",
+}
 
 
 class Values(unittest.TestCase):
@@ -57,8 +70,24 @@ class Values(unittest.TestCase):
         self.assertEqual(text, '[{"name":"bob"},{"name":"eve","name":"ana"}]')
 
     def test_asynchronous_calls_are_marked(self) -> None:
-        self.assertTrue(asyncio.iscoroutinefunction(Database.put))
-        self.assertFalse(asyncio.iscoroutinefunction(blocking.Database.put))
+        for kind, expected in ASYNCHRONOUS.items():
+            names = [name for name in dir(kind) if not name.startswith("_")]
+            for is_marked in (inspect.iscoroutinefunction, asyncio.iscoroutinefunction):
+                with self.subTest(kind.__name__, by=is_marked.__module__):
+                    self.assertEqual({name for name in names if is_marked(getattr(kind, name))}, set(expected.split()))
+        self.assertIsInstance(mock.create_autospec(Database, instance=True).put, mock.AsyncMock)
+
+    def test_marked_call_reads_its_arguments_at_once(self) -> None:
+        async def check() -> None:
+            async with connect("127.0.0.1:1") as db:
+                self.assertTrue(inspect.iscoroutinefunction(db.put))
+                value: list[object] = [{1}]
+                call = db.put("a", value)
+                value.clear()
+                with self.assertRaisesRegex(Refused, "not JSON"):
+                    await asyncio.create_task(call)
+
+        asyncio.run(check())
 
 
 unittest.main()
