@@ -266,10 +266,12 @@ impl Service {
         let drain = Arc::default();
         let reader = Arc::new(Reader::new(layers, settings.read_timeout, tasks));
         let freshness = FreshnessMonitor::new(layers, settings.node_lost, tasks);
+        let views = new_views(&settings, layers);
         let readiness = Arc::new(Readiness::new(
             layers,
             &authenticator,
             &drain,
+            &views,
             settings.while_copying,
             freshness.clone(),
         ));
@@ -286,7 +288,6 @@ impl Service {
             settings.identity.clone(),
         ));
         let levels = Arc::new(Levels::new(layers, &status));
-        let views = new_views(&settings, layers);
         let parts = Parts {
             writer: Writer::new(layers),
             lists: Arc::new(Lists::new(layers, settings.snapshot_lease, settings.read_timeout)),
@@ -357,6 +358,7 @@ impl Service {
         tasks.spawn("alarm of keep rules", parts.keeps.clone().keep_watching());
         tasks.spawn("notice of histories", past::shortfall::keep_watching(layers.clone()));
         tasks.spawn("views", Arc::clone(&parts.views).run());
+        tasks.spawn_finite(Arc::clone(&parts.readiness).await_indexes());
     }
 
     /// The budgets that all clients of this node share.

@@ -11,6 +11,7 @@ use banyan_core::feature::FeatureLevel;
 use banyan_origin::Origin;
 use banyan_peer::Peers;
 use banyan_security::Authenticator;
+use banyan_views::Views;
 
 use crate::drain::{Drain, DrainState};
 use crate::freshness::FreshnessMonitor;
@@ -36,6 +37,7 @@ pub struct Readiness {
     broker: Arc<Broker>,
     authenticator: Arc<Authenticator>,
     drain: Arc<Drain>,
+    views: Arc<Views>,
     freshness: FreshnessMonitor,
     while_copying: WhileCopying,
     /// Whether requests may not use the state yet; cleared once the state shows this node as a member.
@@ -49,6 +51,7 @@ impl Readiness {
         layers: &Layers,
         authenticator: &Arc<Authenticator>,
         drain: &Arc<Drain>,
+        views: &Arc<Views>,
         while_copying: WhileCopying,
         freshness: FreshnessMonitor,
     ) -> Self {
@@ -60,6 +63,7 @@ impl Readiness {
             broker: Arc::clone(&layers.broker),
             authenticator: Arc::clone(authenticator),
             drain: Arc::clone(drain),
+            views: Arc::clone(views),
             freshness,
             while_copying,
             is_hidden: AtomicBool::new(while_copying != WhileCopying::All),
@@ -120,6 +124,29 @@ impl Readiness {
             _ = tokio::time::timeout(timeout, ready) => {}
         }
         self.check()
+    }
+
+    /// As [`check`](Self::check), for load balancers and operators: after a start, they also wait for the indexes of views.
+    ///
+    /// # Errors
+    /// The reason why the node is not ready, as readable text.
+    pub fn check_with_views(&self) -> Result<(), String> {
+        self.check()?;
+        match self.views.awaited_index() {
+            Some(view) => Err(format!("this node is building its index of the view {view}")),
+            None => Ok(()),
+        }
+    }
+
+    /// Lets the views find out which indexes to wait for, once the state is current.
+    pub(crate) async fn await_indexes(self: Arc<Self>) {
+        let mut heard = self.freshness.heard.clone();
+        while self.check().is_err() {
+            if heard.changed().await.is_err() {
+                return;
+            }
+        }
+        self.views.await_indexes().await;
     }
 
     /// Whether this node can serve writes and linearizable reads, according to its own information.

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use banyan_api::view::{IndexStatus, ViewState};
 use banyan_core::keyspace::catalog::StoredDefinition;
@@ -27,6 +28,8 @@ pub(crate) struct IndexHandle {
     /// An error that a reader has met.
     pub(crate) damage: watch::Sender<Option<StoreError>>,
     pub(crate) status: Mutex<IndexStatus>,
+    /// Whether the worker has found a complete index on the disk.
+    pub(crate) was_built: AtomicBool,
     /// No write that the index lacks is older; `None` while it lacks none.
     pub(crate) behind_since: Mutex<Option<Instant>>,
     /// Cancelled when the definition is deleted, replaced or stopped.
@@ -44,6 +47,7 @@ impl IndexHandle {
             wanted: watch::Sender::new(0),
             damage: watch::Sender::new(None),
             status: Mutex::default(),
+            was_built: AtomicBool::new(false),
             behind_since: Mutex::default(),
             retired,
         }

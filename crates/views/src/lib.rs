@@ -9,6 +9,7 @@
 //! | `supervisor` | starts and stops workers; removes files; disk space and the alarm |
 //! | `worker`, `pace` | builds one index and keeps it current, at a pace that spares writers |
 //! | `handle` | the data that a worker shares with readers |
+//! | `start` | the indexes that readiness waits for |
 //! | `fresh` | waits for a snapshot that is new enough |
 //! | `query`, `remote` | queries and their cursors, on this node's index or another's |
 //! | `feed` | followers |
@@ -28,6 +29,7 @@ mod opaque;
 mod pace;
 mod query;
 mod remote;
+mod start;
 mod supervisor;
 mod trial;
 #[cfg(test)]
@@ -61,6 +63,7 @@ pub use self::feed::{FeedBatch, Since, ViewFeed};
 use self::handle::IndexHandle;
 use self::pace::IndexPace;
 pub use self::query::Reading;
+use self::start::Start;
 use self::supervisor::Space;
 
 /// Most followers of views on one node.
@@ -101,6 +104,8 @@ pub struct Views {
     leases: Leases<(u64, u64), Arc<IndexSnapshot>>,
     /// The snapshot of the state that a worker took last. Taking one holds up apply, so workers share it.
     recent_state: Mutex<Option<(Instant, StateSnapshot)>>,
+    /// `None` once the node waits for no index.
+    start: Mutex<Option<Start>>,
     space: watch::Sender<Space>,
     pace: IndexPace,
     query_permits: FairSemaphore,
@@ -117,6 +122,7 @@ impl Views {
         let cores = processors::count();
         Arc::new(Self {
             leases: Leases::new(parts.lease, LEASES_MAX),
+            start: Mutex::new(Some(Start::new(parts.indexes.list(&parts.directory)))),
             parts,
             handles: Mutex::default(),
             recent_state: Mutex::default(),

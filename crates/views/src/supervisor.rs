@@ -139,7 +139,7 @@ impl Views {
     }
 
     /// The definition of this cluster whose index is in `directory`.
-    fn definition_in(&self, directory: &Path) -> Option<u64> {
+    pub(crate) fn definition_in(&self, directory: &Path) -> Option<u64> {
         let name = directory.file_name()?.to_str()?;
         name.strip_prefix(&format!("{:016x}-", self.parts.peers.identity().cluster_id()))?
             .split('-')

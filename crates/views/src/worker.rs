@@ -8,6 +8,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_api::view::{BuildProgress, ViewState};
@@ -164,7 +165,9 @@ struct Worker<'a> {
 
 impl Worker<'_> {
     async fn follow(&mut self, filter: TopicFilter) -> Result<Infallible, Interruption> {
-        if !self.indexer.lock().is_scanned() {
+        let was_built = self.indexer.lock().is_scanned();
+        self.handle.was_built.store(was_built, Ordering::Relaxed);
+        if !was_built {
             self.build(filter).await?;
         }
         loop {

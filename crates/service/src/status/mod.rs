@@ -306,7 +306,7 @@ impl Status {
             uptime_s: self.started.elapsed().as_secs(),
             expired_for_peers: self.expiry.of_peers(),
             last_backup_us: self.last_backup.time_us(),
-            not_ready: self.readiness.check().err(),
+            not_ready: self.readiness.check_with_views().err(),
         }
     }
 

@@ -14,11 +14,11 @@ pub(crate) async fn live() -> Json<Health> {
     })
 }
 
-/// Returns 503 without a leader, or while this node lags.
+/// Returns 503 without a leader, while this node lags, and while it builds an index that it must have after its start.
 pub(crate) async fn ready(State(http): State<Http>) -> Result<Json<Health>, Failure> {
     http.service
         .readiness()
-        .check()
+        .check_with_views()
         .map_err(|reason| Failure::unavailable(&reason))?;
     Ok(Json(Health {
         status: "ok".to_owned(),

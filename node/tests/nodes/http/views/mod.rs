@@ -4,6 +4,7 @@ mod cluster;
 mod definitions;
 mod feeds;
 mod functions;
+mod restarts;
 mod rows;
 
 use std::time::Duration;
