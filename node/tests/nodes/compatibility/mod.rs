@@ -13,6 +13,7 @@
 //! | [`make`] | creates them |
 //! | [`mixed`] | clusters in which one node has an older version |
 //! | [`rolling`] | an upgrade from the program of the previous version |
+//! | [`views`] | a view during the upgrade from each released program |
 
 mod contents;
 mod inputs;
@@ -25,6 +26,7 @@ mod levels;
 mod make;
 mod mixed;
 mod rolling;
+mod views;
 
 use std::path::PathBuf;
 
