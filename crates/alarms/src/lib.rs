@@ -111,6 +111,8 @@ struct Inner {
     repairs: Mutex<Repairs>,
     /// Status of the others.
     received: Mutex<BTreeMap<u64, ReceivedStatus>>,
+    /// When each of the others has last requested the status of this node.
+    requested: Mutex<BTreeMap<u64, Instant>>,
     /// The reason why client writes are refused, if they are.
     refusal: Mutex<Option<Arc<str>>>,
     /// Whether client writes are refused: read by every write.
@@ -138,6 +140,7 @@ impl Alarms {
             own: Mutex::default(),
             repairs: Mutex::default(),
             received: Mutex::default(),
+            requested: Mutex::default(),
             refusal: Mutex::default(),
             refuses: AtomicBool::new(false),
             changes: watch::Sender::new(0),
@@ -262,6 +265,18 @@ impl Alarms {
         received.get(&node_id).is_some_and(|ReceivedStatus { at, vitals, .. }| {
             at.elapsed() < silence_max && vitals.applied_index >= index && !vitals.is_draining
         })
+    }
+
+    /// Whether the member `node_id` reports that it has no contact with a leader that has a quorum.
+    #[must_use]
+    pub fn is_cut_off(&self, node_id: u64) -> bool {
+        self.vitals_of(node_id)
+            .is_some_and(|vitals| succession::reports(&vitals, AlarmKind::NoQuorum, node_id))
+    }
+
+    /// Records that the member `from` has requested the status of this node: its connections work.
+    pub fn on_status_request(&self, from: u64) {
+        self.0.requested.lock().insert(from, Instant::now());
     }
 
     /// Handles a member's message that it stops for a problem of this `kind`.

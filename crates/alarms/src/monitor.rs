@@ -63,17 +63,16 @@ async fn follow_quorum(alarms: Alarms, Watched { replica, peers, .. }: Watched) 
     let mut tick = every(QUORUM_INTERVAL);
     loop {
         tick.tick().await;
-        let is_lost = lost.see(!replica.has_contact().await);
-        let detail = || match replica.leadership().leader {
+        let reason = replica.contact().await.err();
+        let is_lost = lost.see(reason.is_some());
+        let detail = |reason| match replica.leadership().leader {
             None if let Some(reason) = peers.identity().wait_reason() => {
                 format!("this node has not joined a cluster yet: {reason}")
             }
             None if replica.members().is_empty() => "this node has not joined a cluster yet".to_owned(),
-            None => "no leader is known".to_owned(),
-            Some(leader) if leader == node_id => "this node is the leader, but no quorum answers".to_owned(),
-            Some(leader) => format!("no contact with the leader, node {leader}"),
+            _ => reason,
         };
-        alarms.set(AlarmKind::NoQuorum, node_id, is_lost.then(detail));
+        alarms.set(AlarmKind::NoQuorum, node_id, reason.filter(|_| is_lost).map(detail));
     }
 }
 

@@ -24,7 +24,7 @@ const SLOW_UNTIL: Duration = Duration::from_secs(15);
 /// The round trip must exceed the bound for this long to raise the alarm, and stay below it for as long to clear it.
 const DISTANT_AFTER: Duration = Duration::from_secs(3);
 const DISTANT_UNTIL: Duration = Duration::from_secs(5);
-/// Shortest time between two attempts of a leader to hand over.
+/// Shortest time between two attempts of a leader to hand over, and between two to resign.
 const HAND_OVER_PAUSE: Duration = Duration::from_secs(60);
 /// Time limit for handing over the leadership.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,6 +43,7 @@ pub(crate) struct SelfCheck {
     /// While this node leads.
     succession: Option<Succession>,
     handed_over_at: Option<Instant>,
+    resigned_at: Option<Instant>,
 }
 
 impl SelfCheck {
@@ -61,6 +62,7 @@ impl SelfCheck {
             committed: VecDeque::new(),
             succession: None,
             handed_over_at: None,
+            resigned_at: None,
             alarms,
             watched,
         }
@@ -198,14 +200,18 @@ impl SelfCheck {
         let members = replica.members();
         let voters = members.iter().filter(|member| member.voter);
         let voters = voters.map(|member| (member.node_id, self.alarms.vitals_within(member.node_id, FRESH_MAX)));
+        let voters = voters.collect();
         let succession = self
             .succession
             .get_or_insert_with(|| Succession::new(self.alarms.0.settings.disk_slow));
-        let is_paused = self.handed_over_at.is_some_and(|at| at.elapsed() < HAND_OVER_PAUSE);
-        let Some((heir, reason)) = succession
-            .successor(replica.node_id(), &voters.collect())
-            .filter(|_| !is_paused)
-        else {
+        let is_due = |last: Option<Instant>| last.is_none_or(|at| at.elapsed() >= HAND_OVER_PAUSE);
+        let successor = succession.successor(replica.node_id(), &voters);
+        if succession.should_resign(replica.node_id(), &voters) && is_due(self.resigned_at) {
+            self.resigned_at = Some(Instant::now());
+            tracing::warn!("no quorum can write through this node: giving up the leadership");
+            return replica.resign().await;
+        }
+        let Some((heir, reason)) = successor.filter(|_| is_due(self.handed_over_at)) else {
             return;
         };
         self.handed_over_at = Some(Instant::now());

@@ -122,8 +122,13 @@ impl StatusExchange {
             let witness = self.reaching(node_id).filter(|_| silent >= 2 * UNREACHABLE_AFTER);
             let link = witness
                 .map(|id| format!("; node {id} reaches it, so repair the link between nodes {own_id} and {node_id}"));
+            let requested = self.alarms.0.requested.lock().get(&node_id).copied();
+            let port = match requested.is_some_and(|at| at.elapsed() < FRESH_MAX) {
+                true => "; its own connections work, so check for a firewall before its peer port",
+                false => "",
+            };
             format!(
-                "it has not answered node {own_id} for {} s ({error}){}",
+                "it has not answered node {own_id} for {} s ({error}){port}{}",
                 silent.as_secs(),
                 link.unwrap_or_default()
             )
@@ -164,6 +169,11 @@ impl StatusExchange {
     /// Discards data of nodes that are no longer members.
     fn remove_former_members(&mut self, others: &[u64]) {
         self.silent.retain(|node_id, _| others.contains(node_id));
+        self.alarms
+            .0
+            .requested
+            .lock()
+            .retain(|node_id, _| others.contains(node_id));
         self.alarms
             .0
             .received

@@ -5,6 +5,7 @@
 //! | has not applied committed entries for seconds | has applied them |
 //! | has no link to a voter | has links to more voters |
 //! | has a [slow disk](crate::slow) | has a much faster one, and links to as many voters |
+//! | serves no quorum: they cannot connect to it, or it commits nothing | is elected by a quorum of sound voters, after the leader has resigned |
 //!
 //! The successor has no such trouble itself, so a fault of the whole cluster, such as overload, moves nothing. It also has no reason to
 //! hand back, so one fault changes the leader once, however often it comes and goes.
@@ -20,6 +21,8 @@ use crate::{AlarmKind, Vitals};
 const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// A voter must have more links for this long. One that has just started reports its broken links only after five seconds.
 const UNLINKED_AFTER: Duration = Duration::from_secs(7);
+/// A quorum must be without contact for this long. By then, the voters report their broken links.
+const USELESS_AFTER: Duration = Duration::from_secs(3);
 
 /// The recent status of each voter, with that of the leader; `None` if it does not answer the leader.
 pub(crate) type Voters = BTreeMap<u64, Option<Vitals>>;
@@ -31,6 +34,7 @@ pub(crate) struct Succession {
     committed_index: u64,
     stalled: Settled,
     unlinked: Settled,
+    useless: Settled,
 }
 
 impl Succession {
@@ -41,7 +45,19 @@ impl Succession {
             committed_index: 0,
             stalled: Settled::new(STALLED_AFTER, Duration::ZERO),
             unlinked: Settled::new(UNLINKED_AFTER, Duration::ZERO),
+            useless: Settled::new(USELESS_AFTER, Duration::ZERO),
         }
+    }
+
+    /// Whether `leader` serves no quorum, and the other voters could form one without it. To be called every second.
+    pub(crate) fn should_resign(&mut self, leader: u64, voters: &Voters) -> bool {
+        let quorum = voters.len() / 2 + 1;
+        let answering = || voters.iter().filter_map(|(id, vitals)| Some((*id, vitals.as_ref()?)));
+        let served = answering().filter(|(id, vitals)| !reports(vitals, AlarmKind::NoQuorum, *id));
+        let fit = answering().filter(|(id, vitals)| *id != leader && can_store(*id, vitals));
+        let fit = Vec::from_iter(fit.map(|(id, _)| id));
+        let has_quorum = |heir: &u64| fit.iter().filter(|id| are_linked(*heir, **id, voters)).count() >= quorum;
+        self.useless.see(served.count() < quorum && fit.iter().any(has_quorum))
     }
 
     /// The voter that should replace `leader`, and the reason. To be called every second.
@@ -85,30 +101,38 @@ pub(crate) fn reports(vitals: &Vitals, kind: AlarmKind, node_id: u64) -> bool {
         .any(|alarm| (alarm.kind, alarm.node_id) == (kind, node_id))
 }
 
-fn is_sound(node_id: u64, vitals: &Vitals) -> bool {
-    let troubles = [AlarmKind::NoQuorum, AlarmKind::DiskSlow, AlarmKind::Lagging];
-    !vitals.is_draining
-        && !vitals.disk.is_some_and(|disk| disk.is_low)
-        && !troubles.into_iter().any(|kind| reports(vitals, kind, node_id))
+/// Whether a voter keeps up with a leader that sends it entries.
+fn can_store(node_id: u64, vitals: &Vitals) -> bool {
+    !reports(vitals, AlarmKind::DiskSlow, node_id) && !reports(vitals, AlarmKind::Lagging, node_id)
 }
 
-/// The number of other voters to which `node_id` has a link. A link is down if either end says so.
-fn link_count(node_id: u64, voters: &Voters) -> usize {
+fn is_sound(node_id: u64, vitals: &Vitals) -> bool {
+    !vitals.is_draining
+        && !vitals.disk.is_some_and(|disk| disk.is_low)
+        && can_store(node_id, vitals)
+        && !reports(vitals, AlarmKind::NoQuorum, node_id)
+}
+
+/// A link is down if either end says so.
+fn are_linked(one: u64, other: u64, voters: &Voters) -> bool {
     let misses = |one: u64, other: u64| {
         let vitals = voters.get(&one).and_then(Option::as_ref);
         vitals.is_some_and(|vitals| reports(vitals, AlarmKind::Unreachable, other))
     };
+    !misses(one, other) && !misses(other, one)
+}
+
+/// The number of other voters to which `node_id` has a link.
+fn link_count(node_id: u64, voters: &Voters) -> usize {
     let others = voters.keys().filter(|other| **other != node_id);
-    others
-        .filter(|other| !misses(node_id, **other) && !misses(**other, node_id))
-        .count()
+    others.filter(|other| are_linked(node_id, **other, voters)).count()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Alarm;
-    use crate::AlarmKind::{Lagging, Unreachable};
+    use crate::AlarmKind::{DiskSlow, Lagging, NoQuorum, Unreachable};
     use crate::vitals::DiskSpace;
 
     fn vitals(applied_index: u64, alarms: &[(AlarmKind, u64)]) -> Vitals {
@@ -155,6 +179,27 @@ mod tests {
         let (mut draining, mut full) = (vitals(9, &[]), vitals(9, &[]));
         (draining.is_draining, full.disk) = (true, Some(low));
         assert_eq!(with(draining, full).await, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_resigns_only_if_the_others_could_form_a_quorum() {
+        let resigns = async |followers: &[Option<Vitals>]| {
+            let voters: Voters = (1..).zip([&[Some(vitals(9, &[]))], followers].concat()).collect();
+            let mut succession = Succession::new(Duration::from_millis(100));
+            assert!(!succession.should_resign(1, &voters), "not at once");
+            tokio::time::advance(USELESS_AFTER).await;
+            succession.should_resign(1, &voters)
+        };
+        let with = |id, alarm| Some(vitals(9, &[(NoQuorum, id), alarm]));
+        let (unserved, served) = (|id| with(id, (Unreachable, 1)), || Some(vitals(9, &[])));
+        assert!(resigns(&[unserved(2), unserved(3)]).await);
+        assert!(resigns(&[unserved(2), unserved(3), served()]).await);
+        assert!(resigns(&[unserved(2), unserved(3), unserved(4), None]).await);
+        assert!(!resigns(&[unserved(2)]).await, "the other one is no quorum");
+        assert!(!resigns(&[unserved(2), served()]).await, "it serves a quorum");
+        assert!(!resigns(&[unserved(2), None]).await);
+        assert!(!resigns(&[unserved(2), with(3, (Unreachable, 2))]).await);
+        assert!(!resigns(&[unserved(2), with(3, (DiskSlow, 3))]).await);
     }
 
     #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use crate::Replica;
 use crate::apply::state_machine::StateMachine;
 use crate::leader::proposal_queue::Submission;
 use crate::network::{RaftServer, UNAPPLIED_BYTES_MAX};
-use crate::requests::{OPEN_ORIGIN, READ_INDEX, RESET_TIME, WITNESSED};
+use crate::requests::{CONFIRM, OPEN_ORIGIN, READ_INDEX, RESET_TIME, WITNESSED};
 
 /// The refusal of a stopping replica. openraft would log an error for each request.
 const STOPPING: &str = "the node is stopping";
@@ -67,6 +67,7 @@ impl ReplicaRequests {
     pub fn on_request(&self, from: u64, channel: Channel, kind: u8, body: &Bytes) -> Response {
         let replica = Arc::clone(&self.replica);
         match kind {
+            kinds::READ_INDEX if !body.is_empty() => CONFIRM.answer(body, async move |()| replica.confirm().await),
             kinds::READ_INDEX => READ_INDEX.answer(body, async move |()| {
                 replica.confirm_read_index().await.map_err(|error| error.to_string())
             }),

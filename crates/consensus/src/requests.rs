@@ -29,6 +29,16 @@ pub(crate) const APPEND: Request<AppendEntriesRequest, HeartbeatResponse> = Requ
 /// The response is a log index.
 pub(crate) const READ_INDEX: Request<(), u64> = Request::new(kinds::READ_INDEX, Codec::EMPTY, Codec::NUMBER);
 
+/// [`READ_INDEX`] with a body, which allows the leader to answer from its lease. Versions up to 0.5 ignore the body.
+pub(crate) const CONFIRM: Request<(), u64> = Request::new(
+    kinds::READ_INDEX,
+    Codec {
+        encode: |()| Bytes::from_static(&[1]),
+        ..Codec::EMPTY
+    },
+    Codec::NUMBER,
+);
+
 /// The response consists of [rows](crate::data_loss::witness).
 pub(crate) const WITNESSED: Request<(), Bytes> = Request::new(kinds::WITNESSED, Codec::EMPTY, Codec::RAW);
 

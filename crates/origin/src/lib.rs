@@ -40,6 +40,7 @@ mod stream;
 mod stream_test;
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -86,6 +87,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_millis(500);
 /// If no batch in flight is applied for this long, all are sent again: a rejection may have been lost, or a resend
 /// interrupted. Longer where members are far apart.
 const STALL: Duration = Duration::from_millis(500);
+/// If none is applied for this long, and for the time limit of a write, the origin is stuck.
+const STUCK_MIN: Duration = Duration::from_secs(5);
 
 /// Events from outside the task of an origin.
 #[derive(Debug)]
@@ -117,6 +120,7 @@ struct Shared {
     notices: mpsc::UnboundedSender<Notice>,
     write_timeout: Duration,
     open: watch::Sender<bool>,
+    is_stuck: AtomicBool,
     counts: Arc<WriteCounts>,
     telemetry: Telemetry,
 }
@@ -168,6 +172,7 @@ impl Origin {
             notices: sender,
             write_timeout,
             open: watch::Sender::new(false),
+            is_stuck: AtomicBool::new(false),
             counts: Arc::default(),
             telemetry,
         };
@@ -264,6 +269,12 @@ impl Origin {
         self.shared.open.subscribe()
     }
 
+    /// Whether batches are in flight, and none has been applied for longer than a client waits. They are resent until that ends.
+    #[must_use]
+    pub fn is_stuck(&self) -> bool {
+        self.shared.is_stuck.load(Ordering::Relaxed)
+    }
+
     /// Accepts no further commands. Accepted ones still get their response.
     pub fn close(&self) {
         self.shared.queue.lock().closed = true;
@@ -326,6 +337,7 @@ impl Pending {
             peers,
             arrived: Vec::new(),
             opening_since: None,
+            unapplied_since: None,
             random: Arc::clone(random),
         };
         tasks.spawn("origin", driver.run(self.notices));
@@ -343,6 +355,8 @@ struct Driver {
     /// Empty. It keeps its memory, because a growing list would copy each command several times.
     arrived: Vec<Queued>,
     opening_since: Option<Instant>,
+    /// Time since which batches are in flight, and none was applied.
+    unapplied_since: Option<Instant>,
 }
 
 impl Driver {
@@ -397,6 +411,7 @@ impl Driver {
                     let now = Instant::now();
                     self.expire(now);
                     self.open(now);
+                    self.judge_progress(now);
                     if self.stream.is_stalled(now, self.received_until(now), self.replica.stretched(STALL)) {
                         self.resend();
                     }
@@ -432,10 +447,22 @@ impl Driver {
         }
     }
 
+    fn judge_progress(&mut self, now: Instant) {
+        let has_batches = self.stream.in_flight().next().is_some();
+        self.unapplied_since = self.unapplied_since.or(Some(now)).filter(|_| has_batches);
+        let patience = self.origin.shared.write_timeout.max(STUCK_MIN);
+        let is_stuck = self.unapplied_since.is_some_and(|since| now > since + patience);
+        self.origin.shared.is_stuck.store(is_stuck, Ordering::Relaxed);
+    }
+
     /// Handles a notice; returns whether the stream must be resent.
     fn on_notice(&mut self, notice: Notice) -> bool {
         match notice {
-            Notice::Batch(outcome) => self.stream.on_outcome(outcome),
+            Notice::Batch(outcome) => {
+                self.unapplied_since = None;
+                self.origin.shared.is_stuck.store(false, Ordering::Relaxed);
+                self.stream.on_outcome(outcome)
+            }
             Notice::Opened(opened) => {
                 if self.stream.on_opened(&opened) {
                     tracing::info!(incarnation = opened.incarnation, "origin opened");

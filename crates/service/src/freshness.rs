@@ -1,6 +1,6 @@
 //! Measures how current this node's state is, and ends the subscriptions that an outdated state would deceive.
 //!
-//! A node that has lost its leader, or cannot apply, delivers nothing. To a subscriber that looks like a quiet topic. So after
+//! A node that has lost contact with a quorum, or cannot apply, delivers nothing. To a subscriber that looks like a quiet topic. So after
 //! `node_lost_s`, when the cluster counts the node's clients as disconnected, the node disconnects its subscribers too.
 
 use std::collections::VecDeque;
@@ -27,12 +27,20 @@ const STALE_CHECKS_MIN: u32 = 20;
 /// Interval at which an outdated node looks for subscribers.
 const ENDING_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A moment with [contact](Replica::contact).
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Heard {
+    at: Instant,
+    /// The time of its confirmation. That is older by up to two round trips and a pause, also in a healthy cluster.
+    confirmed_at: Instant,
+}
+
 /// The age of this node's state. Cheap to clone.
 #[derive(Clone)]
 pub struct FreshnessMonitor {
-    /// When this node was last in contact with the cluster, and had applied everything committed by then. It changes ten times a
-    /// second while the node is current, and never without contact.
-    pub(crate) heard: watch::Receiver<Option<Instant>>,
+    /// The last contact whose committed entries this node has applied. It changes ten times a second while the node is current, and
+    /// never without contact.
+    pub(crate) heard: watch::Receiver<Option<Heard>>,
     is_outdated: watch::Receiver<bool>,
 }
 
@@ -53,17 +61,19 @@ impl FreshnessMonitor {
         freshness
     }
 
-    /// Greatest possible age of this node's state: time since it was last in contact with the cluster and had applied
-    /// everything committed by then; `None` if that has not happened since its start.
+    /// Greatest possible age of this node's state: it has every write that was acknowledged longer ago. `None` if the node has not
+    /// caught up since its start.
     #[must_use]
     pub fn staleness(&self) -> Option<Duration> {
-        self.heard.borrow().map(|at| at.elapsed())
+        self.heard.borrow().map(|heard| heard.confirmed_at.elapsed())
     }
 
-    /// Whether the state is at most a second old.
+    /// Whether the node has had contact with the cluster within the last second, and has applied everything committed by then.
     #[must_use]
     pub fn is_current(&self) -> bool {
-        self.staleness().is_some_and(|age| age <= APPLY_LAG_MAX)
+        self.heard
+            .borrow()
+            .is_some_and(|heard| heard.at.elapsed() <= APPLY_LAG_MAX)
     }
 
     /// Whether the state may be older than `node_lost_s`.
@@ -126,33 +136,40 @@ fn expects_current_state(outbox: &Outbox, snapshot: &StateSnapshot) -> bool {
 async fn measure(
     replica: Arc<Replica>,
     node_lost: Duration,
-    heard: watch::Sender<Option<Instant>>,
+    heard: watch::Sender<Option<Heard>>,
     is_outdated: watch::Sender<bool>,
 ) {
     let mut tick = tokio::time::interval(INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // Committed indexes that are not applied, each with the last time at which it was the highest.
-    let mut targets = VecDeque::<(u64, Instant)>::new();
-    let (mut current_at, mut stale_count) = (Instant::now(), 0_u32);
+    let mut targets = VecDeque::<(u64, Heard)>::new();
+    let started = Instant::now();
+    let mut last = Heard {
+        at: started,
+        confirmed_at: started,
+    };
+    let mut stale_count = 0_u32;
     loop {
         tick.tick().await;
-        if replica.has_contact().await && targets.len() < TARGETS_MAX {
-            let index = replica.progress().committed_index;
+        if let Ok(confirmation) = replica.contact().await
+            && targets.len() < TARGETS_MAX
+        {
+            let index = replica.progress().committed_index.max(confirmation.index);
             targets.pop_back_if(|(last, _)| *last == index);
-            targets.push_back((index, Instant::now()));
+            let (at, confirmed_at) = (Instant::now(), confirmation.at);
+            targets.push_back((index, Heard { at, confirmed_at }));
         }
         let applied_index = replica.applied().index;
-        while let Some((_, at)) = targets.pop_front_if(|(index, _)| *index <= applied_index) {
-            current_at = at;
-            heard.send_replace(Some(at));
+        while let Some((_, target)) = targets.pop_front_if(|(index, _)| *index <= applied_index) {
+            last = target;
+            heard.send_replace(Some(last));
         }
-        let age = current_at.elapsed();
-        stale_count = if age > APPLY_LAG_MAX {
+        stale_count = if last.at.elapsed() > APPLY_LAG_MAX {
             stale_count.saturating_add(1)
         } else {
             0
         };
-        let is_so = age > node_lost && stale_count >= STALE_CHECKS_MIN;
+        let is_so = last.confirmed_at.elapsed() > node_lost && stale_count >= STALE_CHECKS_MIN;
         is_outdated.send_if_modified(|was_so| std::mem::replace(was_so, is_so) != is_so);
     }
 }

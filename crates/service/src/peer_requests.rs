@@ -46,6 +46,7 @@ impl ServiceRequests {
     pub fn on_request(&self, from: u64, kind: u8, body: &Bytes) -> Option<Response> {
         Some(match kind {
             kinds::VITALS => VITALS.answer(body, |()| {
+                self.alarms.on_status_request(from);
                 let mut vitals = self.alarms.vitals();
                 vitals.is_draining = self.service.get().is_some_and(|service| service.drain().is_draining());
                 ready(Ok(vitals))

@@ -179,6 +179,9 @@ impl Readiness {
         if !self.freshness.is_current() {
             return Err("this node lags behind the cluster".to_owned());
         }
+        if self.origin.is_stuck() {
+            return Err("the writes of this node do not get through".to_owned());
+        }
         if self.authenticator.is_waiting() {
             let members = self.replica.members();
             let absent = members

@@ -15,7 +15,7 @@ mod network_test;
 
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use banyan_core::store::Store;
@@ -50,6 +50,24 @@ use crate::unfinished::Unfinished;
 
 type RaftResult<T> = Result<T, RPCError<TypeConfig>>;
 
+/// The requests that a node holds back because it has [resigned](crate::Replica::resign).
+#[derive(Debug, Default)]
+pub(crate) struct Restraint {
+    /// It sends neither heartbeats nor entries.
+    pub(crate) is_silent: AtomicBool,
+    /// It begins no election.
+    pub(crate) abstains: AtomicBool,
+}
+
+fn refuse_if(is_held_back: &AtomicBool) -> RaftResult<()> {
+    match is_held_back.load(Ordering::Relaxed) {
+        true => Err(RPCError::Unreachable(Unreachable::from_string(
+            "this node has resigned",
+        ))),
+        false => Ok(()),
+    }
+}
+
 /// Creates openraft's clients of other nodes.
 #[derive(Clone)]
 pub struct NetworkFactory {
@@ -57,6 +75,7 @@ pub struct NetworkFactory {
     unfinished: Arc<Unfinished>,
     log_hold: Arc<LogHold>,
     counts: Arc<ReplicaCounts>,
+    restraint: Arc<Restraint>,
 }
 
 impl NetworkFactory {
@@ -69,7 +88,13 @@ impl NetworkFactory {
             unfinished,
             log_hold,
             counts,
+            restraint: Arc::default(),
         }
+    }
+
+    /// The switches of all its clients.
+    pub(crate) fn restraint(&self) -> Arc<Restraint> {
+        Arc::clone(&self.restraint)
     }
 
     fn client(&self, target: NodeId, node: &BasicNode, pipelined: bool) -> RaftClient {
@@ -82,6 +107,7 @@ impl NetworkFactory {
             unfinished: Arc::clone(&self.unfinished),
             log_hold: Arc::clone(&self.log_hold),
             counts: Arc::clone(&self.counts),
+            restraint: Arc::clone(&self.restraint),
             target,
             pipelined,
         }
@@ -111,6 +137,7 @@ pub struct RaftClient {
     unfinished: Arc<Unfinished>,
     log_hold: Arc<LogHold>,
     counts: Arc<ReplicaCounts>,
+    restraint: Arc<Restraint>,
     target: NodeId,
     /// Whether AppendEntries are streamed on their own channel, or are requests on the control channel.
     pipelined: bool,
@@ -166,6 +193,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: AppendEntriesRequest,
         option: RPCOption,
     ) -> RaftResult<AppendResult<TypeConfig>> {
+        refuse_if(&self.restraint.is_silent)?;
         let option = RPCOption::new(option.hard_ttl() * HEARTBEAT_MARGIN);
         let response = self.ask(RPCTypes::AppendEntries, APPEND, &request, &option).await?;
         response.into_result(&request).map_err(|error| network_error(&error))
@@ -183,6 +211,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
+            refuse_if(&self.restraint.is_silent)?;
             let timeout = self.time_limit(&option);
             let opened = self
                 .peers
@@ -194,7 +223,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
                     Ok(Ok(_)) if self.log_hold.take_left_behind(self.target) => {
                         Err(network_error(&"the follower is too far behind"))
                     }
-                    response => response,
+                    response => refuse_if(&self.restraint.is_silent).and(response),
                 });
             Ok(Box::pin(responses) as BoxStream<'s, _>)
         })
@@ -213,6 +242,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> RaftResult<VoteResponse<TypeConfig>> {
+        refuse_if(&self.restraint.abstains)?;
         self.ask(RPCTypes::Vote, PRE_VOTE, &request.into(), &option).await
     }
 

@@ -1,13 +1,10 @@
-//! The leader and the members, as known to this node: contact with them, and transfers of the leadership.
+//! The leader and the members, as known to this node, and transfers of the leadership.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
-use banyan_peer::Channel;
 use banyan_storage::fatal::{Fatal, FatalError};
 use openraft::Raft;
-use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
@@ -15,12 +12,7 @@ use super::Replica;
 use crate::apply::state_machine::StateMachine;
 use crate::founding::members_of_membership;
 use crate::observe::ReplicaCounts;
-use crate::raft_state;
 use crate::types::{LogId, NodeId, TypeConfig};
-
-/// A leader without a response of its quorum for this long has no contact, nor has a follower without a message of its
-/// leader. Stretched like the timings of consensus.
-const CONTACT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The leader and term, as known to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,38 +52,6 @@ impl Replica {
     #[must_use]
     pub fn follow_leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.clone()
-    }
-
-    /// Whether this node has had recent contact with the cluster: as leader with its quorum, as follower with the
-    /// leader. Waits for the consensus task, so a blocked task counts as no contact.
-    pub async fn has_contact(&self) -> bool {
-        let leadership = self.leadership();
-        let timeout = self.stretched(CONTACT_TIMEOUT);
-        let recent = |at: Option<openraft::type_config::alias::InstantOf<TypeConfig>>| {
-            at.is_some_and(|at| at.elapsed() < timeout)
-        };
-        match leadership.leader {
-            None => false,
-            Some(_) if self.is_stopping() => false,
-            Some(leader) if leader == self.node_id => {
-                let metrics = self.raft.metrics();
-                let metrics = metrics.borrow_watched();
-                let alone = metrics.membership_config.voter_ids().all(|voter| voter == self.node_id);
-                alone
-                    || recent(
-                        metrics
-                            .last_quorum_acked
-                            .map(openraft::metrics::SerdeInstant::into_inner),
-                    )
-            }
-            // Entries may still arrive, but neither reads nor writes reach the leader.
-            Some(leader) if !self.peers.is_connected(leader, Channel::Control) => false,
-            Some(_) => {
-                // Every heartbeat and append of the leader renews it.
-                let heard = raft_state::read(&self.raft, openraft::RaftState::vote_last_modified);
-                matches!(tokio::time::timeout(timeout, heard).await, Ok(Some(at)) if recent(at))
-            }
-        }
     }
 
     /// The members, as of the last membership in the log; sorted by id.

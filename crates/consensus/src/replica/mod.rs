@@ -3,12 +3,16 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `start` | opening log and state, starting Raft and the tasks around it |
-//! | `leadership` | the leader and the members, contact with them, and transfers of the leadership |
+//! | `leadership` | the leader and the members, and transfers of the leadership |
+//! | `contact` | contact with a leader that has a quorum |
+//! | `resignation` | a leader that cannot serve makes way |
 //! | `progress` | progress of log, state and snapshot |
 //! | this one | the [`Replica`]: snapshots, linearizable reads, and its end |
 
+mod contact;
 mod leadership;
 mod progress;
+mod resignation;
 mod start;
 
 use std::sync::Arc;
@@ -33,6 +37,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use self::contact::Confirmation;
+use self::contact::Contact;
 use self::leadership::leadership_of;
 pub use self::leadership::{ClusterMember, Leadership};
 pub use self::progress::{LogIds, LogProgress};
@@ -46,6 +52,7 @@ use crate::leader::housekeeping::DiscardLimits;
 use crate::leader::proposal_queue::Submission;
 use crate::leader::submissions::Submissions;
 use crate::log_store::LogHandle;
+use crate::network::Restraint;
 use crate::read_index::{ReadIndex, ReadIndexError};
 use crate::requests::READ_INDEX;
 use crate::time::voter_clocks::VoterClocks;
@@ -64,6 +71,8 @@ pub struct Replica {
     log: LogHandle,
     pub(crate) data_loss_check: Arc<ReplicaDataLossCheck>,
     read_index: ReadIndex,
+    contact: Mutex<Contact>,
+    restraint: Arc<Restraint>,
     submissions: Submissions,
     leadership: watch::Receiver<Leadership>,
     members: watch::Receiver<Arc<[ClusterMember]>>,

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::leadership::{follow_metrics, leadership_of, members_of};
-use super::{ClusterMember, Replica, read_index_round};
+use super::{ClusterMember, Replica, contact, read_index_round};
 use crate::apply::checkpoint;
 use crate::apply::compaction;
 use crate::apply::opening::open_state;
@@ -168,6 +168,7 @@ impl Replica {
             Arc::clone(&shared.log_hold),
             Arc::clone(&shared.counts),
         );
+        let restraint = network.restraint();
         let raft_once = Arc::new(OnceLock::new());
         tasks.spawn(
             "checkpoints",
@@ -250,13 +251,15 @@ impl Replica {
         tasks.spawn("paused leader", paused_leader.run());
         let read_index = ReadIndex::new(read_index_round(settings.node_id, raft.clone(), peers.clone()));
         let node_id = settings.node_id;
-        Ok(Arc::new(Self {
+        let replica = Arc::new(Self {
             node_id,
             raft,
             shared,
             log,
             data_loss_check,
             read_index,
+            contact: Mutex::default(),
+            restraint,
             submissions,
             leadership,
             members,
@@ -270,7 +273,10 @@ impl Replica {
             committed: Mutex::default(),
             stops: AtomicBool::new(false),
             tasks,
-        }))
+        });
+        let keep_contact = contact::keep(Arc::downgrade(&replica), replica.follow_leadership());
+        replica.tasks.spawn("contact", keep_contact);
+        Ok(replica)
     }
 
     /// Whether this node has a vote, a log entry or a restored state.
