@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::faults::plan::{Class, ClientSet, Healing, Plan};
 use crate::mesh::{CLUSTERS, MeshPlan, Topology};
+use crate::run::lasting::fault::Kind;
 
 /// A named scenario.
 pub struct Scenario {
@@ -144,8 +145,16 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "lasting",
-        about: "one node or link stays half broken for good: large packets are lost, a link is thin or cut, a disk hangs",
+        about: "one or two of five nodes stay half broken for good: large packets are lost, links are thin, cut or blocked, a disk hangs",
         turn: lasting,
+    },
+    Scenario {
+        name: "sizes",
+        about: "as lasting, with three, four or seven nodes",
+        turn: |plan| {
+            lasting(plan);
+            plan.node_count = [3, 4, 7][(plan.seed % 3) as usize];
+        },
     },
     Scenario {
         name: "fleet",
@@ -246,6 +255,10 @@ pub(crate) fn listed(plan: &mut Plan) {
 pub(crate) fn lasting(plan: &mut Plan) {
     founding(plan);
     plan.clients = ClientSet::Lasting;
+    plan.node_count = 5;
+    if Kind::of(plan.seed) == Kind::Absent && plan.seed % 2 == 1 {
+        plan.set_distance(Duration::from_millis(150));
+    }
     // The knobs of a seed include timeouts that no write over a thin link meets, and layers that take minutes to fill.
     (plan.knobs.write_timeout_ms, plan.knobs.checkpoint_bytes) = (5_000, 8 * 1024);
 }

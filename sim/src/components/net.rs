@@ -10,6 +10,7 @@ use std::task::{Context, Poll, ready};
 
 use banyan_peer::Channel;
 use banyan_runtime::net::{BoxStream, Listener, Net, Peer};
+use banyan_testing::slow_link::PeerConnection;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::Rng;
@@ -18,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep_until};
 use turmoil::net::{TcpListener, TcpStream};
 
+use super::firewall::Firewall;
 use super::uplink::{Passage, Uplink};
 
 /// Port on which nodes listen for each other.
@@ -28,7 +30,7 @@ pub const MQTT_PORT: u16 = 1883;
 pub const HTTP_PORT: u16 = 8080;
 
 /// The state of all connections of the simulation.
-pub struct Wire(Mutex<State>);
+pub struct Wire(Mutex<State>, Firewall);
 
 struct State {
     random: StdRng,
@@ -46,7 +48,7 @@ impl Wire {
     /// Creates the state with the randomness `random`.
     #[must_use]
     pub fn new(random: StdRng) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(State {
+        let state = State {
             random,
             digest: 0,
             bytes: 0,
@@ -54,7 +56,14 @@ impl Wire {
             flips: 0,
             blocks_snapshots: false,
             job_requests: Vec::new(),
-        })))
+        };
+        Arc::new(Self(Mutex::new(state), Firewall::default()))
+    }
+
+    /// The rules that drop connections between nodes.
+    #[must_use]
+    pub fn firewall(&self) -> &Firewall {
+        &self.1
     }
 
     /// Plants a bug: connections for snapshots break before anything is sent.
@@ -62,8 +71,8 @@ impl Wire {
         self.0.lock().blocks_snapshots = true;
     }
 
-    fn blocks(&self, bytes: &[u8]) -> bool {
-        self.0.lock().blocks_snapshots && opens_snapshots(bytes)
+    fn breaks(&self, connection: PeerConnection) -> bool {
+        connection.channel == Channel::Snapshot && self.0.lock().blocks_snapshots
     }
 
     /// Sets the probability that a write between nodes has a flipped bit.
@@ -132,13 +141,6 @@ impl Wire {
     }
 }
 
-/// Whether `bytes` are the hello of a connection for snapshots: a frame with the magic number and, 30 bytes later, the
-/// channel (`crates/peer/src/handshake.rs`).
-fn opens_snapshots(bytes: &[u8]) -> bool {
-    let hello = bytes.get(26..).unwrap_or_default();
-    hello.starts_with(b"BNYN") && hello.get(30) == Some(&(Channel::Snapshot as u8))
-}
-
 /// The network of one host.
 #[derive(Clone)]
 pub struct SimNet {
@@ -180,6 +182,7 @@ impl SimNet {
             between_nodes,
             is_of_job,
             uplink: Arc::clone(&self.uplink),
+            opened: None,
             is_stuck: false,
             pause: None,
         })
@@ -241,7 +244,9 @@ struct SimStream {
     between_nodes: bool,
     is_of_job: bool,
     uplink: Arc<Uplink>,
-    /// Whether the uplink has lost one of its packets for good.
+    /// Its hello, on the side that has opened it.
+    opened: Option<PeerConnection>,
+    /// Whether one of its packets is lost for good.
     is_stuck: bool,
     /// The wait for a thin uplink.
     pause: Option<Pin<Box<Sleep>>>,
@@ -255,8 +260,14 @@ impl AsyncRead for SimStream {
 
 impl AsyncWrite for SimStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, mut bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if self.between_nodes && self.wire.blocks(bytes) {
-            return Poll::Ready(Err(io::Error::from(io::ErrorKind::ConnectionReset)));
+        if self.between_nodes && self.opened.is_none() {
+            self.opened = PeerConnection::of_hello(bytes);
+        }
+        if let Some(connection) = self.opened {
+            if self.wire.breaks(connection) {
+                return Poll::Ready(Err(io::Error::from(io::ErrorKind::ConnectionReset)));
+            }
+            self.is_stuck |= self.wire.firewall().blocks(connection);
         }
         if let Some(pause) = &mut self.pause {
             ready!(pause.as_mut().poll(cx));

@@ -5,7 +5,7 @@ pub mod clients;
 mod combined;
 mod fleet;
 mod founding;
-mod lasting;
+pub(crate) mod lasting;
 mod listed;
 mod mesh;
 mod queries;

@@ -1,11 +1,13 @@
-//! The writer and the subscriber of each node. Neither ever tries another node.
+//! The writer, the subscriber and the monitor of each node. None ever tries another node.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join;
-use serde_json::json;
+use banyan_api::cluster::ClusterStatus;
+use banyan_api::verdict::Verdict;
+use futures_util::future::join3;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::client::Login;
@@ -28,6 +30,8 @@ pub(super) struct NodeClients {
     pub(super) is_subscribed: Cell<bool>,
     /// The size of the next value, if it is unusual.
     pub(super) next_bytes: Cell<Option<usize>>,
+    /// The latest first line of `health`; `None` if the node gave no status.
+    pub(super) health: RefCell<Option<String>>,
 }
 
 impl NodeClients {
@@ -41,7 +45,25 @@ impl NodeClients {
                 sleep(PAUSE).await;
             }
         };
-        join(self.write(net, node), subscribe).await;
+        join3(self.write(net, node), subscribe, self.monitor(net, node)).await;
+    }
+
+    pub(super) fn is_healthy(&self) -> bool {
+        self.health
+            .borrow()
+            .as_ref()
+            .is_some_and(|line| line.starts_with("healthy: "))
+    }
+
+    async fn monitor(&self, net: &SimNet, node: u64) {
+        let mut http = HttpClient::new(Arc::new(net.clone()), &http_address(node), &Login::default());
+        loop {
+            let answer = http.request("GET", "/v1/cluster", &[], &Value::Null, TIMEOUT).await;
+            let status = answer.and_then(|(_, body)| serde_json::from_value::<ClusterStatus>(body).ok());
+            self.health
+                .replace(status.map(|status| Verdict::of(&status).line(&status)));
+            sleep(2 * PAUSE).await;
+        }
     }
 
     async fn write(&self, net: &SimNet, node: u64) {

@@ -1,23 +1,20 @@
 //! The scenario `lasting`: one fault of a minority stays for good (I-67).
 //!
 //! A node *works* if it acknowledges writes and delivers changes. The sound nodes must work again within [`RESUME_US`]. Later, each node
-//! either works, or is not ready and has no subscriber. The leader changes at most once.
+//! either works, or is not ready and has no subscriber, and the first line of `health` names the fault. The leader changes at most once
+//! for each victim. Without a fault, each node is ready and "healthy" all the time.
 
 mod clients;
+pub(crate) mod fault;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use banyan_runtime::simulation;
-use rand::Rng;
-
 use self::clients::NodeClients;
+use self::fault::{Fault, Kind};
 use super::Run;
-use crate::cluster::links::host;
 use crate::components::net::SimNet;
-use crate::components::random::stream;
-use crate::components::uplink::Impairment;
 use crate::history::{Time, Violation};
 
 const INVARIANT: &str = "I-67";
@@ -28,48 +25,6 @@ const SETTLED_US: Time = 30_000_000;
 /// A node in its final condition works in each period of this length, or in none.
 const PERIOD_US: Time = 4_000_000;
 const PERIOD_COUNT: usize = 4;
-/// Of a thin link, bytes per second; and a value that takes eight seconds on it.
-const THIN_RATE: u32 = 64 * 1024;
-const LARGE_BYTES: usize = 8 * THIN_RATE as usize;
-
-/// A fault of one node, the *victim*.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fault {
-    /// Its packets above 1,450 bytes are lost.
-    LossBySize,
-    /// Its uplink is thin, and its client writes one large value.
-    Thin,
-    /// It is a follower, and its link to the leader is cut.
-    SingleLink,
-    /// The same in one direction.
-    OneWay,
-    /// Its links to all other nodes are cut.
-    Isolated,
-    /// Its disk takes a minute for each sync.
-    SlowDisk,
-    /// Syncs of its state hang, while its log is fine.
-    HungState,
-    /// A bit flips in stored bytes that no client reads.
-    BitRot,
-}
-
-impl Fault {
-    const ALL: [Self; 8] = [
-        Self::LossBySize,
-        Self::Thin,
-        Self::SingleLink,
-        Self::OneWay,
-        Self::Isolated,
-        Self::SlowDisk,
-        Self::HungState,
-        Self::BitRot,
-    ];
-
-    /// Whether some leader can serve the victim too.
-    const fn can_be_bypassed(self) -> bool {
-        matches!(self, Self::Thin | Self::SingleLink | Self::OneWay)
-    }
-}
 
 type Clients = BTreeMap<u64, NodeClients>;
 
@@ -82,37 +37,40 @@ pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
     });
     while !clients
         .values()
-        .all(|clients| clients.acknowledged_count.get() > 2 && clients.is_subscribed.get())
+        .all(|clients| clients.acknowledged_count.get() > 2 && clients.is_subscribed.get() && clients.is_healthy())
     {
-        run.check_time(0, "I-61", "not all nodes work")?;
+        run.check_time(0, "I-61", "not all nodes work and are healthy")?;
         run.step()?;
     }
-    let (fault, victim) = inject(run, &clients);
+    let fault = Fault::inject(run.config.plan.seed, &mut run.cluster, &clients);
     let (begun, leader_count) = (run.cluster.now(), run.led_since.len());
-    let sound = Vec::from_iter(clients.keys().copied().filter(|node| *node != victim));
-    while run.cluster.now() < begun + SETTLED_US {
-        require_work(run, &clients, &sound, RESUME_US)?;
+    let sound = Vec::from_iter(clients.keys().copied().filter(|node| !fault.victims.contains(node)));
+    let delay_us = fault.wrong_leader_count() as Time * RESUME_US;
+    while run.cluster.now() < begun + SETTLED_US + delay_us {
+        match fault.kind {
+            Kind::Absent => step_calmly(run, &clients)?,
+            _ => require_work(run, &clients, &sound, RESUME_US + delay_us)?,
+        }
     }
-    let is_served = fault.can_be_bypassed() || run.cluster.nodes()[&victim].check_readiness().is_ok();
-    if is_served && fault == Fault::BitRot {
-        return Err(run.violation(INVARIANT, format!("node {victim} is damaged, and still ready")));
+    let is_ready = |run: &Run<'_>, node: &u64| run.cluster.nodes()[node].check_readiness().is_ok();
+    let is_served = |node: &u64| sound.contains(node) || fault.kind.can_be_bypassed() || is_ready(run, node);
+    let (working, unserved): (Vec<u64>, Vec<u64>) = clients.keys().copied().partition(is_served);
+    if fault.kind == Kind::BitRot && unserved.is_empty() && !fault.is_over(&run.cluster) {
+        let message = format!("node {} is damaged, and still ready", fault.victims[0]);
+        return Err(run.violation(INVARIANT, message));
     }
-    let working = if is_served {
-        clients.keys().copied().collect()
-    } else {
-        sound
-    };
     let end = run.cluster.now() + PERIOD_COUNT as Time * PERIOD_US;
     while run.cluster.now() < end {
         require_work(run, &clients, &working, PERIOD_US)?;
-        let is_ready = run.cluster.nodes()[&victim].check_readiness().is_ok();
-        if !is_served && (is_ready || clients[&victim].is_subscribed.get()) {
-            let message = format!("node {victim} was not ready, and is now ready or has a subscriber");
+        let deceives = |node: &&u64| is_ready(run, node) || clients[*node].is_subscribed.get();
+        if let Some(node) = unserved.iter().find(deceives) {
+            let message = format!("node {node} was not ready, and is now ready or has a subscriber");
             return Err(run.violation(INVARIANT, message));
         }
+        require_true_health(run, &clients, &fault)?;
     }
     match run.led_since.len() - leader_count {
-        0 | 1 => Ok(()),
+        count if count <= fault.victims.len() => Ok(()),
         count => Err(run.violation(
             INVARIANT,
             format!("one lasting fault has changed the leader {count} times"),
@@ -120,46 +78,35 @@ pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
     }
 }
 
-/// Begins the fault of the seed. Returns it with its victim.
-fn inject(run: &mut Run<'_>, clients: &Clients) -> (Fault, u64) {
-    let seed = run.config.plan.seed;
-    let (fault, mut random) = (Fault::ALL[seed as usize % Fault::ALL.len()], stream(seed, "lasting"));
-    let leader = run.cluster.leader().expect("writes were acknowledged");
-    let followers = Vec::from_iter(clients.keys().copied().filter(|node| *node != leader));
-    let follower = followers[random.random_range(0..followers.len())];
-    let hits_leader = random.random_bool(0.5);
-    let is_of_link = matches!(fault, Fault::SingleLink | Fault::OneWay);
-    let victim = if hits_leader && !is_of_link { leader } else { follower };
-    let cluster = &mut run.cluster;
-    cluster.note(format!("{fault:?} of n{victim} for good; n{leader} leads"));
-    let node = Arc::clone(&cluster.nodes()[&victim]);
-    let both_ways = |other: u64| [(victim, other), (other, victim)];
-    let cuts = match fault {
-        Fault::SingleLink => both_ways(leader).into(),
-        Fault::OneWay => vec![both_ways(leader)[usize::from(hits_leader)]],
-        Fault::Isolated => clients
-            .keys()
-            .copied()
-            .filter(|node| *node != victim)
-            .flat_map(both_ways)
-            .collect(),
-        _ => Vec::new(),
-    };
-    cluster.change_links(|links| cuts.iter().for_each(|(from, to)| links.cut(&host(*from), &host(*to))));
-    match fault {
-        Fault::LossBySize => node.net().uplink().impair(Impairment::LosesAbove(1_450)),
-        Fault::Thin => {
-            // A leader sends the value to each follower.
-            let copies = if victim == leader { followers.len() } else { 1 };
-            node.net().uplink().impair(Impairment::Thin(THIN_RATE * copies as u32));
-            clients[&victim].next_bytes.set(Some(LARGE_BYTES));
+/// Runs one step of a cluster without a fault.
+fn step_calmly(run: &mut Run<'_>, clients: &Clients) -> Result<(), Violation> {
+    for (node, clients) in clients {
+        let readiness = run.cluster.nodes()[node].check_readiness();
+        if readiness.is_err() || !clients.is_healthy() {
+            let line = clients.health.borrow();
+            let message =
+                format!("without a fault, node {node} has the readiness {readiness:?} and the health {line:?}");
+            return Err(run.violation(INVARIANT, message));
         }
-        Fault::SlowDisk => node.disk().set_latency(Some((60_000_000, 60_000_001))),
-        Fault::HungState => simulation::hang_state(victim),
-        Fault::BitRot => node.stores().rot(),
-        Fault::SingleLink | Fault::OneWay | Fault::Isolated => {}
     }
-    (fault, victim)
+    run.step()
+}
+
+/// Judges the latest first line of `health` at each node.
+fn require_true_health(run: &Run<'_>, clients: &Clients, fault: &Fault) -> Result<(), Violation> {
+    for (node, clients) in clients {
+        let (line, is_victim) = (clients.health.borrow(), fault.victims.contains(node));
+        let is_true = match line.as_deref() {
+            _ if fault.is_over(&run.cluster) => clients.is_healthy(),
+            _ if is_victim && !fault.kind.is_visible_to_victims() => !clients.is_healthy(),
+            Some(line) => fault.is_named_by(line) && (is_victim || line.starts_with("alarms: ")),
+            None => false,
+        };
+        if !is_true {
+            return Err(run.violation(INVARIANT, format!("under {fault:?}, health at node {node} is {line:?}")));
+        }
+    }
+    Ok(())
 }
 
 /// Runs until each of `nodes` has acknowledged a write and delivered a change, for at most `time_us`.
