@@ -180,5 +180,6 @@ def eager(begin: Callable[P, Call[T]]) -> Callable[P, Call[T]]:
         inspect.markcoroutinefunction(call)
     else:
         # In 3.11, `inspect` reads only this flag. The interpreter makes coroutines by an instruction, not by the flag.
-        call.__code__ = call.__code__.replace(co_flags=call.__code__.co_flags | inspect.CO_COROUTINE)
+        function: Any = call
+        function.__code__ = function.__code__.replace(co_flags=function.__code__.co_flags | inspect.CO_COROUTINE)
     return call
