@@ -9,9 +9,9 @@ use ureq::http::Method;
 
 use super::plural::plural;
 use crate::client::{Call, Client};
+use crate::complain;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::{ask, complain};
 
 /// Arguments of `delete`.
 #[derive(Debug, Args)]
@@ -37,7 +37,7 @@ pub(crate) struct Delete {
     /// With --filter: only count the matching topics
     #[arg(long, requires = "filter", conflicts_with = "topic")]
     dry_run: bool,
-    /// With --filter: do not ask for confirmation at a terminal
+    /// With --filter: do not warn of the number of topics at a terminal
     #[arg(long, requires = "filter", conflicts_with = "topic")]
     yes: bool,
 }
@@ -51,9 +51,9 @@ impl Delete {
         if self.dry_run {
             return print_many(&self.count(client)?, true, output);
         }
-        // Scripts have no terminal, or redirect one of the two.
+        // It never asks: scripts run at terminals too.
         if !self.yes && !output.is_json() && std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
-            self.confirm(client)?;
+            self.warn_of_count(client)?;
         }
         print_many(&self.delete_many(client)?, false, output)
     }
@@ -62,17 +62,18 @@ impl Delete {
         client.fetch(&self.call(Some(self.limit_after(0)), true))
     }
 
-    fn confirm(&self, client: &Client) -> Result<(), CliError> {
+    fn warn_of_count(&self, client: &Client) -> Result<(), CliError> {
         let DeleteFilterAnswer { deleted, more, .. } = self.count(client)?;
         if deleted == 0 {
             return Ok(());
         }
         let has_uncounted = more && self.limit.is_none_or(|limit| u64::from(limit) > deleted);
         let over = if has_uncounted { "more than " } else { "" };
-        ask::to_confirm(
-            &format!("This deletes {over}{}. Type yes to continue:", plural(deleted, "topic")),
-            "yes",
-        )
+        complain(&format_args!(
+            "warning: this deletes {over}{}",
+            plural(deleted, "topic")
+        ));
+        Ok(())
     }
 
     /// Repeats the request until the limit or the last topic. The answer has the sum, and the revision of the last part.

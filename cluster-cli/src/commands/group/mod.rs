@@ -3,8 +3,6 @@
 mod policy;
 mod print;
 
-use std::io::IsTerminal;
-
 use banyan_api::group::{GroupPolicy, Groups, NamedGroups, PolicyChanged, Skipped};
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::tenant::qualify;
@@ -165,7 +163,7 @@ impl Scope {
         Ok(())
     }
 
-    /// Says whom else `policy` concerns, and asks at a terminal. Returns it as shared if that is confirmed.
+    /// Warns of the others whom `policy` concerns. It never asks: scripts run at terminals too. Returns it as shared if that is confirmed.
     fn confirmed(&self, client: &Client, policy: GroupPolicy, is_confirmed: bool) -> Result<GroupPolicy, CliError> {
         let path = self.named.path("/policy");
         let mut call = self.call(&path);
@@ -181,14 +179,11 @@ impl Scope {
             return Ok(policy);
         }
         crate::warnings::print(&warnings);
-        if !is_confirmed && !std::io::stdin().is_terminal() {
+        if !is_confirmed {
             complain(
                 &"warning: without --yes, dead letters that another group's members could read go to dead-letters/private",
             );
             return Ok(policy);
-        }
-        if !is_confirmed {
-            ask::to_confirm("Type yes to set it for all of them:", "yes")?;
         }
         Ok(GroupPolicy { shared: true, ..policy })
     }
