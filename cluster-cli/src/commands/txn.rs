@@ -17,10 +17,13 @@ use crate::output::{Output, printable};
 
 /// Arguments of `txn`.
 #[derive(Debug, Args)]
-#[command(after_help = r#"Example:
+#[command(after_help = r##"Example:
   echo '{"if":[{"topic":"lock","absent":true}],
          "then":[{"put":{"topic":"lock","payload":"mine"}}],
-         "else":[{"get":{"topic":"lock"}}]}' | banyanctl txn"#)]
+         "else":[{"get":{"topic":"lock"}}]}' | banyanctl txn
+
+A delete by filter that is too large is refused. With {"delete":{"filter":"old/#","partial":true}} it deletes a part;
+repeat the transaction while its result has "more":true."##)]
 pub(crate) struct Txn {
     /// File with the transaction as JSON; if it is - or omitted, standard input
     file: Option<PathBuf>,

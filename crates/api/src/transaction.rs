@@ -205,6 +205,10 @@ pub struct DeleteOperation {
     /// With `filter`: the maximum number of topics, 10,000 by default.
     #[schemars(range(min = 1))]
     pub limit: Option<u32>,
+    /// With `filter`: delete only as many topics as one request may, instead of being refused. The other operations run in any case, and
+    /// the result has `more` if topics remain.
+    #[serde(default)]
+    pub partial: bool,
 }
 
 /// A read of one topic.

@@ -18,15 +18,19 @@ use super::failure::Failure;
 pub(crate) const EXAMINED_TOPICS_MAX: usize = 50_000;
 /// Most bytes of values that a transaction deletes by filter. Apply may have to read them all, while other writes wait.
 const DELETED_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// The remedy for a transaction that deletes too much by filter.
+pub(super) const PARTIAL_ADVICE: &str =
+    r#"Add "partial":true to a delete by filter, and repeat the transaction while its result has "more":true."#;
 /// Topics that are read at a time.
 const CHUNK_TOPICS: usize = 1_024;
 
-/// Searches the topics of the lists and deletes by filter of a branch.
-pub(super) fn search_branch(branch: &mut [Step], snapshot: &StateSnapshot) -> Result<(), Failure> {
-    match search_with(branch, snapshot, Search::scan) {
+/// Searches the topics of the lists and deletes by filter of a branch. Lowers the limits of the deletes at the indexes `partial`, so
+/// that the branch deletes no more by filter than one request may.
+pub(super) fn search_branch(branch: &mut [Step], partial: &[usize], snapshot: &StateSnapshot) -> Result<(), Failure> {
+    match search_with(branch, partial, snapshot, Search::scan) {
         // A few filters examine fewer topics without the index, such as those that skip a subtree of long names.
         Err(failure) if failure.0.kind() == Some(ProblemKind::PayloadTooLarge) => {
-            search_with(branch, snapshot, Search::scan_by_range)
+            search_with(branch, partial, snapshot, Search::scan_by_range)
         }
         searched => searched,
     }
@@ -34,18 +38,19 @@ pub(super) fn search_branch(branch: &mut [Step], snapshot: &StateSnapshot) -> Re
 
 fn search_with(
     branch: &mut [Step],
+    partial: &[usize],
     snapshot: &StateSnapshot,
     open: fn(&Search, &StateSnapshot) -> Scan,
 ) -> Result<(), Failure> {
     let (mut examined, mut deleted, mut single_count) = (0, BTreeSet::new(), 0);
     let (mut name_work, mut value_bytes) = (0, 0);
     let (mut by_filter, mut room) = (Vec::new(), FOUND_BYTES_MAX / 2);
-    for step in branch {
+    for (index, step) in branch.iter_mut().enumerate() {
         let (search, limit, filter, found) = match step {
-            Step::List(list) => (Search::of_list(list), list.limit as usize, None, &mut list.found),
+            Step::List(list) => (Search::of_list(list), &mut list.limit, None, &mut list.found),
             Step::Write(Operation::DeleteFilter(DeleteFilter {
                 filter, limit, found, ..
-            })) => (Search::ascending(filter, None), *limit as usize, Some(&*filter), found),
+            })) => (Search::ascending(filter, None), limit, Some(&*filter), found),
             other => {
                 single_count += usize::from(matches!(other, Step::Write(Operation::Delete(_))));
                 continue;
@@ -57,19 +62,24 @@ fn search_with(
         // Earlier steps may delete the first matches, and one further match decides `more`.
         let spare = single_count + overlapping.map(|(_, count)| count).sum::<usize>() + 1;
         let (mut scan, mut topics, mut rows_left, mut taken) = (open(&search, snapshot), Vec::new(), true, 0);
-        while rows_left && topics.len() < spare + limit {
+        while rows_left && topics.len() < spare + *limit as usize {
             let mut rows = Vec::new();
             rows_left = scan.next_chunk(
-                (spare + limit - topics.len()).min(CHUNK_TOPICS),
+                (spare + *limit as usize - topics.len()).min(CHUNK_TOPICS),
                 TRANSACTION_READ_BYTES_MAX,
                 &mut rows,
             )?;
             for (topic, record) in rows {
-                if filter.is_some() && taken < limit && deleted.insert(topic.clone()) {
-                    check_deleted(name_work, value_bytes, snapshot)?;
-                    name_work += DeleteFilter::work_of_name(&topic);
-                    value_bytes += record.as_bytes().len();
-                    taken += 1;
+                if filter.is_some() && taken < *limit as usize && !deleted.contains(&topic) {
+                    if name_work + value_bytes >= DELETE_WORK_MAX && partial.contains(&index) {
+                        *limit = taken as u32;
+                    } else {
+                        check_deleted(name_work, value_bytes, snapshot)?;
+                        deleted.insert(topic.clone());
+                        name_work += DeleteFilter::work_of_name(&topic);
+                        value_bytes += record.as_bytes().len();
+                        taken += 1;
+                    }
                 }
                 topics.push(topic);
             }
@@ -105,10 +115,7 @@ fn check_deleted(name_work: usize, value_bytes: usize, snapshot: &StateSnapshot)
     } else {
         return Ok(());
     };
-    let detail = format!(
-        "A transaction deletes by filter at most {bound}. Nothing was written. Give the delete a lower limit, or send it outside of \
-         the transaction."
-    );
+    let detail = format!("A transaction deletes by filter at most {bound}. Nothing was written. {PARTIAL_ADVICE}");
     Err(Failure::new(ProblemKind::PayloadTooLarge, detail))
 }
 

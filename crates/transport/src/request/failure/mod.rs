@@ -110,7 +110,8 @@ impl Failure {
                 format!(
                     "The values to compare and patch have more than {TRANSACTION_EXAMINED_BYTES_MAX} bytes, the \
                      replaced values that histories and sessions keep have more than {TRANSACTION_COPIED_BYTES_MAX}, or the \
-                     filters delete too many topics. Nothing was written. Compare revisions instead, lower a limit, or split the transaction."
+                     filters delete too many topics. Nothing was written. Compare revisions instead, or split the transaction. {}",
+                    super::cost::PARTIAL_ADVICE
                 ),
             ),
             Outcome::KeyReused => Self::new(

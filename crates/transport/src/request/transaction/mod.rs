@@ -25,7 +25,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Checks the transaction in `body`. Returns its command, and the layout of its answer.
 pub(crate) async fn prepare(requester: &Requester, body: &Bytes) -> Result<(Transaction, Layout), Failure> {
-    let (mut transaction, layout) = blocking::read(body.len() >= LARGE_BYTES, || parse::transaction(requester, body))?;
+    let (mut transaction, layout, [of_then, of_else]) =
+        blocking::read(body.len() >= LARGE_BYTES, || parse::transaction(requester, body))?;
     require_upgrade(&requester.service, "a transaction").await?;
     if transaction.writes().any(never_expires::is_set) {
         let forced = ForcedDefaults::read(requester).await?;
@@ -41,8 +42,8 @@ pub(crate) async fn prepare(requester: &Requester, body: &Bytes) -> Result<(Tran
     authorized.map_err(|refused| Failure::refused(&requester.access, &refused))?;
     let snapshot = requester.service.reader().local();
     blocking::compute(move || {
-        cost::search_branch(&mut transaction.then, &snapshot)?;
-        cost::search_branch(&mut transaction.otherwise, &snapshot)?;
+        cost::search_branch(&mut transaction.then, &of_then, &snapshot)?;
+        cost::search_branch(&mut transaction.otherwise, &of_else, &snapshot)?;
         Ok((transaction, layout))
     })
     .await

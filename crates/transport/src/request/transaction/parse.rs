@@ -20,7 +20,10 @@ use crate::request::failure::{Failure, too_large};
 use crate::request::message::{self, payload_bytes, refuse_reserved, time_us};
 use crate::request::{Requester, json_text, names, patch, refuse_array, unmarked};
 
-pub(super) fn transaction(requester: &Requester, body: &[u8]) -> Result<(Transaction, Layout), Failure> {
+/// The indexes of the deletes by filter that may be cut short, in `then` and in `else`.
+pub(super) type Partial = [Vec<usize>; 2];
+
+pub(super) fn transaction(requester: &Requester, body: &[u8]) -> Result<(Transaction, Layout, Partial), Failure> {
     let body = unmarked(body);
     refuse_array(body)?;
     let request: api::Transaction = serde_json::from_str(json_text(body)?).map_err(|error| invalid(&error))?;
@@ -43,6 +46,11 @@ pub(super) fn transaction(requester: &Requester, body: &[u8]) -> Result<(Transac
         tests.extend(tests_of(condition).map_err(|failure| failure.at("if", index))?);
     }
     let mut layout = Layout::new(&request.then, &request.otherwise, requester.service.control_names());
+    let partial = [&request.then, &request.otherwise].map(|operations| {
+        let is_partial =
+            |index: &usize| matches!(operations.get(*index), Some(api::Operation::Delete(delete)) if delete.partial);
+        (0..operations.len()).filter(is_partial).collect()
+    });
     let transaction = Transaction {
         tests,
         then: branch(requester, "then", request.then, &mut layout)?,
@@ -50,7 +58,7 @@ pub(super) fn transaction(requester: &Requester, body: &[u8]) -> Result<(Transac
     };
     let bytes_max = requester.packet_bytes_max as usize;
     match transaction.content_bytes() <= bytes_max {
-        true => Ok((transaction, layout)),
+        true => Ok((transaction, layout, partial)),
         false => Err(too_large(bytes_max)),
     }
 }
@@ -219,7 +227,7 @@ fn step(requester: &Requester, operation: api::Operation, ignored: &mut Vec<Stri
 fn delete(requester: &Requester, request: &api::DeleteOperation) -> Result<Operation, Failure> {
     let publisher = requester.publisher.clone();
     match (&request.topic, &request.filter, request.limit) {
-        (Some(topic), None, None) => {
+        (Some(topic), None, None) if !request.partial => {
             let topic = TopicName::parse(topic)?;
             refuse_reserved(&requester.service, &topic)?;
             Ok(Operation::Delete(Delete {
@@ -239,7 +247,9 @@ fn delete(requester: &Requester, request: &api::DeleteOperation) -> Result<Opera
             publisher,
             found: None,
         })),
-        _ => Err(Failure::body("Give either topic, or filter with an optional limit.")),
+        _ => Err(Failure::body(
+            "Give either topic, or filter with an optional limit and partial.",
+        )),
     }
 }
 
