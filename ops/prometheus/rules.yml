@@ -1,4 +1,5 @@
-# What to be woken for (severity: page) and what to look at by day (severity: warning).
+# What to be woken for (severity: page), what to look at by day (severity: warning), and what leaves the cluster
+# healthy (severity: info).
 # Expressions expect the job to be called `banyan`, as in prometheus.yml beside this file.
 groups:
   - name: banyan
@@ -56,12 +57,20 @@ groups:
           description: The members in the minority have stopped. Replace them as `banyanctl health` says, and look at their disks and memory.
 
       - alert: BanyanAlarm
-        expr: max by (job, alarm) (banyan_alarm{job="banyan", alarm!~"writes-refused|divergence"}) == 1
+        expr: max by (job, alarm) (banyan_alarm{job="banyan", alarm!~"writes-refused|divergence|dead-letters|messages-dropped|settings-differ"}) == 1
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Alarm: {{ $labels.alarm }}"
           description: "`banyanctl health` says what it is about, what it means, and what ends it."
+
+      - alert: BanyanNotice
+        expr: max by (job, alarm) (banyan_alarm{job="banyan", alarm=~"dead-letters|messages-dropped|settings-differ"}) == 1
+        for: 1m
+        labels: { severity: info }
+        annotations:
+          summary: "Notice: {{ $labels.alarm }}"
+          description: "The cluster is healthy. `banyanctl health` has the details and the remedy."
 
       - alert: BanyanLeaderUnsteady
         expr: max by (job) (increase(banyan_raft_leader_changes_total{job="banyan"}[15m])) > 3

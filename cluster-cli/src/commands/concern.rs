@@ -44,12 +44,15 @@ pub(super) fn all(cluster: &ClusterStatus) -> Vec<Concern> {
         concerns.push(Concern::slight("losing one more voter stops the cluster".to_owned()));
     }
     // The nodes' own alarms contain more than the status shows.
-    let mut told: Vec<_> = cluster.alarms.iter().map(alarm_text).collect();
+    let notices = cluster.alarms.iter().filter(|alarm| alarm.is_also_notice());
+    let notices = notices.map(|notice| Concern::slight(alarm_text(notice)));
+    let mut told: Vec<_> = cluster.faults().map(alarm_text).collect();
     told.dedup();
     if !told.is_empty() {
-        concerns.extend(told.into_iter().map(Concern::severe));
+        concerns.extend(told.into_iter().map(Concern::severe).chain(notices));
         return concerns;
     }
+    concerns.extend(notices);
     if digests_differ(&cluster.members) {
         let text = "digests DIFFER at the same applied index: stop writing and compare the nodes";
         concerns.push(Concern::severe(text.to_owned()));

@@ -30,7 +30,7 @@ struct Health<'a> {
     /// The problem to solve first, unless the cluster is healthy.
     #[serde(flatten)]
     cause: Option<&'a Cause>,
-    /// The current alarms.
+    /// The current alarms, with the notices that version 0.5 has listed here.
     alarms: &'a [Alarm],
     /// The current notices, which do not affect the status.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
@@ -54,6 +54,10 @@ pub(super) fn run(client: &Client, output: &mut Output<'_>) -> Result<(), CliErr
 
 fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Result<(), CliError> {
     let verdict = Verdict::of(status);
+    let [faults, notices] = [
+        Vec::from_iter(status.faults().cloned()),
+        Vec::from_iter(status.all_notices().cloned()),
+    ];
     if output.is_json() {
         output.json(&Health {
             status: verdict.condition.name(),
@@ -61,18 +65,24 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
             leader: status.leader,
             cause: verdict.cause.as_ref(),
             alarms: &status.alarms,
-            notices: &status.notices,
+            notices: &notices,
             last_backup_at: status.last_backup_at,
         })?;
     } else {
-        output.line(&printable(&verdict.line(status)))?;
+        let mut kinds = Vec::from_iter(notices.iter().map(|notice| notice.kind.as_str()));
+        kinds.dedup();
+        let noticed = match verdict.condition {
+            Condition::Healthy if !kinds.is_empty() => format!("; notices: {}", kinds.join(", ")),
+            _ => String::new(),
+        };
+        output.line(&printable(&(verdict.line(status) + &noticed)))?;
         if let Some(at) = status.last_backup_at {
             output.line(&format!(
                 "last backup: {} ago",
                 format_rough((now.as_micros() as u64).saturating_sub(at))
             ))?;
         }
-        for (all, suffix) in [(&status.alarms, ""), (&status.notices, " (notice)")] {
+        for (all, suffix) in [(&faults, ""), (&notices, " (notice)")] {
             for alarms in all.chunk_by(|one, next| one.kind == next.kind) {
                 print_kind(alarms, suffix, now, output)?;
             }
@@ -209,6 +219,27 @@ mod tests {
         status.alarms = vec![alarm("no-quorum", 3, &[3]), alarm("unreachable", 3, &[1])];
         status.alarms[1].action = "Repair the link; then wait. If it is lost, replace it.".into();
         assert_eq!(cause(&status), "unreachable at node 3: 1.0 MiB free. Repair the link.");
+    }
+
+    #[test]
+    fn notices_among_the_alarms_leave_the_cluster_healthy_unless_a_member_is_not_ready() {
+        for kind in ["dead-letters", "messages-dropped", "settings-differ"] {
+            let mut status = status(Some(2), vec![alarm(kind, 2, &[2])]);
+            status.members[2].reachable = true;
+            // A node of 0.5 has no list of notices.
+            for notices in [vec![], status.alarms.clone()] {
+                status.notices = notices;
+                let (text, code) = shown(Format::Table, &status);
+                assert!(
+                    text.contains(&format!("; notices: {kind}\n\n{kind} (notice)\n")),
+                    "{text}"
+                );
+                assert_eq!((code, text.matches("  means ").count()), (0, 1), "{text}");
+            }
+            status.members[1].not_ready = Some("it lags".into());
+            let (text, code) = shown(Format::Table, &status);
+            assert!(code == 1 && text.contains("; node 2 is not ready"), "{text}");
+        }
     }
 
     #[test]

@@ -18,7 +18,8 @@ pub struct ClusterStatus {
     pub quorum: usize,
     /// Every member.
     pub members: Vec<Member>,
-    /// All active alarms that the answering node has received, the most severe first.
+    /// All active alarms that the answering node has received, the most severe first. Also the notices `dead-letters`,
+    /// `messages-dropped` and `settings-differ`, which version 0.5 has listed here.
     #[serde(default)]
     pub alarms: Vec<Alarm>,
     /// Problems that leave the cluster healthy. Earlier versions of `banyanctl` would take them for alarms, so they have their own list.
@@ -29,13 +30,26 @@ pub struct ClusterStatus {
     pub last_backup_at: Option<u64>,
 }
 
+impl ClusterStatus {
+    /// The alarms that make the cluster unhealthy.
+    pub fn faults(&self) -> impl Iterator<Item = &Alarm> {
+        self.alarms.iter().filter(|alarm| !alarm.is_also_notice())
+    }
+
+    /// The notices, also those that a node of version 0.5 lists only among its alarms.
+    pub fn all_notices(&self) -> impl Iterator<Item = &Alarm> {
+        let listed = self.alarms.iter().filter(|alarm| alarm.is_also_notice());
+        listed.chain(self.notices.iter().filter(|notice| !notice.is_also_notice()))
+    }
+}
+
 /// An active alarm.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Alarm {
     /// `no-quorum`, `writes-refused`, `divergence`, `disk-space`, `disk-slow`, `network-slow`, `clock-skew`, `lagging`,
     /// `unreachable`, `insecure-peers`, `view-behind`, `time-ahead`, `expiring`, `group-stuck`, `sink-behind`, `sink-gap`,
     /// `messages-dropped`, `dead-letters`, `damaged`, `running-out`, `settings-differ`, `login-service`, `takeovers`,
-    /// `not-kept`, `source-gap`, `source-failing` or `other-cluster`; later versions may have more.
+    /// `not-kept`, `link-displaced`, `source-gap`, `source-failing` or `other-cluster`; later versions may have more.
     pub kind: String,
     /// The node that the alarm concerns.
     pub node_id: u64,
@@ -49,6 +63,18 @@ pub struct Alarm {
     pub action: String,
     /// The nodes that have raised it.
     pub raised_by: Vec<u64>,
+}
+
+impl Alarm {
+    /// Whether this is a notice that version 0.5 has released as an alarm. It leaves the cluster healthy, as it did in 0.4, but stays in
+    /// the list, the metric and the topics of alarms, where programs read it.
+    #[must_use]
+    pub fn is_also_notice(&self) -> bool {
+        matches!(
+            self.kind.as_str(),
+            "dead-letters" | "messages-dropped" | "settings-differ"
+        )
+    }
 }
 
 /// Answer to `GET /v1/cluster/members`.

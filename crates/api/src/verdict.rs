@@ -95,7 +95,7 @@ impl Cause {
     fn of(status: &ClusterStatus) -> Option<Self> {
         let is_symptom = |alarm: &&Alarm| matches!(alarm.kind.as_str(), NO_QUORUM | "lagging");
         let is_of_member = |alarm: &&Alarm| MEMBER_CAUSES.contains(&alarm.kind.as_str());
-        let first = status.alarms.first();
+        let first = status.faults().next();
         let behind_symptom = first.filter(is_symptom).and(status.alarms.iter().find(is_of_member));
         if let Some(alarm) = behind_symptom.or(first) {
             let remedy = alarm.action.split_inclusive(';').next().unwrap_or_default();

@@ -1,6 +1,7 @@
 // Cluster: alarms, members and their recent load.
 
 import { get } from '../net/api.js'
+import { getCluster } from '../net/cluster.js'
 import { link } from '../net/link.js'
 import { chart } from '../ui/chart.js'
 import { inform } from '../ui/dialog.js'
@@ -23,7 +24,7 @@ const CHARTS = [
 /** @type {OpenScreen} */
 export function open(root, _route, signal) {
   const content = live(signal, async () => {
-    const [cluster, history] = await Promise.all([get('/v1/cluster', {}, signal), get('/v1/cluster/history', {}, signal)])
+    const [cluster, history] = await Promise.all([getCluster(signal), get('/v1/cluster/history', {}, signal)])
     return [
       summaryOf(cluster),
       alarmsOf('Alarms', 'bad', cluster.alarms),

@@ -1,6 +1,7 @@
 // The header: the health of the cluster, the user, and the bars for an outage or an upgrade.
 
 import { get, hasStatus, poll } from '../net/api.js'
+import { getCluster } from '../net/cluster.js'
 import { checkLink, emit, hasRight, link, on } from '../net/link.js'
 import { byId, h, render } from '../ui/dom.js'
 import * as format from '../ui/format.js'
@@ -51,7 +52,7 @@ async function readStatus(signal) {
     reasonToReload ||= 'A node has appeared. After a reload, this page can continue there if its own node fails.'
   }
   const former = cluster
-  cluster = hasRight('monitor') ? await get('/v1/cluster', {}, signal) : undefined
+  cluster = hasRight('monitor') ? await getCluster(signal) : undefined
   link.mqttAddress = cluster?.members.find(({ id }) => id === cluster?.node_id)?.mqtt_address ?? ''
   if (former && cluster) announce(former, cluster)
 }

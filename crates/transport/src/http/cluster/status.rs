@@ -50,6 +50,9 @@ fn render(status: banyan_service::ClusterStatus) -> ClusterStatus {
         .alarms
         .into_iter()
         .partition(|raised| raised.alarm.kind.is_notice());
+    let alarms = Vec::from_iter(alarms.into_iter().map(alarm));
+    let listed_twice = alarms.iter().filter(|alarm| alarm.is_also_notice()).cloned();
+    let notices = listed_twice.chain(notices.into_iter().map(alarm)).collect();
     ClusterStatus {
         cluster_id: format!("{:016x}", status.cluster_id),
         node_id: status.node_id,
@@ -62,8 +65,8 @@ fn render(status: banyan_service::ClusterStatus) -> ClusterStatus {
             .filter_map(|member| member.node.as_ref()?.last_backup_us)
             .max(),
         members: status.members.into_iter().map(member).collect(),
-        alarms: alarms.into_iter().map(alarm).collect(),
-        notices: notices.into_iter().map(alarm).collect(),
+        alarms,
+        notices,
     }
 }
 
