@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use banyan_api::link::{LinkSettings, MqttVersion};
+use banyan_api::link::{Displacement, LinkSettings, MqttVersion};
 use banyan_api::record::encode_base64;
 use banyan_api::url::BrokerUrl;
 use banyan_runtime::files::pem;
@@ -135,4 +135,14 @@ pub(super) fn read(file: Option<&Path>, parse: fn(&Path) -> io::Result<String>) 
         Ok(text) => Ok(Some(text)),
         Err(error) => Err(CliError::Usage(format!("{}: {error}", file.display()))),
     }
+}
+
+/// The line of `show` for a link that another client displaces.
+pub(super) fn displaced(series: Option<Displacement>, now: u64) -> Option<String> {
+    Some(series?.explain(now)? + "; stop that client, or set another --client-id")
+}
+
+/// The line of `show` for a sink or source that a restore has paused.
+pub(super) fn restored(is_restored: bool, kind: &str) -> Option<String> {
+    is_restored.then(|| format!("a restore or recovery has paused it; `{kind} run` continues it"))
 }

@@ -25,6 +25,7 @@ mod man;
 mod member;
 mod node;
 mod patch;
+mod paused;
 mod plural;
 mod presence;
 mod put;

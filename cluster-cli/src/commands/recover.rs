@@ -11,6 +11,7 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::json;
 
+use super::paused::{self, Paused};
 use crate::error::CliError;
 use crate::output::{Output, count_text};
 use crate::progress::ProgressLine;
@@ -53,6 +54,8 @@ struct Report {
     committed_index: u64,
     /// Number of kept entries whose commitment this node does not know.
     uncertain_entries: u64,
+    /// The sinks, sources and sync jobs, which the new cluster pauses.
+    paused: Vec<Paused>,
     #[serde(skip_serializing_if = "Option::is_none")]
     recovered: Option<Outcome>,
 }
@@ -123,6 +126,9 @@ impl Recover {
             return output.line("an earlier recovery was interrupted; without --dry-run, this command completes it");
         }
         output.line("completed the interrupted recovery, with the peer address that it was given")?;
+        output.line(
+            "! any sinks, sources and sync jobs are paused; `banyanctl health` lists the commands that continue them",
+        )?;
         print_next(&old_data_dir, output)
     }
 
@@ -145,6 +151,7 @@ impl Recover {
             checkpoint_index: holdings.checkpoint_index,
             committed_index: holdings.committed_index,
             uncertain_entries: holdings.uncertain_entries(),
+            paused: Paused::all(&holdings.paused),
             recovered: None,
         }
     }
@@ -200,7 +207,7 @@ fn print(report: &Report, output: &mut Output<'_>) -> Result<(), CliError> {
             if report.uncertain_entries == 1 { "it" } else { "them" }
         ))?;
     }
-    Ok(())
+    paused::print(&report.paused, output)
 }
 
 fn print_outcome(report: &Report, outcome: &Outcome, output: &mut Output<'_>) -> Result<(), CliError> {

@@ -164,7 +164,9 @@ fn show(source: &Source, now: u64, output: &mut Output<'_>) -> Result<(), CliErr
         ("client id", Some(source.client_id.clone())),
         ("state", Some(format!("{}{version}", state(source)))),
         ("node", source.node.map(|node| node.to_string())),
+        ("restored", link::restored(source.restored, "source")),
         ("error", progress.error.clone()),
+        ("displaced", link::displaced(progress.displaced, now)),
         (
             "next try in",
             progress

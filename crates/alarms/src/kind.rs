@@ -2,9 +2,9 @@
 
 use self::AlarmKind::{
     ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
-    InsecurePeers, Lagging, LoginService, MembersDiffer, MessagesDropped, NetworkSlow, NoQuorum, NotKept, OtherCluster,
-    Repaired, RunningOut, SettingsDiffer, SinkBehind, SinkGap, SourceFailing, SourceGap, SyncFailing, Takeovers,
-    TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    InsecurePeers, Lagging, LinkDisplaced, LoginService, MembersDiffer, MessagesDropped, NetworkSlow, NoQuorum,
+    NotKept, OtherCluster, PausedByRestore, Repaired, RunningOut, SettingsDiffer, SinkBehind, SinkGap, SourceFailing,
+    SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -54,6 +54,8 @@ pub enum AlarmKind {
     MessagesDropped,
     /// A keep rule could not keep a message in the last minutes.
     NotKept,
+    /// Another client keeps taking the client identifier of a source, or of a sink to a broker.
+    LinkDisplaced,
     /// A source has had no working connection for a minute.
     SourceFailing,
     /// A sink or a group has dead letters.
@@ -66,6 +68,8 @@ pub enum AlarmKind {
     GroupStuck,
     /// Clients with the same identifier keep displacing each other.
     Takeovers,
+    /// A restore or a recovery has paused a sink, a source or a sync job.
+    PausedByRestore,
     /// A node has repaired damage by itself in the last days.
     Repaired,
     /// The size of a history cuts it short of its `keep_s`.
@@ -76,7 +80,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 33] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -99,22 +103,24 @@ impl AlarmKind {
         SourceGap,
         MessagesDropped,
         NotKept,
+        LinkDisplaced,
         SourceFailing,
         DeadLetters,
         SinkBehind,
         ViewBehind,
         GroupStuck,
         Takeovers,
+        PausedByRestore,
         Repaired,
         HistoryShort,
         SyncFailing,
     ];
 
     /// Whether the kind is a notice, the lowest severity. A cluster with notices is healthy, so they are listed apart from the alarms, and
-    /// are in neither the metric nor the topics of alarms.
+    /// are in neither the metric nor the topics of alarms. `banyan_api::cluster::Alarm::is_also_notice` has the notices that are in them.
     #[must_use]
     pub const fn is_notice(self) -> bool {
-        matches!(self, Repaired | HistoryShort | SyncFailing)
+        matches!(self, PausedByRestore | Repaired | HistoryShort | SyncFailing)
     }
 
     /// The stable name of the kind.
@@ -143,12 +149,14 @@ impl AlarmKind {
             SourceGap => "source-gap",
             MessagesDropped => "messages-dropped",
             NotKept => "not-kept",
+            LinkDisplaced => "link-displaced",
             SourceFailing => "source-failing",
             DeadLetters => "dead-letters",
             SinkBehind => "sink-behind",
             ViewBehind => "view-behind",
             GroupStuck => "group-stuck",
             Takeovers => "takeovers",
+            PausedByRestore => "paused-by-restore",
             Repaired => "repaired",
             HistoryShort => "history-short",
             SyncFailing => "sync-failing",
@@ -250,6 +258,10 @@ impl AlarmKind {
                 "A keep rule has matched messages that it could not store. Their subscribers have received them, but the values are missing \
                  or outdated."
             }
+            LinkDisplaced => {
+                "The broker of a source or a sink keeps ending its connection, as it does when another client connects with the same \
+                 identifier. That client takes a part of the messages of a source; a sink is delayed, and may repeat messages."
+            }
             SourceFailing => {
                 "A source has had no working connection for a minute, or cannot write its messages. They wait at the other broker, as \
                  far as its queue permits."
@@ -273,6 +285,10 @@ impl AlarmKind {
             Takeovers => {
                 "Several MQTT clients use the same client identifier. Each connection ends the one before it, so these \
                  clients keep reconnecting, and miss messages. Other clients are not affected."
+            }
+            PausedByRestore => {
+                "A restore or a recovery has paused these sinks, sources and sync jobs, so that a copy of a cluster does not disturb the \
+                 original. They pass no messages on, and the waiting ones are dropped when their retention ends."
             }
             Repaired => {
                 "The node has found wrong bytes on its disk, and has dropped them, rebuilt them, or copied them from other members. \
@@ -379,6 +395,10 @@ impl AlarmKind {
                 "banyanctl keep list shows the causes and the last topic. Correct the rule or the device, skip such topics, or raise the \
                  quota."
             }
+            LinkDisplaced => {
+                "Stop the other client, or pause the link in the restored copy of this cluster; banyanctl source show or sink show has \
+                 the details. If both must run, give one of them another --client-id. The alarm clears by itself after a minute."
+            }
             SourceFailing => {
                 "banyanctl source show NAME has the error. Repair the connection, the login or the quota, or pause the source."
             }
@@ -401,6 +421,11 @@ impl AlarmKind {
             Takeovers => {
                 "Find their addresses with banyanctl session ends --cause taken-over, and give each its own identifier. The \
                  alarm clears by itself a minute after the last takeover."
+            }
+            PausedByRestore => {
+                "If this cluster replaces the original, give them their credentials again (banyanctl apply FILE \
+                 --secrets=jobs,sinks,sources), and run these commands. In a copy, remove them or leave them paused. The notice \
+                 clears when each is run or removed."
             }
             Repaired => {
                 "Check the disk and the memory of the machine. The notice clears a week after the last repair, or when you delete \

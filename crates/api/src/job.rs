@@ -70,6 +70,9 @@ pub struct Job {
     /// Its settings, without secrets.
     #[serde(flatten)]
     pub settings: JobSettings,
+    /// Whether a restore or a recovery has paused it, and it was not resumed since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restored: bool,
     /// The node that runs it.
     pub node: Option<u64>,
     /// Its progress, at most a second old while that node runs.

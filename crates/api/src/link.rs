@@ -56,3 +56,63 @@ impl std::fmt::Display for MqttVersion {
         })
     }
 }
+
+/// Connections of a link that its broker has ended, each less than a minute after the one before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Displacement {
+    /// Their number. From three on, the link counts as displaced by another client.
+    pub count: u64,
+    /// When the last one ended, microseconds since the Unix epoch.
+    pub last_at: u64,
+    /// Whether the broker has reported a takeover. Otherwise it has only closed the connections, as it must with 3.1.1.
+    pub confirmed: bool,
+}
+
+impl Displacement {
+    /// A restart of the broker, or a move of the link to another node, causes fewer.
+    const COUNT_MIN: u64 = 3;
+    /// The time after the last one at which the series ends, microseconds.
+    const QUIET_US: u64 = 60_000_000;
+
+    /// The series after a further connection has ended at `now_us`.
+    #[must_use]
+    pub fn after(former: Option<Self>, confirmed: bool, now_us: u64) -> Self {
+        let former = former.filter(|former| !former.has_ended(now_us));
+        Self {
+            count: former.map_or(0, |former| former.count) + 1,
+            last_at: now_us,
+            confirmed: confirmed || former.is_some_and(|former| former.confirmed),
+        }
+    }
+
+    /// Whether no connection has ended for a minute.
+    #[must_use]
+    pub const fn has_ended(&self, now_us: u64) -> bool {
+        now_us.abs_diff(self.last_at) >= Self::QUIET_US
+    }
+
+    /// The explanation for operators, if the link counts as displaced at `now_us`.
+    #[must_use]
+    pub fn explain(&self, now_us: u64) -> Option<String> {
+        let (count, probably) = (self.count, if self.confirmed { "" } else { "probably " });
+        (count >= Self::COUNT_MIN && !self.has_ended(now_us)).then(|| {
+            format!("the broker has ended {count} connections in a row, {probably}because another client uses the same client identifier")
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn displacement_needs_three_ends_less_than_a_minute_apart() {
+        let explained = |ends_s: &[u64], now_s: u64| {
+            let series = |former, at_s: &u64| Some(Displacement::after(former, false, at_s * 1_000_000));
+            ends_s.iter().fold(None, series)?.explain(now_s * 1_000_000)
+        };
+        assert!(explained(&[0, 59, 118], 177).is_some_and(|text| text.contains("3 connections in a row, probably")));
+        assert_eq!(explained(&[0, 59, 118], 178), None);
+        assert_eq!(explained(&[0, 1, 61, 62], 62), None);
+    }
+}

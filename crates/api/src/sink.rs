@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::counts::Counts;
 use crate::job::JobState;
-use crate::link::LinkSettings;
+use crate::link::{Displacement, LinkSettings};
 use crate::messages::MessageItem;
 
 /// Body of `PUT /v1/sinks/{name}`.
@@ -93,6 +93,9 @@ pub struct Sink {
     pub settings: SinkSettings,
     /// The credential that it was given.
     pub credential: Option<SinkCredential>,
+    /// Whether a restore or a recovery has paused it, and it was not resumed since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restored: bool,
     /// The node that runs it.
     pub node: Option<u64>,
     /// Its progress, at most a second old while that node runs.
@@ -137,6 +140,9 @@ pub struct SinkProgress {
     pub failing: Option<RefusedItem>,
     /// Since when the oldest unconfirmed item waits, microseconds since the Unix epoch.
     pub oldest_at: Option<u64>,
+    /// The recent connections that the broker has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub displaced: Option<Displacement>,
     /// The revisions in which messages were lost since the sink was last told to run.
     pub gap: Option<SinkGap>,
     /// Number of items that the target has confirmed.

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::job::JobState;
-use crate::link::{LinkSettings, MqttVersion};
+use crate::link::{Displacement, LinkSettings, MqttVersion};
 
 /// Body of `PUT /v1/sources/{name}`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -40,6 +40,9 @@ pub struct Source {
     pub with_password: bool,
     /// The client identifier of its session.
     pub client_id: String,
+    /// Whether a restore or a recovery has paused it, and it was not resumed since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restored: bool,
     /// The node that runs it.
     pub node: Option<u64>,
     /// The number of messages that it has written.
@@ -65,6 +68,9 @@ pub struct SourceProgress {
     pub failing_since: Option<u64>,
     /// When it tries again, microseconds since the Unix epoch.
     pub next_try_at: Option<u64>,
+    /// The recent connections that the broker has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub displaced: Option<Displacement>,
     /// The messages that were lost since the source was last told to run.
     pub gap: Option<SourceGap>,
     /// The number of messages that it has acknowledged although they could not be written.

@@ -35,6 +35,8 @@ pub trait JobKind: Sync + 'static {
 
     /// The alarms that [`alarms`](Self::alarms) may return.
     const ALARMS: &[AlarmKind];
+    /// The command of `banyanctl` that resumes such a job.
+    const RESUME_COMMAND: &str;
     /// The remedy for a definition that this version cannot read.
     const UNREADABLE_REMEDY: &str = "upgrade all nodes";
 
@@ -53,6 +55,15 @@ pub trait JobKind: Sync + 'static {
     /// The alarms about one job at the log time `now_us`, with their details. A detail contains no topic, URL or error, which its
     /// readers may have no right to see.
     fn alarms(snapshot: &StateSnapshot, name: &str, job: &Job<Self::Input>, now_us: u64) -> Vec<(AlarmKind, String)>;
+
+    /// Whether a restore has paused `job`, which has not been resumed since. A restore pauses the row, and leaves the definition.
+    fn is_restored(job: &Job<Self::Input>) -> bool;
+
+    /// The setting `paused` to store when a request replaces the definition of `job`. A pause by a restore stays recognisable.
+    #[must_use]
+    fn stored_pause(job: Option<&Job<Self::Input>>, is_paused: bool) -> bool {
+        is_paused && !job.is_some_and(Self::is_restored)
+    }
 
     /// Adds the samples of this kind, which are the same on all nodes.
     fn gather(service: &Service, families: &mut Families);

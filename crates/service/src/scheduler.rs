@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use banyan_alarms::AlarmKind;
 use banyan_core::command::{JobChange, Operation};
-use banyan_core::state::Definitions;
+use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_runtime::metrics::Families;
 use futures_util::future::join_all;
 
@@ -32,12 +32,16 @@ const ALARM_INTERVAL: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// A node that is further behind the leader loses its jobs, or gets none: it runs them only once it has caught up.
 const LAG_MAX: Duration = Duration::from_secs(10);
+/// The most jobs that the notice about a restore names.
+const RESTORED_NAMED_MAX: usize = 10;
 
 /// The functions of this module for one kind of job.
 struct Duties {
     has_jobs: fn(&Definitions) -> bool,
     assignments: fn(&Definitions, &[u64]) -> Vec<Operation>,
-    update_alarms: fn(&Service),
+    alarm_kinds: &'static [AlarmKind],
+    alarms: fn(&StateSnapshot, u64) -> Vec<(AlarmKind, String)>,
+    resume_commands: fn(&Definitions) -> Vec<String>,
     gather: fn(&Service, &mut Families),
 }
 
@@ -46,7 +50,9 @@ impl Duties {
         Self {
             has_jobs: |definitions| !K::all(definitions).is_empty(),
             assignments: assignments::<K>,
-            update_alarms: update_alarms::<K>,
+            alarm_kinds: K::ALARMS,
+            alarms: alarms::<K>,
+            resume_commands: resume_commands::<K>,
             gather: K::gather,
         }
     }
@@ -101,25 +107,55 @@ fn assignments<K: JobKind>(definitions: &Definitions, ready: &[u64]) -> Vec<Oper
 pub(crate) async fn keep_watching(service: Service) {
     loop {
         tokio::time::sleep(ALARM_INTERVAL).await;
-        KINDS.iter().for_each(|kind| (kind.update_alarms)(&service));
+        update_alarms(&service);
     }
 }
 
 /// All nodes would find the same, so only the leader raises the alarms.
-fn update_alarms<K: JobKind>(service: &Service) {
+fn update_alarms(service: &Service) {
     let (replica, mut details) = (&service.0.layers.replica, BTreeMap::<AlarmKind, Vec<String>>::new());
-    if replica.is_leader() && !K::all(&replica.definitions()).is_empty() {
+    let mut commands = Vec::new();
+    if replica.is_leader() && KINDS.iter().any(|kind| (kind.has_jobs)(&replica.definitions())) {
         let snapshot = replica.snapshot();
-        for (name, job) in K::all(snapshot.definitions()) {
-            for (alarm, detail) in K::alarms(&snapshot, name, job, replica.log_time_us()) {
+        for kind in &KINDS {
+            for (alarm, detail) in (kind.alarms)(&snapshot, replica.log_time_us()) {
                 details.entry(alarm).or_default().push(detail);
             }
+            commands.extend((kind.resume_commands)(snapshot.definitions()));
         }
     }
-    for alarm in K::ALARMS {
-        let detail = details.get(alarm).and_then(|details| summary(details));
-        service.alarms().set(*alarm, replica.node_id(), detail);
+    let set = |alarm, detail| service.alarms().set(alarm, replica.node_id(), detail);
+    for alarm in KINDS.iter().flat_map(|kind| kind.alarm_kinds) {
+        set(*alarm, details.get(alarm).and_then(|details| summary(details)));
     }
+    set(AlarmKind::PausedByRestore, restored_detail(commands));
+}
+
+fn alarms<K: JobKind>(snapshot: &StateSnapshot, now_us: u64) -> Vec<(AlarmKind, String)> {
+    let jobs = K::all(snapshot.definitions()).iter();
+    jobs.flat_map(|(name, job)| K::alarms(snapshot, name, job, now_us))
+        .collect()
+}
+
+/// The commands that resume the jobs that a restore has paused.
+fn resume_commands<K: JobKind>(definitions: &Definitions) -> Vec<String> {
+    let restored = K::all(definitions).iter().filter(|(_, job)| K::is_restored(job));
+    restored
+        .map(|(name, _)| format!("banyanctl {} {name}", K::RESUME_COMMAND))
+        .collect()
+}
+
+fn restored_detail(mut commands: Vec<String>) -> Option<String> {
+    if commands.len() > RESTORED_NAMED_MAX {
+        let others = commands.split_off(RESTORED_NAMED_MAX);
+        commands.push(format!("and {} more", others.len()));
+    }
+    (!commands.is_empty()).then(|| {
+        format!(
+            "paused since a restore or recovery; to continue: {}",
+            commands.join("; ")
+        )
+    })
 }
 
 /// Adds the samples of all kinds of jobs.

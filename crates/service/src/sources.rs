@@ -57,6 +57,7 @@ pub fn describe(name: &str, source: &SourceJob) -> api::Source {
         },
         with_password: definition.has_password,
         client_id: definition.client_id,
+        restored: SourceKind::is_restored(source),
         node: node_of(source),
         received: source.input.received,
         progress,
@@ -73,7 +74,8 @@ impl JobKind for SourceKind {
     type Report = SourceReport;
     type Command = ChangeSource;
 
-    const ALARMS: &[AlarmKind] = &[AlarmKind::SourceFailing, AlarmKind::SourceGap];
+    const ALARMS: &[AlarmKind] = &[AlarmKind::SourceFailing, AlarmKind::SourceGap, AlarmKind::LinkDisplaced];
+    const RESUME_COMMAND: &str = "source run";
 
     fn all(definitions: &Definitions) -> &Sources {
         &definitions.sources
@@ -95,6 +97,7 @@ impl JobKind for SourceKind {
     fn refresh(report: &mut SourceReport, _: &SourceJob, definition: &SourceDefinition, is_former: bool) {
         if is_former {
             (report.progress.connected, report.progress.failing_since) = (None, None);
+            report.progress.displaced = None;
         }
         if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
             report.progress.gap = None;
@@ -111,7 +114,20 @@ impl JobKind for SourceKind {
         let gap = progress
             .gap
             .map(|_| (AlarmKind::SourceGap, format!("the source {name} has a gap")));
-        failing.into_iter().chain(gap).collect()
+        let displaced = progress.displaced.and_then(|displaced| displaced.explain(now_us));
+        let displaced = displaced.map(|text| {
+            (
+                AlarmKind::LinkDisplaced,
+                format!("the source {name} is displaced: {text}"),
+            )
+        });
+        failing.into_iter().chain(gap).chain(displaced).collect()
+    }
+
+    fn is_restored(source: &SourceJob) -> bool {
+        // The messages of a source that was paused in the original wait in its session. Only a restore resets the node.
+        let has_run_elsewhere = source.node_id == 0 && source.input.received > 0;
+        source.is_paused && (has_run_elsewhere || Self::definition(source).is_ok_and(|stored| !stored.settings.paused))
     }
 
     #[rustfmt::skip] // one line a row

@@ -34,6 +34,7 @@ pub fn describe(name: &str, job: &Job) -> api::Job {
             paused: job.is_paused,
             ..settings
         },
+        restored: SyncKind::is_restored(job),
         node: node_of(job).filter(|_| progress.state != JobState::Done),
         progress,
         warnings: Vec::new(),
@@ -50,6 +51,7 @@ impl JobKind for SyncKind {
     type Command = ChangeSync;
 
     const ALARMS: &[AlarmKind] = &[AlarmKind::SyncFailing];
+    const RESUME_COMMAND: &str = "sync job resume";
     const UNREADABLE_REMEDY: &str = "upgrade all nodes, or set the job again";
 
     fn all(definitions: &Definitions) -> &Jobs {
@@ -86,6 +88,10 @@ impl JobKind for SyncKind {
                 format!("the sync job {name} waits after an error"),
             )
         }))
+    }
+
+    fn is_restored(job: &Job) -> bool {
+        job.is_paused && Self::definition(job).is_ok_and(|stored| !stored.paused)
     }
 
     #[rustfmt::skip] // one line a row

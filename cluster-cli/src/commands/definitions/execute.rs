@@ -21,6 +21,7 @@ use super::session::Session;
 use super::stored::Stored;
 use super::widening::Comparison;
 use crate::client::Call;
+use crate::commands::paused::Paused;
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
 use crate::progress::ProgressLine;
@@ -257,6 +258,7 @@ impl Run<'_> {
             left_out.skipped.iter().map(|skipped| &skipped.id),
         );
         lacking::report(&left_out.lacking);
+        self.report_restored(steps);
         let definitions = self.wanted.definitions.values();
         let secret_count: usize = definitions.map(|definition| definition.secrets.len()).sum();
         let unsent = secret_count - steps.iter().map(|(step, _)| step.secrets.len()).sum::<usize>();
@@ -264,6 +266,30 @@ impl Run<'_> {
             let unsent = counted(unsent as u64, "secret");
             complain(&format_args!(
                 "{unsent} in the cluster cannot be compared; after changing one, name its table, as in --secrets=users.ann"
+            ));
+        }
+    }
+
+    /// Names the jobs that stay paused after a restore, although the files do not pause them.
+    fn report_restored(&self, steps: &Assessed<'_>) {
+        for (id, definition) in &self.wanted.definitions {
+            if definition.settings["paused"] == true || !self.stored.get(id).is_some_and(|former| former.is_restored) {
+                continue;
+            }
+            let paused = match id.kind {
+                Kind::Sinks => Paused::sink(&id.name),
+                Kind::Sources => Paused::source(&id.name),
+                _ => Paused::sync_job(&id.name),
+            };
+            let is_sent = steps.iter().any(|(step, _)| step.id == id && !step.secrets.is_empty());
+            let secrets = match definition.secrets.is_empty() || is_sent {
+                true => String::new(),
+                false => format!(". It needs its secrets first; --secrets={id} sends them"),
+            };
+            complain(&format_args!(
+                "warning: {id} stays paused, because a restore or recovery has paused it. If this cluster replaces the original, \
+                 continue it with `{}`{secrets}",
+                paused.command
             ));
         }
     }

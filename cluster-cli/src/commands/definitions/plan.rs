@@ -86,6 +86,10 @@ fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinit
             None => members.retain(|key, value| key != "deny" || texts(value).next().is_some()),
         }
     }
+    // The file of the original does not show whether this cluster replaces it, or is a copy that would take its sessions and offsets.
+    if former.is_some_and(|former| former.is_restored) {
+        after["paused"] = true.into();
+    }
     let differs = |pointer: &str| before.is_some_and(|before| before.pointer(pointer) != after.pointer(pointer));
     let replaces = match id.kind {
         Kind::Histories => differs("/filter") || before.is_some_and(|before| lacks_skipped(&after, before)),

@@ -21,6 +21,8 @@ pub(super) struct StoredDefinition {
     pub(super) secrets: BTreeSet<Member>,
     /// Whether the cluster has lost them, as in a restore.
     pub(super) lacks_secrets: bool,
+    /// Whether it is a job that a restore has paused.
+    pub(super) is_restored: bool,
 }
 
 pub(super) fn read(session: &Session<'_>, kinds: impl Iterator<Item = Kind>) -> Result<Stored, CliError> {
@@ -37,6 +39,7 @@ pub(super) fn read(session: &Session<'_>, kinds: impl Iterator<Item = Kind>) -> 
                     settings,
                     secrets,
                     lacks_secrets,
+                    is_restored: item["restored"] == true,
                 },
             );
         }

@@ -88,7 +88,9 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
         ),
         ("state", Some(state(sink).to_owned())),
         ("node", sink.node.map(|node| node.to_string())),
+        ("restored", link::restored(sink.restored, "sink")),
         ("error", progress.error.clone()),
+        ("displaced", link::displaced(progress.displaced, now)),
         (
             if progress.refused.is_some() {
                 "refused"

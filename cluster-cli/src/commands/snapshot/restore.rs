@@ -12,6 +12,7 @@ use clap::Args;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use serde::Serialize;
 
+use crate::commands::paused::{self, Paused};
 use crate::complain;
 use crate::error::CliError;
 use crate::output::{Output, count_text};
@@ -75,6 +76,8 @@ struct Restored {
     sessions: u64,
     /// Users, roles and tokens.
     accounts: u64,
+    /// The sinks, sources and sync jobs, which the new cluster pauses.
+    paused: Vec<Paused>,
     /// Digest of the state, read back from the new directory.
     digest: String,
     /// Digest of topics and tombstones alone.
@@ -132,6 +135,7 @@ impl Restore {
             tombstones: restored.sum.tombstone_count,
             sessions: restored.sum.session_count,
             accounts: restored.account_count,
+            paused: Paused::all(&restored.paused),
             digest: restored.digest.to_string(),
             data_digest: restored.sum.data_digest().to_string(),
         };
@@ -172,6 +176,7 @@ fn print(restored: &Restored, output: &mut Output<'_>) -> Result<(), CliError> {
              --drop-tokens leaves all of them out",
         )?;
     }
+    paused::print(&restored.paused, output)?;
     if restored.dry_run {
         return Ok(());
     }

@@ -6,6 +6,7 @@
 //! | `place`, `owner` | check the directory, and work in it as its owner |
 //! | `new_dir` | builds the files of a new cluster |
 //! | `switch` | puts them in their place, safely against a crash |
+//! | [`paused`] | the jobs that the new cluster pauses |
 //! | [`restore`] | creates a data directory from a backup |
 //! | [`recover`] | replaces the contents of one, for a cluster of this node only |
 //!
@@ -18,6 +19,7 @@ pub mod accounts;
 mod data_directory;
 pub mod new_dir;
 mod owner;
+pub mod paused;
 pub mod recover;
 pub mod restore;
 mod switch;

@@ -25,6 +25,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::data_directory::{DataDirectory, bytes_in};
 use super::new_dir::{Founding, NewDir};
+use super::paused::PausedJobs;
 use super::restore::OnProgress;
 use super::switch::{self, FORMER, Step};
 use super::{CACHE_BYTES, OfflineError, Shortage};
@@ -49,6 +50,8 @@ pub struct Holdings {
     pub topic_count: u64,
     /// Number of sessions in that state.
     pub session_count: u64,
+    /// The jobs in that state.
+    pub paused: PausedJobs,
     /// Last log index of the checkpoint.
     pub checkpoint_index: u64,
     /// Last log index that was committed as far as this node recorded it.
@@ -136,6 +139,7 @@ impl Recovery {
             None => Vec::new(),
         };
         let snapshot = state.snapshot();
+        let definitions = snapshot.definitions();
         let holdings = Holdings {
             node_id,
             cluster_id,
@@ -143,6 +147,11 @@ impl Recovery {
             revision: snapshot.revision,
             topic_count: snapshot.topic_count,
             session_count: snapshot.session_count() as u64,
+            paused: PausedJobs {
+                sinks: definitions.sinks.keys().cloned().collect(),
+                sources: definitions.sources.keys().cloned().collect(),
+                sync_jobs: definitions.jobs.keys().cloned().collect(),
+            },
             checkpoint_index,
             committed_index: committed_index.max(checkpoint_index),
             last,

@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::accounts::{Accounts, Review};
 use super::data_directory::DataDirectory;
 use super::new_dir::{Founding, NewDir};
+use super::paused::PausedJobs;
 use super::switch::Restoring;
 use super::{OfflineError, Shortage};
 use crate::{BackupError, BackupReader, Header};
@@ -54,6 +55,8 @@ pub struct Restored {
     pub sum: ImageSum,
     /// Number of users, roles and tokens among them.
     pub account_count: u64,
+    /// The jobs among them.
+    pub paused: PausedJobs,
     /// Digest of the new state; for a dry run, that of the rows.
     pub digest: Digest,
     /// Size of the backup, bytes.
@@ -80,13 +83,14 @@ impl Restore<'_> {
             .then(|| Restoring::begin(&place, &metadata))
             .transpose()?;
         let mut new_dir = (!self.dry_run).then(|| NewDir::create(self.data_dir)).transpose()?;
-        let mut taken = ImageSum::default();
+        let (mut taken, mut paused) = (ImageSum::default(), PausedJobs::default());
         let header = reader.header().clone();
         let are_taken = self.prefix.is_none() && !self.accounts.are_dropped;
         let mut review = Review::new(self.accounts, are_taken, self.identity(&header).digest128());
         let mut take = |key: Bytes, value: Bytes| -> Result<(), OfflineError> {
             // The reader has checked the rows, and they are in order.
             taken.add(&key, &value).map_err(BackupError::from)?;
+            paused.add(&key);
             match &mut new_dir {
                 Some(new_dir) => new_dir.push(key, value),
                 None => Ok(()),
@@ -131,6 +135,7 @@ impl Restore<'_> {
             cluster_id: founding.cluster_id,
             sum: taken,
             account_count,
+            paused,
             digest,
             bytes: reader.bytes(),
             shortage: place.shortage(reader.bytes()).filter(|_| self.dry_run),

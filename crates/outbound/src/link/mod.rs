@@ -31,7 +31,7 @@ use banyan_service::sinks::Secrets;
 use bytes::Bytes;
 
 use self::session::Greeting;
-pub(crate) use self::session::{Incoming, Session, explained};
+pub(crate) use self::session::{End, Incoming, Session, explained};
 pub(crate) use self::topics::Renaming;
 use crate::connection::dial::{self, Tls};
 use crate::connection::{ConnectError, Permitted};

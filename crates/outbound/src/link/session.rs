@@ -3,12 +3,14 @@
 use std::io;
 use std::time::Duration;
 
+use banyan_api::link::Displacement;
 use banyan_core::limits::PACKET_BYTES_LIMIT;
 use banyan_mqtt::codec::{self, DecodeLimits, READ_BYTES};
 use banyan_mqtt::packet::{ConnAck, Connect, Disconnect};
 use banyan_mqtt::{Packet, ProtocolVersion, ReasonCode};
 use banyan_runtime::net::BoxStream;
 use bytes::{Buf, BytesMut};
+use futures_util::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
@@ -30,6 +32,24 @@ pub(crate) struct Session {
     pub(crate) ack: ConnAck,
     /// The id of the other side, if it is a Banyan cluster and the version is 5.
     pub(crate) peer: Option<u64>,
+    /// How the broker has ended the connection, if another client may be the cause.
+    pub(crate) end: Option<End>,
+}
+
+/// An end of a connection as another client with the same identifier causes it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum End {
+    /// The broker has reported a takeover.
+    TakenOver,
+    /// The broker has given no reason. With 3.1.1, it cannot.
+    Closed,
+}
+
+impl End {
+    /// Adds this end at `now_us` to `series`.
+    pub(crate) fn count(self, series: &mut Option<Displacement>, now_us: u64) {
+        *series = Some(Displacement::after(*series, self == Self::TakenOver, now_us));
+    }
 }
 
 /// The answer to CONNECT.
@@ -77,6 +97,7 @@ impl Session {
             version: connect.version,
             ack: ConnAck::default(),
             peer: None,
+            end: None,
         });
         session.queue(&Packet::Connect(Box::new(connect)));
         match timeout(CONNACK_TIME, session.receive_ack()).await {
@@ -114,16 +135,38 @@ impl Session {
 
     /// Sends the queued packets.
     pub(crate) async fn flush(&mut self) -> Result<(), String> {
-        self.stream.write_all_buf(&mut self.output).await.map_err(broken)?;
-        self.stream.flush().await.map_err(broken)
+        let written = self.stream.write_all_buf(&mut self.output).await;
+        written.map_err(|error| self.broken(&error))?;
+        self.stream.flush().await.map_err(|error| self.broken(&error))
     }
 
     /// Waits for further bytes. It can be cancelled.
     pub(crate) async fn fill(&mut self) -> Result<(), String> {
         self.input.reserve(4 * READ_BYTES);
-        match self.stream.read_buf(&mut self.input).await.map_err(broken)? {
-            0 => Err("the broker has closed the connection".to_owned()),
-            _ => Ok(()),
+        match self.stream.read_buf(&mut self.input).await {
+            Ok(0) => {
+                self.end = Some(End::Closed);
+                Err("the broker has closed the connection".to_owned())
+            }
+            Ok(_) => Ok(()),
+            Err(error) => Err(self.broken(&error)),
+        }
+    }
+
+    fn broken(&mut self, error: &io::Error) -> String {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        if matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) {
+            self.end = Some(End::Closed);
+        }
+        format!("the connection has failed: {}", excerpt(&error.to_string()))
+    }
+
+    /// Fails if the broker has ended a connection on which no answer is due. It does not wait.
+    pub(crate) fn check_idle(&mut self) -> Result<(), String> {
+        self.fill().now_or_never().transpose()?;
+        match self.take()? {
+            Some(_) => Err("the broker has sent a packet that was not requested".to_owned()),
+            None => Ok(()),
         }
     }
 
@@ -160,10 +203,11 @@ impl Session {
         match codec::decode_as_client(&mut self.input, self.version, &limits) {
             Ok(Some(Packet::Disconnect(Disconnect {
                 reason, reason_string, ..
-            }))) => Err(format!(
-                "the broker ends the connection: {}",
-                explained(reason, reason_string.as_deref())
-            )),
+            }))) => {
+                self.end = (reason == ReasonCode::SessionTakenOver).then_some(End::TakenOver);
+                let reason = explained(reason, reason_string.as_deref());
+                Err(format!("the broker ends the connection: {reason}"))
+            }
             Ok(packet) => Ok(packet.map(Incoming::Packet)),
             Err(error) => match head.filter(|_| self.input.len() + length == before) {
                 Some((topic, packet_id)) => Ok(Some(Incoming::Unreadable {
@@ -182,9 +226,4 @@ impl Session {
         // The broker handles a connection that just ends in the same way.
         let _ = timeout(Duration::from_secs(1), self.flush()).await;
     }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn broken(error: io::Error) -> String {
-    format!("the connection has failed: {}", excerpt(&error.to_string()))
 }

@@ -27,7 +27,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Permitted;
 use super::target::{Blame, TargetError};
 use crate::link::loop_detection::{self, LinkTopics, Marks};
-use crate::link::{Endpoint, Incoming, Session, SessionKind, client_id_of, explained};
+use crate::link::{End, Endpoint, Incoming, Session, SessionKind, client_id_of, explained};
 
 /// The messages in flight with 3.1.1, where a broker cannot state its limit. AWS IoT accepts no more.
 const V3_WINDOW: u16 = 100;
@@ -47,6 +47,8 @@ pub(super) struct Broker {
     acknowledged: BTreeSet<ItemKey>,
     /// Messages up to this one have no number.
     pub(super) refused_through: Option<ItemKey>,
+    /// How the broker has ended the last connection, if another client may be the cause.
+    pub(super) end: Option<End>,
     /// The earliest time for the next message, if there is a rate.
     next_at: Instant,
 }
@@ -99,6 +101,7 @@ impl Broker {
             session: Mutex::default(),
             acknowledged: BTreeSet::new(),
             refused_through: None,
+            end: None,
             next_at: Instant::now(),
         };
         broker.refuse_loops().map(|()| broker)
@@ -120,7 +123,12 @@ impl Broker {
     pub(super) async fn send(&mut self, previous: ItemKey, items: &[Item]) -> Result<(), TargetError> {
         self.acknowledged.retain(|key| *key > previous);
         let mut session = match self.session.get_mut().take() {
-            Some(session) => session,
+            Some(mut session) => {
+                let checked = session.check_idle();
+                self.end = session.end;
+                checked.map_err(|error| TargetError::new(format!("{error}; check the log of the broker")))?;
+                session
+            }
             None => self.connect().await.map_err(TargetError::new)?,
         };
         let mut flight = Flight::default();
@@ -129,6 +137,7 @@ impl Broker {
             self.refused_through = self.refused_through.max(items.iter().rev().find_map(|item| item.key));
         }
         // A broker of 3.1.1 can refuse a message only by closing the connection.
+        self.end = session.end.filter(|end| *end == End::TakenOver || items.is_empty());
         sent.map_err(|error| {
             TargetError::new(format!("{error}; check the log of the broker")).blaming(Blame::Unknown)
         })?;

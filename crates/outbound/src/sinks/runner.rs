@@ -362,7 +362,7 @@ impl SinkRunner<'_> {
             .as_mut()
             .ok_or_else(|| TargetError::new("the sink has no target"))?;
         let sent = target.send(previous, items).await;
-        let refused_through = target.refused_through();
+        let (refused_through, end) = (target.refused_through(), target.take_end());
         if self
             .reporter
             .with(|report| std::mem::replace(&mut report.refused_through, refused_through))
@@ -370,6 +370,11 @@ impl SinkRunner<'_> {
         {
             self.reporter.store().await;
         }
+        let now_us = self.job.node.log_time_us();
+        self.update(|progress| match end {
+            Some(end) => end.count(&mut progress.displaced, now_us),
+            None => progress.displaced = progress.displaced.filter(|series| !series.has_ended(now_us)),
+        });
         let sent = sent?;
         if sent == Sent::Confirmed {
             self.retries.reset();

@@ -13,6 +13,7 @@ use super::broker::Broker;
 use super::postgres::{PostgresUrl, Table};
 use super::webhook::Webhook;
 use crate::connection::{Ca, ConnectError, excerpt};
+use crate::link::End;
 
 /// Time for the answer to a batch, apart from its transfer.
 const ANSWER_TIME: Duration = Duration::from_secs(30);
@@ -139,6 +140,14 @@ impl Target {
 
     pub(super) const fn is_broker(&self) -> bool {
         matches!(self.kind, Kind::Broker(_))
+    }
+
+    /// How a broker has ended the connection of the last request, if another client may be the cause.
+    pub(super) const fn take_end(&mut self) -> Option<End> {
+        match &mut self.kind {
+            Kind::Broker(broker) => broker.end.take(),
+            Kind::Table(_) | Kind::Webhook(_) => None,
+        }
     }
 
     /// See [`SinkReport::refused_through`].

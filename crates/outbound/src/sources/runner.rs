@@ -24,7 +24,7 @@ use super::Upstream;
 use super::convert::{Converted, Converter, dropped};
 use crate::frame::{JobParts, Retries, of_cluster};
 use crate::link::loop_detection::plain_filters;
-use crate::link::{Incoming, Session};
+use crate::link::{End, Incoming, Session};
 
 /// Waits after errors. They stay short, because the queue at the other broker is often short too.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(10));
@@ -87,7 +87,7 @@ impl SourceRunner {
     /// Connects, and receives until something fails.
     async fn serve(&mut self) -> Result<std::convert::Infallible> {
         let mut upstream = self.upstream().await?;
-        let received = self.receive(&mut upstream).await;
+        let received = self.connect_and_receive(&mut upstream).await;
         received.map_err(|error| upstream.endpoint.secrets.hide_in(error))
     }
 
@@ -106,11 +106,20 @@ impl SourceRunner {
         )
     }
 
-    async fn receive(&mut self, upstream: &mut Upstream) -> Result<std::convert::Infallible> {
+    async fn connect_and_receive(&mut self, upstream: &mut Upstream) -> Result<std::convert::Infallible> {
         let was_subscribed = std::mem::take(&mut self.is_subscribed);
         let mut session = upstream.connect().await?;
         self.is_subscribed = was_subscribed && session.ack.session_present;
-        self.begin(upstream, &mut session).await?;
+        let Err(error) = self.receive(upstream, &mut session).await;
+        // Some brokers refuse a subscription by closing the connection.
+        if let Some(end) = session.end.filter(|end| *end == End::TakenOver || self.is_subscribed) {
+            end.count(&mut self.report.progress.displaced, self.job.node.log_time_us());
+        }
+        Err(error)
+    }
+
+    async fn receive(&mut self, upstream: &Upstream, session: &mut Session) -> Result<std::convert::Infallible> {
+        self.begin(upstream, session).await?;
         let (node, filters) = (Arc::clone(&self.job.node), plain_filters(&self.report.filters));
         let converter = Converter {
             node: &node,
@@ -127,9 +136,9 @@ impl SourceRunner {
         });
         let (mut ping_at, mut has_heard) = (Instant::now() + interval, true);
         loop {
-            let batch = self.take_batch(upstream, &mut session, &converter)?;
+            let batch = self.take_batch(upstream, session, &converter)?;
             let is_drained = batch.messages.is_empty() && batch.acks.is_empty();
-            self.commit(batch, &mut session).await?;
+            self.commit(batch, session).await?;
             if Instant::now() >= ping_at {
                 if !std::mem::take(&mut has_heard) && is_drained {
                     return Err(format!("no answer within {} s; check the network", interval.as_secs()));
@@ -297,8 +306,13 @@ impl SourceRunner {
     }
 
     /// A connection alone is no success: its first message may be refused each time.
-    const fn note_success(&mut self) {
+    fn note_success(&mut self) {
         self.retries.reset();
+        let now_us = self.job.node.log_time_us();
+        self.report
+            .progress
+            .displaced
+            .take_if(|series| series.has_ended(now_us));
         self.report.progress.failing_since = None;
     }
 

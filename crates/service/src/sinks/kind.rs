@@ -23,7 +23,8 @@ impl JobKind for SinkKind {
     type Report = SinkReport;
     type Command = ChangeSink;
 
-    const ALARMS: &[AlarmKind] = &[AlarmKind::SinkBehind, AlarmKind::SinkGap];
+    const ALARMS: &[AlarmKind] = &[AlarmKind::SinkBehind, AlarmKind::SinkGap, AlarmKind::LinkDisplaced];
+    const RESUME_COMMAND: &str = "sink run";
 
     fn all(definitions: &Definitions) -> &Sinks {
         &definitions.sinks
@@ -57,7 +58,7 @@ impl JobKind for SinkKind {
     fn refresh(report: &mut SinkReport, sink: &Sink, definition: &SinkDefinition, is_former: bool) {
         let progress = &mut report.progress;
         if is_former {
-            progress.refused = None;
+            (progress.refused, progress.displaced) = (None, None);
             progress
                 .failing
                 .take_if(|item| !sink.is_paused || definition.skip.as_ref() == Some(&item.cursor));
@@ -84,7 +85,18 @@ impl JobKind for SinkKind {
             );
             (AlarmKind::SinkGap, detail)
         });
-        behind.into_iter().chain(gap).collect()
+        let displaced = progress.displaced.and_then(|displaced| displaced.explain(now_us));
+        let displaced = displaced.map(|text| {
+            (
+                AlarmKind::LinkDisplaced,
+                format!("the sink {name} is displaced: {text}"),
+            )
+        });
+        behind.into_iter().chain(gap).chain(displaced).collect()
+    }
+
+    fn is_restored(sink: &Sink) -> bool {
+        sink.is_paused && Self::definition(sink).is_ok_and(|stored| !stored.settings.paused)
     }
 
     fn gather(service: &Service, families: &mut Families) {

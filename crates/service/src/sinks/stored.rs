@@ -147,6 +147,7 @@ pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
             ..definition.settings
         },
         credential: definition.credential,
+        restored: SinkKind::is_restored(sink),
         node: node_of(sink),
         progress,
         counts,

@@ -97,7 +97,9 @@ pub(super) fn plan(
     let former = source.map(|source| stored(state, name, source)).transpose()?;
     let session = |definition: &SourceDefinition| (definition.settings.from.clone(), definition.client_id.clone());
     let former_session = former.as_ref().map(|(definition, _)| session(definition));
-    let (definition, secrets) = combine(http, settings, former)?;
+    let is_paused = settings.paused;
+    let (mut definition, secrets) = combine(http, settings, former)?;
+    definition.settings.paused = SourceKind::stored_pause(source, is_paused);
     let upstream = Upstream::new(
         &http.service.handle_at(state),
         &http.settings.sink_targets,
@@ -109,7 +111,7 @@ pub(super) fn plan(
     let change = JobChange::Put {
         definition: encode(&definition),
         secret: Some(serde_json::to_vec(&secrets).unwrap_or_default().into()),
-        is_paused: definition.settings.paused,
+        is_paused,
         starts_over: former_session != Some(session(&definition)),
     };
     let job = ChangeJob {
@@ -161,7 +163,8 @@ pub(crate) async fn run(http: Caller, target: RequestTarget) -> Answer {
 async fn restart(http: &Caller, target: &RequestTarget, is_paused: bool) -> Answer {
     jobs::restart::<SourceKind>(http, target, false, |source| {
         let mut definition = definition_of(source)?;
-        (definition.settings.paused, definition.runs) = (is_paused, definition.runs + u64::from(!is_paused));
+        definition.settings.paused = SourceKind::stored_pause(Some(source), is_paused);
+        definition.runs += u64::from(!is_paused);
         Ok((encode(&definition), is_paused))
     })
     .await

@@ -1,6 +1,7 @@
 //! Sinks and sources whose other side is a broker. That is a second Banyan here, which with 3.1.1 is a broker like any other.
 //! `crates/outbound/tests` has a scripted broker, and `interop/links/mosquitto.mjs` a real Mosquitto.
 
+mod displaced;
 mod sites;
 
 use std::time::Duration;

@@ -5,6 +5,7 @@
 //! `banyan_backup::offline`.
 
 mod files;
+mod jobs;
 mod pipes;
 mod places;
 mod readers;

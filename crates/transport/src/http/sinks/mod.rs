@@ -129,12 +129,13 @@ async fn restart(
 ) -> Answer {
     jobs::restart::<SinkKind>(http, target, starts_over, |sink| {
         let mut definition = SinkKind::definition(sink).map_err(refused)?;
-        // A restore pauses a sink without changing its definition.
         definition.settings.paused = sink.is_paused;
         // Otherwise the sink may have yet to skip its item. It never returns to one that it has passed.
         definition.skip.take_if(|_| starts_over);
         change(sink, &mut definition)?;
-        Ok((encode(&definition), definition.settings.paused))
+        let is_paused = definition.settings.paused;
+        definition.settings.paused = SinkKind::stored_pause(Some(sink), is_paused);
+        Ok((encode(&definition), is_paused))
     })
     .await
 }

@@ -71,6 +71,8 @@ impl Proposal {
             )
         };
         let starts_over = is_state && selection(&former.settings) != selection(&settings);
+        let is_paused = settings.paused;
+        settings.paused = SinkKind::stored_pause(sink, is_paused);
         let definition = SinkDefinition {
             settings,
             credential,
@@ -90,7 +92,7 @@ impl Proposal {
             change: JobChange::Put {
                 definition: encode(&definition),
                 secret: Some(secrets.encode()),
-                is_paused: definition.settings.paused,
+                is_paused,
                 starts_over,
             },
         };
@@ -111,7 +113,7 @@ impl Proposal {
             },
             need,
             target: target.map_err(|advice| Failure::body(format!("{advice}.")))?,
-            is_paused: definition.settings.paused,
+            is_paused,
         })
     }
 }

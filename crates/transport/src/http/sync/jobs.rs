@@ -58,7 +58,7 @@ pub async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: 
 
 /// The change that a `PUT` requests in `snapshot`.
 pub fn plan(name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<ChangeSync, Failure> {
-    let (settings, secret) = parse(body)?;
+    let (mut settings, secret) = parse(body)?;
     let topic = TopicName::parse(&settings.database)?;
     if !settings.paused || !snapshot.jobs().contains_key(name) {
         databases::find(snapshot, &topic)?;
@@ -75,10 +75,12 @@ pub fn plan(name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<ChangeS
         return Err(Failure::body("password: give it with a new user or remote."));
     }
     let selection = |one: &JobSettings| (one.database.clone(), one.filter.clone(), one.direction);
+    let is_paused = settings.paused;
+    settings.paused = SyncKind::stored_pause(snapshot.jobs().get(name), is_paused);
     let change = JobChange::Put {
         definition: encode(&settings),
         secret: secret.or((!has_same_login).then(Bytes::new)),
-        is_paused: settings.paused,
+        is_paused,
         starts_over: !has_same_login || selection(&former) != selection(&settings),
     };
     let job = ChangeJob {

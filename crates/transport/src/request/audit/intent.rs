@@ -232,17 +232,17 @@ fn of_sink(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
     Some(match change {
         JobChange::Put {
             definition,
+            is_paused,
             starts_over,
             ..
         } => {
             let SinkDefinition { settings, skip, .. } = serde_json::from_slice(definition).unwrap_or_default();
             format!(
-                "sink {name} set: filters {}, to {}, table {}, skip_refused {}, paused {}, from_start {starts_over}, skip {}",
+                "sink {name} set: filters {}, to {}, table {}, skip_refused {}, paused {is_paused}, from_start {starts_over}, skip {}",
                 list(&settings.filters),
                 settings.to,
                 or_none(settings.table),
                 settings.skip_refused,
-                settings.paused,
                 or_none(skip)
             )
         }
@@ -253,15 +253,16 @@ fn of_sink(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
 
 fn of_source(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
     Some(match change {
-        JobChange::Put { definition, .. } => {
+        JobChange::Put {
+            definition, is_paused, ..
+        } => {
             let SourceDefinition { settings, .. } = serde_json::from_slice(definition).unwrap_or_default();
             format!(
-                "source {name} set: filters {}, from {}, strip {}, prefix {}, paused {}",
+                "source {name} set: filters {}, from {}, strip {}, prefix {}, paused {is_paused}",
                 list(&settings.filters),
                 settings.from,
                 or_none(settings.mqtt.strip),
                 or_none(settings.mqtt.prefix),
-                settings.paused
             )
         }
         JobChange::Delete => format!("source {name} deleted"),
