@@ -2,6 +2,9 @@
 //!
 //! | module | about |
 //! |---|---|
+//! | [`commands`] | questions and exit codes of `banyanctl` that scripts rely on |
+//! | [`scripts`] | everyday commands, compared with the programs of a released version |
+//! | [`shell`], [`situations`] | run the lines of both, and prepare the cluster for them |
 //! | [`contents`] | contents of the stored data directories |
 //! | [`level_3`] | their users, views and sync |
 //! | [`level_4`] | their history and presence |
@@ -15,6 +18,7 @@
 //! | [`rolling`] | an upgrade from the program of the previous version |
 //! | [`views`] | a view during the upgrade from each released program |
 
+mod commands;
 mod contents;
 mod inputs;
 mod kept;
@@ -26,6 +30,9 @@ mod levels;
 mod make;
 mod mixed;
 mod rolling;
+mod scripts;
+mod shell;
+mod situations;
 mod views;
 
 use std::path::PathBuf;
