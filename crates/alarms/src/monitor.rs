@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::Replica;
+use banyan_consensus::snapshot::SnapshotNeed;
 use banyan_peer::Peers;
 use banyan_runtime::tasks::Tasks;
 use banyan_storage::disk::Disk;
@@ -13,6 +14,7 @@ use tokio::time::MissedTickBehavior;
 use crate::board::Settled;
 use crate::room::Room;
 use crate::self_check::SelfCheck;
+use crate::space::human_bytes;
 use crate::status_exchange::StatusExchange;
 use crate::vitals::DiskSpace;
 use crate::{AlarmKind, Alarms, room, settings_exchange};
@@ -85,7 +87,14 @@ pub(crate) fn judge_room(alarms: &Alarms, replica: &Replica) {
     };
     let own = alarms.0.own.lock().disk;
     let low = own.filter(|space| space.is_low);
-    alarms.set(AlarmKind::DiskSpace, node_id, low.map(|space| space.to_string()));
+    let detail = match replica.snapshot_need() {
+        Some(SnapshotNeed::NoRoom { room_bytes }) => Some(format!(
+            "it needs a snapshot of the state, which does not fit into the {} that are free on its disk",
+            human_bytes(own.map_or(room_bytes, |space| space.free_bytes))
+        )),
+        Some(SnapshotNeed::Receiving { .. }) | None => low.map(|space| space.to_string()),
+    };
+    alarms.set(AlarmKind::DiskSpace, node_id, detail);
     let members = replica.members();
     let voters: Vec<_> = members
         .iter()

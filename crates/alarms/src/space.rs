@@ -135,7 +135,7 @@ impl std::fmt::Display for DiskSpace {
 }
 
 /// Formats bytes in the largest unit with a value of at least one: `1.5 GiB`.
-fn human_bytes(bytes: u64) -> String {
+pub(crate) fn human_bytes(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
     if bytes < 1024 {
         return format!("{bytes} B");

@@ -43,6 +43,7 @@ impl ReplicaRequests {
             raft: RaftServer::new(
                 replica.raft().clone(),
                 replica.store(),
+                Arc::clone(&replica.intake),
                 load_rate_max,
                 overdue_index,
                 on_entry_lost,

@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use banyan_alarms::{AlarmKind, Alarms};
+use banyan_api::joining::NEEDS_SNAPSHOT;
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
+use banyan_consensus::snapshot::SnapshotNeed;
 use banyan_core::feature::FeatureLevel;
 use banyan_origin::Origin;
 use banyan_peer::Peers;
@@ -68,6 +70,17 @@ impl Readiness {
             while_copying,
             is_hidden: AtomicBool::new(while_copying != WhileCopying::All),
             accepts_first_level: AtomicBool::new(false),
+        }
+    }
+
+    /// Adds to `reason` the progress of the snapshot that this node needs, if it needs one.
+    fn with_snapshot(&self, reason: &str) -> String {
+        match self.replica.snapshot_need() {
+            None => reason.to_owned(),
+            Some(SnapshotNeed::Receiving { from }) => {
+                format!("{reason}: {NEEDS_SNAPSHOT}, and receives it from node {from}")
+            }
+            Some(SnapshotNeed::NoRoom { .. }) => format!("{reason}: {NEEDS_SNAPSHOT}, but its disk has no room for it"),
         }
     }
 
@@ -168,7 +181,7 @@ impl Readiness {
             return Err(format!("this node has no cluster yet: {reason}"));
         }
         if !*self.origin.is_open().borrow() {
-            return Err("this node has not joined the cluster yet".to_owned());
+            return Err(self.with_snapshot("this node has not joined the cluster yet"));
         }
         if self.replica.leadership().leader.is_none() {
             return Err("no quorum: no leader is known".to_owned());
@@ -177,7 +190,7 @@ impl Readiness {
             return Err("this node has no contact with a leader that has a quorum".to_owned());
         }
         if !self.freshness.is_current() {
-            return Err("this node lags behind the cluster".to_owned());
+            return Err(self.with_snapshot("this node lags behind the cluster"));
         }
         if self.origin.is_stuck() {
             return Err("the writes of this node do not get through".to_owned());

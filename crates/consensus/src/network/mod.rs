@@ -43,7 +43,7 @@ use self::backlog::{Backlog, OverdueIndex};
 use crate::log_hold::LogHold;
 use crate::observe::ReplicaCounts;
 use crate::requests::{APPEND, PRE_VOTE, TRANSFER_LEADER, VOTE};
-use crate::snapshot::{SnapshotData, SnapshotInbox, SnapshotOutbox};
+use crate::snapshot::{SnapshotData, SnapshotInbox, SnapshotIntake, SnapshotOutbox};
 use crate::timing::clock;
 use crate::types::{AppendEntriesRequest, NodeId, TypeConfig, Vote, last_index};
 use crate::unfinished::Unfinished;
@@ -314,13 +314,14 @@ where
     pub fn new(
         raft: Raft<TypeConfig, SM>,
         store: Arc<dyn Store>,
+        intake: Arc<SnapshotIntake>,
         load_rate_max: u64,
         overdue_index: OverdueIndex,
         on_entry_lost: OnEntryLost,
     ) -> Self {
         Self {
             raft,
-            snapshots: Arc::new(SnapshotInbox::new(store, load_rate_max)),
+            snapshots: Arc::new(SnapshotInbox::new(store, intake, load_rate_max)),
             heartbeats: Arc::default(),
             overdue_index,
             on_entry_lost,

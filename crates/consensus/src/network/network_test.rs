@@ -9,6 +9,7 @@ use banyan_core::store::{Direction, MemoryStore};
 use banyan_peer::PeerHandler;
 use banyan_runtime::net::{Net, Tcp};
 use banyan_runtime::random::SystemRandom;
+use banyan_storage::disk::MemoryDisk;
 use futures_util::{FutureExt, StreamExt};
 use openraft::errors::RPCError;
 use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, Snapshot};
@@ -281,6 +282,7 @@ async fn start(id: u64, address: &str, log: MemoryLog, machine: Machine) -> Node
     let server = RaftServer::new(
         raft.clone(),
         Arc::new(machine.store.clone()),
+        Arc::new(SnapshotIntake::new(Arc::new(MemoryDisk::new()), "/data".as_ref())),
         0,
         Arc::new(|| 0),
         Arc::new(|_| {}),

@@ -55,6 +55,7 @@ use crate::log_store::LogHandle;
 use crate::network::Restraint;
 use crate::read_index::{ReadIndex, ReadIndexError};
 use crate::requests::READ_INDEX;
+use crate::snapshot::{SnapshotIntake, SnapshotNeed};
 use crate::time::voter_clocks::VoterClocks;
 use crate::timing::clock::RaftClock;
 use crate::timing::timings::Timings;
@@ -70,6 +71,7 @@ pub struct Replica {
     pub(crate) shared: Arc<SharedState>,
     log: LogHandle,
     pub(crate) data_loss_check: Arc<ReplicaDataLossCheck>,
+    pub(crate) intake: Arc<SnapshotIntake>,
     read_index: ReadIndex,
     contact: Mutex<Contact>,
     restraint: Arc<Restraint>,
@@ -109,7 +111,13 @@ impl Replica {
         self.shared.snapshot()
     }
 
-    /// Whether that state contains the origin of this node. Takes no snapshot.
+    /// Why this node lacks the snapshot that a leader offers, if one does.
+    #[must_use]
+    pub fn snapshot_need(&self) -> Option<SnapshotNeed> {
+        self.intake.need()
+    }
+
+    /// Whether its state contains the origin of this node. Takes no snapshot.
     #[must_use]
     pub fn has_own_origin(&self) -> bool {
         matches!(self.shared.state.origin(self.node_id()), Ok(Some(_)))

@@ -37,6 +37,7 @@ use crate::leader::{proposal_queue, submissions};
 use crate::log_store::{LogHandle, LogStore};
 use crate::network::NetworkFactory;
 use crate::read_index::ReadIndex;
+use crate::snapshot::SnapshotIntake;
 use crate::time::voter_clocks::VoterClocks;
 use crate::timing::clock::RaftClock;
 use crate::timing::lost_leader::LostLeader;
@@ -257,6 +258,7 @@ impl Replica {
             shared,
             log,
             data_loss_check,
+            intake: Arc::new(SnapshotIntake::new(Arc::clone(&components.disk), directory)),
             read_index,
             contact: Mutex::default(),
             restraint,

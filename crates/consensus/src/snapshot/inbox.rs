@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use banyan_core::store::{Replacement, Store};
 use banyan_peer::PeerStream;
+use banyan_runtime::blocking;
+use banyan_storage::os_error::error_in;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::SnapshotResponse;
@@ -14,11 +16,16 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::chunk::push_chunk;
-use super::{CHUNK_TIMEOUT, SnapshotData, TransferError, receive, sum_of, tag, tagged, tagged_sum};
+use super::{CHUNK_TIMEOUT, SnapshotData, SnapshotIntake, TransferError, receive, sum_of, tag, tagged, tagged_sum};
 use crate::format;
 use crate::network::speaks_for_itself;
 use crate::types::{NodeId, SnapshotMeta, TypeConfig, Vote};
 use crate::unfinished::{Sum, UNFINISHED_TIMEOUT};
+
+/// A begin waits this long for room before it is refused: the sender repeats it at once.
+const ROOM_TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause between two checks for room.
+const ROOM_PAUSE: Duration = Duration::from_millis(500);
 
 /// The loaded part of an incomplete snapshot.
 struct Loaded {
@@ -31,6 +38,7 @@ struct Loaded {
 /// The receiver's side. Only one transfer is received at a time: a newer one replaces it.
 pub(crate) struct SnapshotInbox {
     store: Arc<dyn Store>,
+    intake: Arc<SnapshotIntake>,
     /// Maximum rate, bytes per second; 0 for no limit.
     rate_max: u64,
     current: Mutex<CancellationToken>,
@@ -39,9 +47,10 @@ pub(crate) struct SnapshotInbox {
 }
 
 impl SnapshotInbox {
-    pub(crate) fn new(store: Arc<dyn Store>, rate_max: u64) -> Self {
+    pub(crate) fn new(store: Arc<dyn Store>, intake: Arc<SnapshotIntake>, rate_max: u64) -> Self {
         Self {
             store,
+            intake,
             rate_max,
             current: Mutex::default(),
             loading: tokio::sync::Mutex::default(),
@@ -56,6 +65,8 @@ impl SnapshotInbox {
         let mut begun = None;
         match self.try_receive(&raft, from, &mut stream, &mut begun).await {
             Ok(response) => drop(stream.sender.send(tagged(tag::DONE, &format::encode(&response)))),
+            // The alarm `disk-space` reports it.
+            Err(error @ TransferError::NoRoom) => stream.sender.fail(&error.to_string()),
             Err(error) => {
                 tracing::warn!(from, %error, "snapshot transfer failed");
                 stream.sender.fail(&error.to_string());
@@ -100,6 +111,7 @@ impl SnapshotInbox {
             // A former leader must not interfere with the current one.
             return Ok(SnapshotResponse::new(known));
         }
+        self.wait_for_room(from).await?;
         tracing::info!(from, %meta, "receiving a snapshot");
         let newer = begun.insert(self.replace());
         let mut loading = tokio::select! {
@@ -114,13 +126,45 @@ impl SnapshotInbox {
             None => tagged(tag::TAKEN, &[]),
         };
         stream.sender.send(taken)?;
-        let replacement = self.load(stream, newer, from, &meta, &mut loading).await?;
+        let replacement = match self.load(stream, newer, from, &meta, &mut loading).await {
+            Err(error) if is_lack_of_room(&error) => return Err(self.give_up(&mut loading).await),
+            loaded => loaded?,
+        };
         let snapshot = Snapshot {
             meta,
             snapshot: SnapshotData::Received(replacement),
         };
         let installed = raft.install_full_snapshot(vote, snapshot).await;
+        self.intake.record_installed();
         installed.map_err(|fatal| TransferError::Refused(fatal.to_string()))
+    }
+
+    async fn wait_for_room(&self, from: NodeId) -> Result<(), TransferError> {
+        let deadline = Instant::now() + ROOM_TIMEOUT;
+        while Instant::now() < deadline {
+            let intake = Arc::clone(&self.intake);
+            if blocking::run(move || intake.admit(from)).await {
+                return Ok(());
+            }
+            tokio::time::sleep(ROOM_PAUSE).await;
+        }
+        Err(TransferError::NoRoom)
+    }
+
+    /// Frees the space of a snapshot that does not fit.
+    async fn give_up(&self, loading: &mut Option<Loaded>) -> TransferError {
+        tracing::warn!("the disk has no room for the snapshot; refusing further ones until it has more");
+        *loading = None;
+        let (store, intake) = (Arc::clone(&self.store), Arc::clone(&self.intake));
+        blocking::run_in_background(move || {
+            // The store deletes an unfinished replacement only when the next one begins.
+            if let Err(error) = store.begin_replacement() {
+                tracing::warn!(%error, "cannot delete the received part of a snapshot");
+            }
+            intake.record_shortage();
+        })
+        .await;
+        TransferError::NoRoom
     }
 
     /// The time for `bytes` at the configured rate.
@@ -172,8 +216,7 @@ impl SnapshotInbox {
                 held => {
                     drop(held);
                     let store = Arc::clone(&self.store);
-                    let replacement =
-                        banyan_runtime::blocking::run_in_background(move || store.begin_replacement()).await?;
+                    let replacement = blocking::run_in_background(move || store.begin_replacement()).await?;
                     Loaded {
                         from,
                         meta: meta.clone(),
@@ -187,8 +230,12 @@ impl SnapshotInbox {
                     // Not cancellable in between: nothing may outlive the lock held here.
                     let Loaded { replacement, sum, .. } = held;
                     due = due.max(Instant::now()) + self.time_for(body.len());
-                    let pushed =
-                        banyan_runtime::blocking::run_in_background(move || push_chunk(replacement, sum, body));
+                    let (intake, chunk_bytes) = (Arc::clone(&self.intake), body.len() as u64);
+                    let pushed = blocking::run_in_background(move || {
+                        let pushed = push_chunk(replacement, sum, body)?;
+                        let has_room = intake.record_loaded(from, chunk_bytes);
+                        has_room.then_some(pushed).ok_or(TransferError::NoRoom)
+                    });
                     let (replacement, sum) = pushed.await?;
                     *loading = Some(Loaded {
                         from,
@@ -208,5 +255,15 @@ impl SnapshotInbox {
                 _ => return Err(TransferError::Protocol("an unknown message")),
             }
         }
+    }
+}
+
+fn is_lack_of_room(error: &TransferError) -> bool {
+    use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+    match error {
+        TransferError::Store(error) => {
+            error_in(&error.0).is_some_and(|error| matches!(error.kind(), StorageFull | QuotaExceeded))
+        }
+        error => matches!(error, TransferError::NoRoom),
     }
 }

@@ -18,9 +18,12 @@
 //!
 //! An interrupted transfer resumes: the receiver keeps the loaded part for some time, and reports it at the next begin
 //! of the same snapshot. A sender that does not answer with *resume* starts again.
+//!
+//! A receiver whose disk was too small for a snapshot refuses the begin until it has more room ([`SnapshotIntake`]).
 
 mod chunk;
 mod inbox;
+mod intake;
 mod outbox;
 
 use std::sync::Arc;
@@ -32,6 +35,7 @@ use banyan_peer::{PeerError, PeerStream};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 pub(crate) use self::inbox::SnapshotInbox;
+pub use self::intake::{SnapshotIntake, SnapshotNeed};
 pub(crate) use self::outbox::SnapshotOutbox;
 use crate::unfinished::Sum;
 
@@ -65,6 +69,8 @@ enum TransferError {
     Store(#[from] StoreError),
     #[error("the other side violated the protocol: {0}")]
     Protocol(&'static str),
+    #[error("the disk of the receiver has no room for the snapshot")]
+    NoRoom,
     #[error("replaced by a newer transfer")]
     Replaced,
     #[error("{0}")]
