@@ -18,11 +18,13 @@
 //! | `succession` | the choice of another leader |
 //! | `skew` | clocks |
 //! | [`common_settings`] | settings that must be equal |
+//! | [`damage`] | what becomes of a damaged node |
 //! | `divergence` | states that differ |
 //! | this one | the API for the rest of the node |
 
 mod board;
 pub mod common_settings;
+pub mod damage;
 mod divergence;
 mod kind;
 mod monitor;
@@ -55,6 +57,7 @@ use tokio::time::Instant;
 pub use self::board::Alarm;
 use self::board::Board;
 use self::common_settings::CommonSettings;
+use self::damage::Announcement;
 pub use self::kind::AlarmKind;
 pub use self::monitor::Watched;
 use self::skew::Offset;
@@ -113,6 +116,8 @@ struct Inner {
     received: Mutex<BTreeMap<u64, ReceivedStatus>>,
     /// When each of the others has last requested the status of this node.
     requested: Mutex<BTreeMap<u64, Instant>>,
+    /// The latest news of damaged members.
+    damaged: Mutex<BTreeMap<u64, Announcement>>,
     /// The reason why client writes are refused, if they are.
     refusal: Mutex<Option<Arc<str>>>,
     /// Whether client writes are refused: read by every write.
@@ -141,6 +146,7 @@ impl Alarms {
             repairs: Mutex::default(),
             received: Mutex::default(),
             requested: Mutex::default(),
+            damaged: Mutex::default(),
             refusal: Mutex::default(),
             refuses: AtomicBool::new(false),
             changes: watch::Sender::new(0),
@@ -284,7 +290,15 @@ impl Alarms {
         self.set(kind, from, Some(reason.chars().take(400).collect()));
     }
 
-    /// Lets the other members raise the alarm about this node, which stops because its data is damaged.
+    /// Handles a member's announcement that its data is damaged.
+    pub fn on_damage(&self, from: u64, text: &str) {
+        let announcement = Announcement::new(text);
+        self.set(AlarmKind::Damaged, from, Some(announcement.detail()));
+        self.0.damaged.lock().insert(from, announcement);
+    }
+
+    /// Lets the other members raise the alarm about this node, which stops because its data is damaged. `reason` begins with its
+    /// [outlook](damage::Outlook).
     pub async fn announce_damage(&self, replica: &Replica, peers: &Peers, reason: &String) {
         // With this alarm in its last status, the others do not take the node for repaired.
         self.set(AlarmKind::Damaged, self.0.node_id, Some(reason.clone()));

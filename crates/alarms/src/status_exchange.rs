@@ -18,7 +18,7 @@ use crate::monitor::{INTERVAL, Watched, every, judge_room};
 use crate::skew::Offset;
 use crate::succession::reports;
 use crate::vitals::{DIVERGED, VITALS};
-use crate::{AlarmKind, Alarms, FRESH_MAX, ReceivedStatus, STATUS_AGE_MAX, divergence, skew};
+use crate::{Alarm, AlarmKind, Alarms, FRESH_MAX, ReceivedStatus, STATUS_AGE_MAX, divergence, skew};
 
 /// Time limit for the answer of a member nearby.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(900);
@@ -62,7 +62,7 @@ impl StatusExchange {
             let others: Vec<u64> = self.others(&members);
             let answers = futures_util::future::join_all(others.iter().map(|id| self.request_status(*id))).await;
             for (node_id, answer) in others.iter().zip(answers) {
-                self.handle_status(*node_id, answer);
+                self.handle_status(*node_id, answer, &members);
             }
             self.remove_former_members(&others);
             judge_room(&self.alarms, &self.watched.replica);
@@ -95,7 +95,7 @@ impl StatusExchange {
         })
     }
 
-    fn handle_status(&mut self, node_id: u64, answer: Result<ReceivedStatus, PeerError>) {
+    fn handle_status(&mut self, node_id: u64, answer: Result<ReceivedStatus, PeerError>, members: &[ClusterMember]) {
         let now = Instant::now();
         if self.watched.peers.identity().ids().is_none() {
             // No request was sent: the founding reports the members that it waits for.
@@ -105,10 +105,14 @@ impl StatusExchange {
             Err(error) => error,
             Ok(received) => {
                 self.silent.remove(&node_id);
-                let is_stopping = reports(&received.vitals, AlarmKind::Damaged, node_id);
+                let is_own_damage = |alarm: &Alarm| alarm.kind == AlarmKind::Damaged && alarm.node_id == node_id;
+                let damage = received.vitals.alarms().find(is_own_damage);
                 self.alarms.0.received.lock().insert(node_id, received);
                 self.alarms.set(AlarmKind::Unreachable, node_id, None);
-                if !is_stopping {
+                if let Some(alarm) = damage {
+                    self.alarms.on_damage(node_id, &alarm.detail);
+                } else {
+                    self.alarms.0.damaged.lock().remove(&node_id);
                     self.alarms.set(AlarmKind::Damaged, node_id, None);
                 }
                 return;
@@ -118,8 +122,14 @@ impl StatusExchange {
         // The remedy for an unreachable member is to replace it, which is wrong for one that has the only copy of the data.
         let is_unreachable = silent >= UNREACHABLE_AFTER && !self.strangers().contains(&node_id);
         let own_id = self.alarms.0.node_id;
-        let detail = is_unreachable.then(|| {
-            let witness = self.reaching(node_id).filter(|_| silent >= 2 * UNREACHABLE_AFTER);
+        let successor = self.successor_of(node_id);
+        let is_damaged = self.follow_damage(node_id, successor);
+        // A node that is not among its members is still copying the log, and has the members of the past.
+        let is_expected = successor.is_none() && members.iter().any(|member| member.node_id == own_id);
+        let detail = (is_unreachable && is_expected).then(|| {
+            let witness = self
+                .reaching(node_id, members)
+                .filter(|_| silent >= 2 * UNREACHABLE_AFTER && !is_damaged);
             let link = witness
                 .map(|id| format!("; node {id} reaches it, so repair the link between nodes {own_id} and {node_id}"));
             let requested = self.alarms.0.requested.lock().get(&node_id).copied();
@@ -136,12 +146,38 @@ impl StatusExchange {
         self.alarms.set(AlarmKind::Unreachable, node_id, detail);
     }
 
-    /// Another member that does not find `node_id` unreachable.
-    fn reaching(&self, node_id: u64) -> Option<u64> {
+    /// The member that is taking the place of `node_id`, as long as it answers.
+    fn successor_of(&self, node_id: u64) -> Option<u64> {
+        let goals = self.watched.replica.member_goals();
+        let (successor, _) = goals.rows().find(|(_, row)| row.replaces == Some(node_id))?;
+        let is_silent = self
+            .silent
+            .get(&successor)
+            .is_some_and(|since| since.elapsed() >= UNREACHABLE_AFTER);
+        (!is_silent).then_some(successor)
+    }
+
+    /// Keeps the alarm about the silent member `node_id` true, if it has announced damage. Returns whether it has.
+    fn follow_damage(&self, node_id: u64, successor: Option<u64>) -> bool {
+        let mut damaged = self.alarms.0.damaged.lock();
+        let Some(announcement) = damaged.get_mut(&node_id) else {
+            return false;
+        };
+        if let Some(successor) = successor {
+            announcement.replace_by(successor);
+        }
+        self.alarms
+            .set(AlarmKind::Damaged, node_id, Some(announcement.detail()));
+        true
+    }
+
+    /// Another voter that does not find `node_id` unreachable. A learner may not have the members yet.
+    fn reaching(&self, node_id: u64, members: &[ClusterMember]) -> Option<u64> {
+        let is_voter = |id: u64| members.iter().any(|member| member.node_id == id && member.voter);
         let received = self.alarms.0.received.lock();
         let mut fresh = received
             .iter()
-            .filter(|(_, received)| received.at.elapsed() < FRESH_MAX);
+            .filter(|(id, received)| is_voter(**id) && received.at.elapsed() < FRESH_MAX);
         let (id, _) = fresh.find(|(_, received)| !reports(&received.vitals, AlarmKind::Unreachable, node_id))?;
         Some(*id)
     }
@@ -169,6 +205,11 @@ impl StatusExchange {
     /// Discards data of nodes that are no longer members.
     fn remove_former_members(&mut self, others: &[u64]) {
         self.silent.retain(|node_id, _| others.contains(node_id));
+        self.alarms
+            .0
+            .damaged
+            .lock()
+            .retain(|node_id, _| others.contains(node_id));
         self.alarms
             .0
             .requested

@@ -56,7 +56,7 @@ impl ServiceRequests {
                 ready(Ok(()))
             }),
             kinds::DAMAGED => DAMAGED.answer(body, |reason| {
-                self.alarms.on_stop(from, AlarmKind::Damaged, &reason);
+                self.alarms.on_damage(from, &reason);
                 ready(Ok(()))
             }),
             kinds::COMMON_SETTINGS => COMMON_SETTINGS.answer(body, |()| ready(Ok(self.alarms.common_settings()))),

@@ -1,5 +1,6 @@
 //! The listeners of a node. They are opened first, so that the start fails at once if a port is in use.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,9 @@ use banyan_service::components::Components;
 use banyan_service::disconnects::Recorder;
 use banyan_service::metrics::ConnectionGauges;
 use banyan_settings::{Address, ClientListener, Settings};
+use banyan_transport::http;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use super::RunError;
 
@@ -121,6 +124,17 @@ impl Listeners {
 }
 
 impl ClientListeners {
+    /// Serves clients for a node without its state: closes the MQTT ports, and gives HTTP clients the current `reason`.
+    pub(super) async fn answer_unavailable(self, reason: watch::Receiver<String>) -> Infallible {
+        drop((self.mqtt, self.mqtts));
+        let (routes, stop) = (http::unavailable_router(reason), CancellationToken::new());
+        let _stop_on_drop = stop.clone().drop_guard();
+        let listeners = self.http.into_iter().chain(self.https);
+        let serving = listeners.map(|listener| http::serve(listener, routes.clone(), stop.clone()));
+        futures_util::future::join_all(serving).await;
+        std::future::pending().await
+    }
+
     /// Addresses of the listeners.
     pub(super) fn addresses(&self) -> Addresses {
         let of = |listeners: &[Box<dyn Listener>]| {

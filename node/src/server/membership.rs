@@ -74,15 +74,19 @@ pub(super) async fn announce_address(replica: Arc<Replica>, peers: Peers, addres
     }
 }
 
-/// Searches for unreachable members at the addresses in the settings. If all have moved, none could announce its address otherwise.
-async fn find_moved_members(peers: &Peers, entry: &Entry) {
-    let addresses: Vec<_> = match entry {
+/// The peer addresses in the settings.
+pub(super) fn configured_addresses(entry: &Entry) -> Vec<String> {
+    match entry {
         Entry::None => Vec::new(),
         Entry::Bootstrap(members) => members.iter().map(|member| member.address.to_string()).collect(),
         Entry::Join(addresses, _) => addresses.iter().map(ToString::to_string).collect(),
         Entry::Listed(list) => list.nodes.addresses().map(ToString::to_string).collect(),
-    };
-    let searches = addresses.into_iter().map(async |address| {
+    }
+}
+
+/// Searches for unreachable members at the addresses in the settings. If all have moved, none could announce its address otherwise.
+async fn find_moved_members(peers: &Peers, entry: &Entry) {
+    let searches = configured_addresses(entry).into_iter().map(async |address| {
         if let Ok(node) = peers.identify(&address, ANSWER_TIMEOUT).await
             && peers.address(node).is_some_and(|known| known != address)
             && !peers.is_connected(node, Channel::Control)

@@ -13,6 +13,7 @@
 //! record the disconnects in the cluster; hand over the leadership; stop Raft; write a last checkpoint and close the log
 //! cleanly.
 
+mod announce;
 mod clients;
 mod enter;
 mod file_watch;
@@ -24,6 +25,7 @@ mod listed;
 mod listeners;
 mod lost_administrator;
 mod membership;
+mod old_copies;
 mod part_settings;
 mod peer_requests;
 mod resources;
@@ -34,6 +36,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_alarms::damage::Outlook;
 use banyan_alarms::{Alarms, Watched};
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
@@ -349,6 +352,8 @@ impl Connected {
         if let Some(listed) = &requests.listed {
             tasks.spawn("list of nodes", Arc::clone(listed).keep_members(service.clone()));
         }
+        let old_copies = old_copies::run(layers.clone(), settings.data_dir.clone(), requests.listed.clone());
+        tasks.spawn("old copies", old_copies);
         if let Some(password) = first_password {
             tasks.spawn_finite(first_administrator::create_administrator(service.clone(), password));
         }
@@ -463,9 +468,16 @@ impl Server {
             ..
         } = &self.layers;
         let written = DirectoryVerdict::Damaged.write(&*components.disk, &self.settings.data_dir, reason);
-        alarms.announce_damage(replica, peers, reason).await;
-        match (&self.listed, written) {
-            (Some(_), Ok(())) => Ok(Ending::Restart),
+        let outlook = match (&self.listed, written) {
+            (Some(_), Ok(())) => Outlook::Restarts,
+            (Some(_), Err(_)) => Outlook::Stops("its data directory cannot be written, so start it on a sound disk"),
+            (None, _) => Outlook::REPLACE,
+        };
+        alarms
+            .announce_damage(replica, peers, &outlook.with_cause(reason))
+            .await;
+        match outlook {
+            Outlook::Restarts => Ok(Ending::Restart),
             _ => Err(error.into()),
         }
     }

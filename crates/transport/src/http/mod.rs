@@ -74,6 +74,7 @@ use banyan_settings::PageOrigin;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+pub use self::cluster::unavailable::unavailable_router;
 pub use self::connection::serve::serve;
 pub use self::connection::websocket::ServeMqtt;
 pub use self::console::Console;

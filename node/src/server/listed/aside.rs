@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use banyan_consensus::apply::checkpoint_mark;
 use banyan_storage::data_dir::PARTS;
 use banyan_storage::disk::Disk;
+use banyan_storage::old_copies;
 use banyan_storage::os_error::remedy;
 use banyan_storage::verdict::DirectoryVerdict;
 
@@ -45,6 +46,7 @@ pub(in crate::server) fn set_aside(disk: &dyn Disk, data_dir: &Path, nonce: u64)
         })
     };
     move_all(&PARTS)?;
+    move_all(&[old_copies::STATE])?;
     move_all(&FILES)?;
     if Record::read(disk, data_dir)?.is_some_and(|record| record.founding().is_some()) {
         move_all(&[files::FOUNDING])?;
@@ -52,7 +54,7 @@ pub(in crate::server) fn set_aside(disk: &dyn Disk, data_dir: &Path, nonce: u64)
     let claimed_by = files::read_number(disk, &data_dir.join(files::REMOVED))?;
     Record::Waiting { nonce, claimed_by }.write(disk, data_dir)?;
     move_all(&[files::REMOVED])?;
-    tracing::warn!(node = claimed_by, directory = %aside.display(), "data of the removed node moved aside; delete it to free its space");
+    tracing::warn!(node = claimed_by, directory = %aside.display(), "data of the removed node moved aside; it is kept while the disk has room");
     Ok(())
 }
 

@@ -8,11 +8,11 @@ use banyan_runtime::blocking;
 use banyan_settings::node_list::NodeList;
 use tokio::time::Instant;
 
-use super::entry_rules::{Decision, decide, obstacles_to_restore};
+use super::entry_rules::{Decision, decide, obstacles_to_restore, quorum_without};
 use super::report::{Reports, Stage};
 use super::{Lasting, ListedNode};
 use crate::server::founding::{Founding, Record};
-use crate::server::{RunError, files};
+use crate::server::{RunError, files, old_copies};
 
 /// Pause between two rounds of polls.
 const PAUSE: Duration = Duration::from_millis(300);
@@ -39,7 +39,10 @@ impl ListedNode {
             let is_repeated = previous.replace(decision.clone()).as_ref() == Some(&decision);
             let holder = self.holder_of_data(&reports).filter(|_| claimed_by.is_none());
             let (applies_to, reason) = match decision {
-                Decision::Enter { founding, node_id } => return self.enter(founding, node_id).await,
+                Decision::Enter { founding, node_id } => {
+                    self.make_room(founding.id, &reports).await;
+                    return self.enter(founding, node_id).await;
+                }
                 _ if holder.is_some() => {
                     self.founder
                         .store(Record::Waiting {
@@ -64,6 +67,14 @@ impl ListedNode {
             tokio::time::sleep(PAUSE).await;
         }
         Ok(())
+    }
+
+    /// Deletes old copies that the fresh one would not fit beside, if the others have everything.
+    async fn make_room(&self, founding_id: u64, reports: &Reports) {
+        if quorum_without(self.address(), None, founding_id, reports).is_ok() {
+            let (disk, data_dir) = (Arc::clone(&self.layers.components.disk), self.settings.data_dir.clone());
+            blocking::run(move || old_copies::make_room(&*disk, &data_dir, founding_id)).await;
+        }
     }
 
     /// A node that reports data, or takes this empty one for a member.

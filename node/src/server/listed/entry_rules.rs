@@ -1,12 +1,13 @@
-//! The next step of a listed node without a cluster, given the reports of all listed nodes. Pure functions.
+//! The next step of a listed node without a cluster or with damaged data, given the reports of all listed nodes. Pure functions.
 
 use std::collections::BTreeMap;
 
 use banyan_core::planted::{Bug, planted};
+use banyan_service::members::quorum;
 use banyan_settings::InitialMember;
 use banyan_settings::node_list::NodeList;
 
-use super::report::{Membership, Report, Reports, Stage};
+use super::report::{DAMAGED, Membership, Report, Reports, Stage};
 use crate::server::founding::Founding;
 
 /// The next step of a node without data.
@@ -115,6 +116,45 @@ fn decide_founding(address: &str, nodes: &NodeList, reports: &Reports) -> Decisi
     }
 }
 
+/// Whether the listed nodes other than `address` are a quorum that follows one of them, in the cluster of `founding_id`. They then have every
+/// acknowledged write. `own_id` is the id that the node at `address` has there, if it may have led.
+///
+/// # Errors
+/// The obstacle, with its remedy.
+pub(super) fn quorum_without(
+    address: &str,
+    own_id: Option<u64>,
+    founding_id: u64,
+    reports: &Reports,
+) -> Result<(), String> {
+    let (mut following_count, mut member_count, mut absent, mut lost) = (0, 0, Vec::new(), Vec::new());
+    for (listed, report) in reports.iter().filter(|(listed, _)| *listed != address) {
+        match report.as_ref().map(Report::membership) {
+            Ok(Some(membership)) if membership.founding.id == founding_id => {
+                member_count += 1;
+                following_count += usize::from(membership.leader.is_some() && membership.leader != own_id);
+            }
+            Ok(Some(_)) => lost.push(format!("{listed} belongs to another cluster")),
+            Ok(None) => lost.push(format!("{listed} has no data of this cluster")),
+            Err(reason) if reason == DAMAGED => lost.push(format!("{listed} is damaged too")),
+            Err(reason) => absent.push(format!("{listed} {reason}")),
+        }
+    }
+    let needed = quorum(member_count + absent.len() + lost.len() + 1);
+    if following_count >= needed {
+        Ok(())
+    } else if member_count >= needed {
+        Err("they have no leader without it; if this lasts, repair the network between them".to_owned())
+    } else if member_count + absent.len() >= needed {
+        Err(absent.join("; "))
+    } else {
+        let remedy = "too few are sound, so run `banyanctl recover` on a sound node or restore a backup, and then start this node on an \
+                      empty data directory";
+        lost.push(remedy.to_owned());
+        Err(lost.join("; "))
+    }
+}
+
 /// The problem of a node whose list differs.
 pub(super) const OTHER_LIST: &str = "has another list of nodes: give every node the same";
 
@@ -131,6 +171,9 @@ pub(super) fn obstacles_to_restore(
     }
     let obstacle = |(listed, report): (&String, &Result<Report, String>)| {
         let other_plan = match report.as_ref().map(|report| &report.stage) {
+            Err(reason) if reason == DAMAGED => {
+                return Some(format!("{listed} has damaged data: give it an empty data directory"));
+            }
             Err(reason) => return Some(format!("{listed} {reason}")),
             Ok(Stage::Empty { .. }) => return None,
             Ok(Stage::Restored { plan }) => *plan,

@@ -112,7 +112,10 @@ impl Survey<'_> {
         // Otherwise a mistake in the leader's list alone could leave it as the only member.
         let voters = || self.members.iter().filter(|member| member.voter);
         let agreeing = voters()
-            .filter_map(|voter| self.report_of(voter))
+            .filter_map(|voter| {
+                self.report_of(voter)
+                    .filter(|report| report.address == voter.peer_address)
+            })
             .filter(|report| self.has_same_list(report));
         if agreeing.count() < quorum(voters().count()) {
             return Err(format!(
@@ -128,9 +131,10 @@ impl Survey<'_> {
         Ok((!is_draining && !is_any_leaving).then_some(Change::Remove(next.node_id)))
     }
 
-    /// The voter that answers at a listed address, with the same list.
+    /// The voter that answers at a listed address, with the same list. A process that only has the id of a voter may run on a copy of its
+    /// directory. A member that has really moved gets its address changed first.
     fn voter_at(&self, address: &str) -> Result<u64, String> {
-        let problem = match &self.reports[address] {
+        let problem: &str = match &self.reports[address] {
             Err(reason) => reason,
             Ok(report) if !self.has_same_list(report) => OTHER_LIST,
             Ok(Report {
@@ -140,8 +144,14 @@ impl Survey<'_> {
             Ok(report) if !self.is_of_this_cluster(report) => {
                 "has the data of another cluster: give it an empty data directory"
             }
-            Ok(report) if self.member(report.node_id).is_some_and(|member| member.voter) => return Ok(report.node_id),
-            Ok(_) => "is not a voter",
+            Ok(report) => match self.member(report.node_id) {
+                Some(member) if member.peer_address != address => &format!(
+                    "answers as node {}, which is at {}: if it has a copy of that data directory, give it an empty one",
+                    member.node_id, member.peer_address
+                ),
+                Some(member) if member.voter => return Ok(member.node_id),
+                _ => "is not a voter",
+            },
         };
         Err(format!("{address} {problem}"))
     }

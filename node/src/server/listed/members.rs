@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_alarms::AlarmKind;
 use banyan_consensus::replica::ClusterMember;
 use banyan_core::command::MemberChange;
 use banyan_peer::Channel;
@@ -12,6 +13,7 @@ use banyan_service::members::{MemberRequest, MemberRequestError};
 use banyan_settings::node_list::NodeList;
 use tokio::time::Instant;
 
+use super::difference::Difference;
 use super::member_rules::{Change, Survey};
 use super::report::ANSWER_TIMEOUT;
 use super::{Lasting, ListedNode};
@@ -24,20 +26,37 @@ impl ListedNode {
     pub(in crate::server) async fn keep_members(self: Arc<Self>, service: Service) {
         let _ = self.drain.set(Arc::clone(service.drain()));
         let founding_id = self.layers.peers.identity().founded().await.founding_id;
-        let mut lasting = Lasting::default();
+        let (mut lasting, mut difference) = (Lasting::default(), Difference::default());
         loop {
             tokio::time::sleep(PAUSE).await;
             let nodes = self.reload().await;
             let mut obstacle = None;
-            if !self.layers.replica.has_contact().await {
+            if self.layers.replica.has_contact().await {
+                if self.layers.replica.is_leader() && !self.matches(&nodes) {
+                    obstacle = self.change_members(&service, founding_id, &nodes).await.err();
+                }
+                self.judge_difference(&mut difference, &nodes, obstacle.as_deref());
+            } else {
                 self.check_removed(&nodes).await;
-            } else if self.layers.replica.is_leader() && !self.matches(&nodes) {
-                obstacle = self.change_members(&service, founding_id, &nodes).await.err();
             }
             if let Some(reason) = lasting.update(obstacle) {
                 tracing::warn!(reason, "the members do not match the list of nodes; waiting");
             }
         }
+    }
+
+    fn judge_difference(&self, difference: &mut Difference, nodes: &NodeList, obstacle: Option<&str>) {
+        let (node_id, members) = (self.settings.node_id, self.layers.replica.members());
+        // Until then it copies the log, and has the members of the past.
+        let is_member = members.iter().any(|member| member.node_id == node_id);
+        let detail = difference
+            .update(nodes, &members)
+            .filter(|_| is_member)
+            .map(|text| match obstacle {
+                Some(obstacle) => format!("{text}; the leader waits: {obstacle}"),
+                None => text.to_owned(),
+            });
+        self.layers.alarms.set(AlarmKind::MembersDiffer, node_id, detail);
     }
 
     /// The members that this node has stored may be outdated. A listed node that has applied its removal refuses the connection.

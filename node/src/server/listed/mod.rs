@@ -8,10 +8,12 @@
 //! | `report` | the poll and its answer |
 //! | `entry_rules`, `entry` | the next step of a node without a cluster, and its execution |
 //! | `member_rules`, `members` | the next change of the members, and its execution |
+//! | `difference` | the alarm about members that differ from the list |
 //! | `aside` | moves the data of a removed node aside |
 //! | `repair` | replaces a node whose data is damaged |
 
 mod aside;
+mod difference;
 mod entry;
 mod entry_rules;
 mod member_rules;
@@ -21,6 +23,7 @@ mod report;
 #[cfg(test)]
 mod rules_test;
 
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -33,6 +36,7 @@ use banyan_service::drain::Drain;
 use banyan_service::members::{JoinAnswer, JoinQuestion};
 use banyan_settings::node_list::{ListSettings, NodeList};
 use banyan_settings::{Entry, Settings};
+use banyan_storage::disk::Disk;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -97,6 +101,13 @@ impl ListedNode {
         (!self.nodes.lock().contains(&address)).then(|| wire::encode(&JoinAnswer::Refused(reason.to_owned())))
     }
 
+    /// Whether the other listed nodes have a quorum in the cluster of `founding_id`.
+    pub(super) async fn others_have_quorum(&self, founding_id: u64) -> bool {
+        let nodes = self.nodes.lock().clone();
+        let reports = self.poll_all(nodes.addresses().collect(), None).await;
+        entry_rules::quorum_without(self.address(), None, founding_id, &reports).is_ok()
+    }
+
     fn address(&self) -> &str {
         self.settings.peer_advertise.as_str()
     }
@@ -106,13 +117,7 @@ impl ListedNode {
         let Some(path) = &self.list.file else {
             return self.list.nodes.clone();
         };
-        let (disk, file) = (Arc::clone(&self.layers.components.disk), path.clone());
-        let read = blocking::run(move || {
-            let bytes = disk.read(&file).map_err(|error| error.to_string())?;
-            let text = text::read_from(&bytes[..], text::SMALL_BYTES_MAX).map_err(|error| error.to_string())?;
-            NodeList::from_lines(&text).map_err(|error| error.to_string())
-        });
-        let read = read.await;
+        let read = read_list(&self.layers.components.disk, path).await;
         if let Some(error) = self.file_problem.lock().update(read.clone().err()) {
             tracing::warn!(file = %path.display(), error, "cannot reload `nodes_file`; keeping the previous list");
         }
@@ -123,6 +128,17 @@ impl ListedNode {
         }
         nodes.clone()
     }
+}
+
+/// Reads the `nodes_file` at `path`.
+async fn read_list(disk: &Arc<dyn Disk>, path: &Path) -> Result<NodeList, String> {
+    let (disk, path) = (Arc::clone(disk), path.to_owned());
+    let read = blocking::run(move || {
+        let bytes = disk.read(&path).map_err(|error| error.to_string())?;
+        let text = text::read_from(&bytes[..], text::SMALL_BYTES_MAX).map_err(|error| error.to_string())?;
+        NodeList::from_lines(&text).map_err(|error| error.to_string())
+    });
+    read.await
 }
 
 /// Selects the problems that last, for the log.

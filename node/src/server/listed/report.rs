@@ -20,6 +20,9 @@ use crate::server::founding::{Founding, Record};
 /// Time for a node to answer: five round trips with TLS, also to a distant one.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The answer of a node that waits for its repair, instead of a report.
+pub(super) const DAMAGED: &str = "is damaged, and waits for a quorum of the other members";
+
 /// The request for a [`Report`].
 #[derive(Serialize, Deserialize)]
 pub(in crate::server) struct Poll {
@@ -130,6 +133,7 @@ impl Poller<'_> {
             .await
             .map_err(|error| match error {
                 JoinError::Refused(HandshakeRefusal::NotAHello) => "runs a version before 0.3: upgrade it".to_owned(),
+                JoinError::Unreachable(answer) if answer == DAMAGED => answer,
                 error => format!("has not answered ({error}): start it with the same list"),
             })?;
         let (signature, report) = reply

@@ -5,9 +5,9 @@ use banyan_core::state::Members;
 use banyan_settings::InitialMember;
 use banyan_settings::node_list::NodeList;
 
-use super::entry_rules::{Decision, decide, obstacles_to_restore};
+use super::entry_rules::{Decision, decide, obstacles_to_restore, quorum_without};
 use super::member_rules::{Change, Survey};
-use super::report::{Membership, Report, Reports, Stage};
+use super::report::{DAMAGED, Membership, Report, Reports, Stage};
 use crate::server::founding::Founding;
 
 const CLUSTER: u64 = 77;
@@ -36,11 +36,12 @@ fn reports(words: &str) -> Reports {
         };
         let stage = match letter {
             "-" => return (address, Err("has not answered".to_owned())),
+            "x" => return (address, Err(DAMAGED.to_owned())),
             "e" => empty(false, None),
             "s" => empty(true, None),
             "a" => empty(true, Some(CLUSTER)),
             "r" => Stage::Restored { plan: CLUSTER },
-            "m" => member(CLUSTER, Some(1), false),
+            "m" | "c" => member(CLUSTER, Some(1), false),
             "d" => member(CLUSTER, Some(1), true),
             "q" => member(CLUSTER, None, false),
             "o" => member(CLUSTER + 1, Some(1), false),
@@ -51,7 +52,8 @@ fn reports(words: &str) -> Reports {
             address.clone(),
             Ok(Report {
                 address,
-                node_id: number,
+                // `c` runs on a copy of the directory of node 1.
+                node_id: if letter == "c" { 1 } else { number },
                 nodes,
                 stage,
             }),
@@ -150,6 +152,8 @@ fn an_unlisted_member_leaves_once_the_listed_ones_and_a_majority_agree() {
         (3, 3, "m3 m3 -", "3:1 has not answered"),
         (3, 3, "m3 m3 e3", "3:1 has not joined"),
         (3, 3, "m3 m3 o3", "another cluster"),
+        (3, 3, "m3 m3 c3", "3:1 answers as node 1, which is at 1:1"),
+        (5, 3, "m3 c3 m3 m3 m3", "2:1 answers as node 1"),
         (5, 3, "m3 - m3 m3 m3", "2:1 has not answered"),
         (5, 3, "m3 m3 m5 m3 m3", "3:1 has another list"),
         (3, 1, "m1 m3 m3", "a majority of the voters"),
@@ -157,6 +161,26 @@ fn an_unlisted_member_leaves_once_the_listed_ones_and_a_majority_agree() {
         let reason = change(voters, listed, words).unwrap_err();
         assert!(reason.contains(expected), "{words}: {reason}");
     }
+}
+
+#[test]
+fn data_is_given_up_only_to_a_quorum_of_its_own_cluster() {
+    let check = |words| quorum_without("2:1", Some(2), CLUSTER, &reports(words));
+    assert_eq!(check("m3 x3 m3"), Ok(()));
+    assert_eq!(check("m5 x5 m5 x5 m5"), Ok(()));
+    for (words, expected) in [
+        ("m3 m3 -", "3:1 has not answered"),
+        ("m5 x5 m5 x5 -", "5:1 has not answered"),
+        ("q3 x3 q3", "no leader"),
+        ("m3 x3 x3", "3:1 is damaged too; too few are sound"),
+        ("m3 x3 e3", "3:1 has no data"),
+        ("o3 x3 o3", "1:1 belongs to another cluster"),
+    ] {
+        let obstacle = check(words).unwrap_err();
+        assert!(obstacle.contains(expected), "{words}: {obstacle}");
+    }
+    // The others still follow the damaged node.
+    assert!(quorum_without("1:1", Some(1), CLUSTER, &reports("x3 m3 m3")).is_err());
 }
 
 #[test]

@@ -24,6 +24,8 @@ use banyan_testing::{banyanctl, wait};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 use super::alarm;
+use crate::membership::listed::wait_for_voters;
+use crate::storage::repair::{self, SECRET, SHORT_LOG, damage, start_listed, wait_for_health};
 
 const MIB: u64 = 1024 * 1024;
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -403,4 +405,61 @@ int fdatasync(int fd) {
         .status();
     assert!(built.expect("a C compiler").success());
     library.display().to_string()
+}
+
+/// Three listed nodes with 40 MiB of data each.
+fn filled_cluster() -> (Cluster, Volumes) {
+    let cluster = Cluster::growing(3, 0, &[&SHORT_LOG[..], &[("disk_reserve_bytes", "0")]].concat());
+    let volumes = Volumes::mount(&cluster);
+    start_listed(&cluster);
+    repair::fill(&cluster, 40);
+    (cluster, volumes)
+}
+
+fn transfers(cluster: &Cluster) -> usize {
+    cluster.log(0).matches("receiving a snapshot").count()
+}
+
+#[test]
+#[ignore = "long; needs root"]
+fn a_repair_fits_on_a_disk_that_is_more_than_half_full() {
+    let (cluster, volumes) = filled_cluster();
+    damage(&cluster, 0);
+    volumes.fill(0, 30 * MIB);
+    cluster.spawn_listed(0, SECRET);
+    wait_for_voters(&cluster, &[2, 3, 4]);
+    wait_for_health(&cluster, 1, "healthy");
+    assert_eq!(transfers(&cluster), 1);
+}
+
+#[test]
+#[ignore = "long; needs root"]
+fn a_snapshot_that_does_not_fit_is_fetched_again_only_with_more_room() {
+    let (cluster, volumes) = filled_cluster();
+    cluster.kill(0);
+    for entry in fs::read_dir(cluster.data_dir(0)).expect("a directory") {
+        let path = entry.expect("an entry").path();
+        fs::remove_dir_all(&path)
+            .or_else(|_| fs::remove_file(&path))
+            .expect("an empty disk");
+    }
+    volumes.fill(0, 30 * MIB);
+    cluster.spawn_listed(0, SECRET);
+    let cause = "disk-space at node 4: it needs a snapshot of the state, which does not fit";
+    wait_for_health(&cluster, 1, cause);
+    wait::let_run(Duration::from_secs(15));
+    assert!(wait_for_health(&cluster, 1, "alarms").contains(cause));
+    assert_eq!(transfers(&cluster), 1);
+    let (_, reason) = cluster.get(0, "/health/ready").expect("an answer");
+    assert!(reason.contains("its disk has no room"), "{reason}");
+    let space = statvfs(cluster.data_dir(0)).expect("a file system");
+    assert!(
+        space.f_bavail * space.f_frsize > 20 * MIB,
+        "the received part is deleted"
+    );
+
+    volumes.free(0);
+    wait_for_voters(&cluster, &[2, 3, 4]);
+    wait_for_health(&cluster, 1, "healthy");
+    assert_eq!(transfers(&cluster), 2);
 }

@@ -9,6 +9,8 @@ use banyan_testing::evidence::{Evidence, read_state};
 use banyan_testing::load::{Load, LoadOptions};
 use banyan_testing::{banyanctl, programs, wait};
 
+use crate::storage::repair::wait_for_health;
+
 const SECRET: &str = "the secret of these nodes";
 /// Longest time without an acknowledged write.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -231,4 +233,36 @@ fn a_new_node_that_a_leader_has_polled_founds_nothing() {
     cluster.kill_all();
     cluster.spawn_without_id(1, &[("nodes", &own)]);
     wait_for_reason(&cluster, 1, "these nodes had a cluster");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_lasting_difference_from_the_list_is_an_alarm() {
+    let cluster = start(4, 3);
+    wait_for_voters(&cluster, &[1, 2, 3]);
+    cluster.list_nodes(4);
+    wait_for_health(&cluster, 0, "healthy");
+    let missing = format!(
+        "members-differ at node 1: {} is listed, but is not a member",
+        cluster.peer(3)
+    );
+    wait_for_health(&cluster, 0, &missing);
+    wait::until("the leader's obstacle", READY_TIMEOUT, || {
+        let alarms = cluster.status(0)?.alarms;
+        alarms.iter().find_map(|alarm| alarm.detail.find("has not answered"))
+    });
+    cluster.spawn_listed(3, SECRET);
+    wait_for_health(&cluster, 0, "healthy: 4 of 4");
+
+    // A member cannot leave while a listed node is down.
+    cluster.kill(2);
+    cluster.list_nodes(3);
+    wait::until("an alarm about node 4", READY_TIMEOUT, || {
+        let alarms = cluster.status(0)?.alarms;
+        alarms
+            .iter()
+            .find_map(|alarm| alarm.detail.find("is a member, but is not listed"))
+    });
+    cluster.spawn_listed(2, SECRET);
+    wait_for_health(&cluster, 0, "healthy: 3 of 3");
 }

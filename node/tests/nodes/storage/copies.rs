@@ -9,6 +9,7 @@ use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::{banyanctl, wait};
 
 use super::data_gone::refused;
+use super::repair::{SECRET, start_listed};
 use crate::membership::listed::wait_for_voters;
 
 const ROLLED_BACK: &str = "is an earlier copy";
@@ -91,7 +92,6 @@ fn rolled_back_leader_forms_no_majority_with_a_lagging_node() {
 /// The copy is from the time when the node was the only member, so it connects to no other.
 #[test]
 fn rolled_back_node_with_a_list_is_replaced() {
-    const SECRET: &str = "the secret of these nodes";
     let cluster = Cluster::growing(3, 0, &[]);
     cluster.list_nodes(1);
     cluster.spawn_listed(0, SECRET);
@@ -125,4 +125,27 @@ fn clone_is_refused_and_the_original_stays() {
         assert_eq!(cluster.member(index).expect("a status").peer_address, original);
     }
     cluster.wait_until_equal();
+}
+
+/// The copy answers the leader's polls for a moment, under the leader's id.
+#[test]
+fn a_copy_of_the_leader_at_a_listed_address_removes_no_member() {
+    let cluster = Cluster::growing(3, 0, &[]);
+    start_listed(&cluster);
+    let leader = cluster.wait_for_leader();
+    let stopped = (leader + 1) % 3;
+    assert!(cluster.stop(stopped).success());
+    let other = copy_of(&cluster, leader);
+    swap(&cluster, stopped, &other);
+    // As a supervisor would.
+    for _ in 0..10 {
+        cluster.spawn_listed(stopped, SECRET);
+        refused(&cluster, stopped, "already runs at another address");
+    }
+    let health = banyanctl::run(&cluster, &[leader], "health").stdout;
+    assert!(health.starts_with("alarms: 2 of 3 members"), "{health}");
+
+    swap(&cluster, stopped, &other);
+    cluster.spawn_listed(stopped, SECRET);
+    wait_for_voters(&cluster, &[1, 2, 3]);
 }

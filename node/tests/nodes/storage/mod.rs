@@ -7,6 +7,7 @@
 //! | [`data_gone`] | nodes that restart with their old id and no data |
 //! | [`large_checkpoint`] | checkpoints that are written as tables |
 //! | [`log_files`] | the files of the log under steady load |
+//! | [`repair`] | listed nodes that take a fresh copy under a new id |
 //! | [`snapshot_catch_up`] | nodes that need entries which the others have purged |
 //! | [`start`] | interrupted first starts, and unusable directories |
 //! | [`topic_cache`] | the topic cache after a restart |
@@ -16,6 +17,7 @@ mod damage;
 mod data_gone;
 mod large_checkpoint;
 mod log_files;
+pub(crate) mod repair;
 mod snapshot_catch_up;
 mod start;
 mod topic_cache;

@@ -7,6 +7,7 @@
 //! | `drain` | draining a member before it stops |
 //! | `time` | setting the cluster's time back |
 //! | `health` | liveness and readiness |
+//! | `unavailable` | the answers of a node without its state |
 //! | `snapshot` | a backup as a stream |
 //! | `metrics` | metrics for Prometheus |
 
@@ -17,3 +18,4 @@ pub(super) mod metrics;
 pub(super) mod snapshot;
 pub(super) mod status;
 pub(super) mod time;
+pub(super) mod unavailable;
