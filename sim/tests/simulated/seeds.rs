@@ -164,6 +164,13 @@ fn each_state_of_a_live_result_was_true() {
     cover_scenario("queries", 0..1, REQUIRED_OF_QUERIES);
 }
 
+/// Two of five nodes, one of them the leader, are cut off or behind each kind of firewall.
+#[test]
+#[ignore = "slow"]
+fn a_majority_works_beside_a_lasting_fault() {
+    run_scenario("lasting", 6..10);
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_mesh_converges_and_repeats_itself() {
