@@ -96,6 +96,9 @@ fn members_of(text: &str) -> BTreeSet<String> {
 
 /// How `now` breaks a script that has relied on `then`. `is_new`: `now` is that of the present `banyanctl`.
 fn difference(row: &Row<'_>, style: Style, then: &Outcome, now: &Outcome, is_new: bool) -> Option<String> {
+    if row.mark == "+" && !is_new {
+        return None;
+    }
     if now.has_asked && !then.has_asked {
         return Some("it asks".to_owned());
     }
@@ -123,7 +126,7 @@ fn compare(style: Style) {
     let mut breaks = Vec::new();
     // A line that fails in every version would compare nothing.
     for (row, outcome) in commands().zip(&released) {
-        if row.mark.is_empty() && outcome.code != 0 {
+        if matches!(row.mark, "" | "+") && outcome.code != 0 {
             breaks.push(format!("{}\n  fails with the released programs: {outcome:?}", row.line));
         }
     }
