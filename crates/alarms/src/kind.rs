@@ -372,7 +372,7 @@ impl AlarmKind {
                  Between nodes). Until then only the nodes should reach this port."
             }
             SettingsDiffer => {
-                "Give every node the same value, and restart those that you have changed; the alarm then clears by itself."
+                "Give every node the same value, and restart those that you have changed; the notice then clears by itself."
             }
             LoginService => "Repair the service. `banyanctl issuer check --user NAME` shows its answer.",
             Expiring => {
@@ -389,7 +389,7 @@ impl AlarmKind {
             }
             MessagesDropped => {
                 "Find the consumer in the node's log, and see its numbers with banyanctl sink show, group show or session show. \
-                 docs/develop/accounting.md has the remedy for each cause. The alarm clears by itself five minutes after the last drop."
+                 docs/develop/accounting.md has the remedy for each cause. The notice clears by itself five minutes after the last drop."
             }
             NotKept => {
                 "banyanctl keep list shows the causes and the last topic. Correct the rule or the device, skip such topics, or raise the \
@@ -404,7 +404,7 @@ impl AlarmKind {
             }
             DeadLetters => {
                 "Find them with banyanctl sink show NAME or group show NAME; each names its cause. Repair the receiver, and run \
-                 banyanctl sink retry NAME or group retry NAME; or delete them. The alarm then clears by itself."
+                 banyanctl sink retry NAME or group retry NAME; or delete them. The notice then clears by itself."
             }
             SinkBehind => {
                 "See the error and the time that is left with banyanctl sink show NAME. Repair the target, or remove a refused item \
