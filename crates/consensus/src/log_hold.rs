@@ -12,6 +12,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use banyan_runtime::log_limit::LogLimit;
+use banyan_storage::log::LogDamage;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -121,6 +122,23 @@ impl LogHold {
             })
             .fold(unheld_index, u64::min);
         self.leave_behind(&mut state, followers, purge_index, keep_bytes);
+        purge_index
+    }
+
+    /// Decides on the last index to purge because of `damage`, up to `checkpoint_index`. Followers hold the entries that can still be read for them.
+    pub(crate) fn decide_for_damage(&self, followers: &[Follower], damage: LogDamage, checkpoint_index: u64) -> u64 {
+        let mut state = self.state.lock();
+        let purge_index = followers
+            .iter()
+            .filter(|follower| state.is_awaited(follower))
+            .map(|follower| state.needs_log_after(follower).max(damage.unreadable_index))
+            .fold(damage.last_index, u64::min)
+            .min(checkpoint_index);
+        let behind = followers
+            .iter()
+            .filter(|follower| state.needs_log_after(follower) < purge_index);
+        let behind = Vec::from_iter(behind.map(|follower| follower.id));
+        state.left_behind.extend(behind);
         purge_index
     }
 
@@ -257,6 +275,23 @@ mod tests {
             hold.set_disk_low(is_low);
             assert_eq!(entries_left(&hold, &[there(2, 0)]), left);
         }
+    }
+
+    #[test]
+    fn a_follower_holds_a_damaged_segment_unless_it_needs_the_damaged_entry() {
+        let hold = LogHold::default();
+        let decide = |follower, unreadable_index, checkpoint_index| {
+            let damage = LogDamage {
+                last_index: 100,
+                unreadable_index,
+            };
+            let purge_index = hold.decide_for_damage(&[follower], damage, checkpoint_index);
+            (purge_index, hold.take_left_behind(2))
+        };
+        assert_eq!(decide(there(2, 90), 0, 200), (90, false));
+        assert_eq!(decide(there(2, 10), 11, 200), (11, true));
+        assert_eq!(decide(gone(2, 10), 0, 200), (100, true));
+        assert_eq!(decide(there(2, 300), 0, 50), (50, false));
     }
 
     #[test]

@@ -15,8 +15,8 @@ use banyan_core::store::Scrub;
 use banyan_peer::Progress;
 use banyan_storage::disk::Disk;
 use banyan_storage::log::{
-    Completion, EntryId, EntryKind, Log, LogCounters, LogEntry, LogError, LogSettings, LogTimes, OnFatal, SyncLatency,
-    Vote as StoredVote,
+    Completion, EntryId, EntryKind, Log, LogCounters, LogDamage, LogEntry, LogError, LogSettings, LogTimes, OnFatal,
+    SyncLatency, Vote as StoredVote,
 };
 use bytes::Bytes;
 use futures_util::{Stream, stream};
@@ -161,6 +161,16 @@ impl LogHandle {
         self.log.scrub()
     }
 
+    /// See [`Log::give_up_segment`].
+    pub fn give_up_segment(&self, path: &Path, damage: &str) -> bool {
+        self.log.give_up_segment(path, damage)
+    }
+
+    /// See [`Log::retire_damaged`].
+    pub(crate) fn retire_damaged(&self) -> Option<LogDamage> {
+        self.log.retire_damaged()
+    }
+
     /// Durations of the log's operations.
     pub fn times(&self) -> LogTimes {
         self.log.times()
@@ -195,8 +205,10 @@ impl RaftLogReader<TypeConfig> for LogReader {
         self.read(to_range(&range), usize::MAX)
     }
 
+    /// Only replication calls this. For an empty result it sends a heartbeat and tries again, until the damaged entry is purged.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        self.read(start..end, READ_BYTES_MAX)
+        let entries = self.log.read_for_follower(start..end, READ_BYTES_MAX)?;
+        entries.into_iter().map(to_raft).collect()
     }
 
     /// In steps, so that a long log is never in memory twice. openraft collects the whole stream; `network/backlog.rs` bounds its size.

@@ -14,10 +14,11 @@ use banyan_runtime::files::text::{SMALL_BYTES_MAX, TextError};
 use banyan_runtime::files::{private, text};
 
 use crate::disk::FileLock;
+use crate::identity;
 use crate::os_error::remedy;
 
 const LOCK: &str = "lock";
-const NODE_ID: &str = "node-id";
+pub(crate) const NODE_ID: &str = "node-id";
 /// The directories with values and hashes.
 pub const PARTS: [&str; 3] = ["log", "state", "views"];
 /// Beginning of `node-id` during a restore.
@@ -88,7 +89,7 @@ impl DataDirError {
 
 impl DataDir {
     /// Creates `path` if it is missing (accessible only to its owner), locks it, and determines the node id: the stored
-    /// one, else `given`. A new id is durable before this returns.
+    /// one, [corrected](identity) if it is damaged, else `given`. A new id is durable before this returns.
     ///
     /// # Errors
     /// See [`DataDirError`].
@@ -103,6 +104,7 @@ impl DataDir {
             .create(path)
             .map_err(failed)?;
         let lock = lock(path)?;
+        identity::check_at_start(path, given).map_err(failed)?;
         let node_id = match (read_node_id(path)?, given) {
             (Some(kept), Some(given)) if kept != given => {
                 return Err(DataDirError::OtherNode {

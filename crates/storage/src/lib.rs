@@ -8,6 +8,8 @@
 //! | `stores`, `open_error` | opening stores behind traits, which the simulator replaces |
 //! | [`os_error`] | errors of the operating system, and how to resolve them |
 //! | [`data_dir`] | the data directory: its lock and its node id |
+//! | [`identity`] | the checked copy of the files that name node and cluster |
+//! | [`in_place`] | repairs of single files |
 //! | [`verdict`] | the marks of a directory that has diverged, or is damaged |
 //! | [`repairs`], [`old_copies`] | the count of repairs, and the data that they have set aside |
 //! | [`fatal`] | errors that stop the node |
@@ -15,6 +17,8 @@
 pub mod data_dir;
 pub mod disk;
 pub mod fatal;
+pub mod identity;
+pub mod in_place;
 pub mod log;
 pub mod lsm;
 pub mod old_copies;

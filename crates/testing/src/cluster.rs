@@ -475,6 +475,11 @@ impl Cluster {
         }
     }
 
+    /// Whether node `index` was started, and has ended by itself.
+    pub fn has_ended(&self, index: usize) -> bool {
+        self.child(index).as_mut().is_some_and(|child| child.ended().is_some())
+    }
+
     /// The leader that a majority of the nodes reports, if there is one.
     pub fn leader(&self) -> Option<usize> {
         let mut votes: BTreeMap<(u64, u64), usize> = BTreeMap::new();

@@ -21,7 +21,7 @@ use banyan_function::{EngineError, Purpose};
 use banyan_index::{IndexError, Indexer, Mapper, count_records};
 use banyan_runtime::simulation::FaultPoint;
 use banyan_runtime::{blocking, simulation, tasks};
-use banyan_storage::StoreOpenError;
+use banyan_storage::{StoreOpenError, in_place, os_error};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
@@ -95,6 +95,10 @@ pub(crate) async fn run(views: Arc<Views>, handle: Arc<IndexHandle>) {
 /// Removes the index as soon as its last reader has ended.
 async fn discard(views: &Views, handle: &IndexHandle, reason: &str) {
     handle.pause(reason);
+    if reason != NO_SPACE && os_error::error_in(reason).is_none_or(|error| os_error::is_unreadable(&error)) {
+        let (directory, what) = (handle.directory.clone(), format!("the index is built again ({reason})"));
+        blocking::run(move || in_place::report(&directory, &what)).await;
+    }
     loop {
         views.leases.retain(|(definition, _)| *definition != handle.id);
         let (stores, directory) = (Arc::clone(&views.parts.indexes), handle.directory.clone());

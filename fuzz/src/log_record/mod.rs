@@ -75,6 +75,7 @@ fn open(disk: &MemoryDisk) -> Result<Log, LogError> {
         mark_idle: Duration::from_secs(3600),
         salt: SALT,
         thread: false,
+        checkpoint_index: 0,
     };
     Log::open(Arc::new(disk.clone()), Path::new(DIR), &settings, None)
 }

@@ -1,6 +1,7 @@
 //! Stops a node whose files another program has removed or replaced.
 //!
-//! Open files keep working after their removal. The node would seem healthy, and acknowledge writes that its next start cannot find.
+//! Open files keep working after their removal. The node would seem healthy, and acknowledge writes that its next start cannot find. Only an earlier
+//! segment of the log stops nothing: a checkpoint takes its place.
 
 use std::collections::BTreeMap;
 use std::fs::Metadata;
@@ -80,7 +81,12 @@ impl FileWatch {
                 Err(error) => (error.kind() == ErrorKind::NotFound).then_some("removed"),
             };
             // The node itself may have dropped the file since it was listed.
-            if let Some(what) = change.filter(|_| needed().contains(&path)) {
+            if let Some(what) = change.filter(|_| needed().contains(&path))
+                && !self
+                    .replica
+                    .log()
+                    .give_up_segment(&path, &format!("the file was {what}"))
+            {
                 return Err((path, what));
             }
         }

@@ -346,7 +346,8 @@ impl Connected {
         tasks.spawn("expiry", expiry::watch(service.clone(), of_files));
         if settings.scrub_s > 0 {
             let (replica, views) = (Arc::clone(&layers.replica), Arc::clone(service.views()));
-            let begin = move || Scrub::of_all([replica.log().scrub(), replica.store().scrub(), views.scrub()]);
+            let founder = Arc::clone(&requests.founder);
+            let begin = move || Scrub::of_all([founder.scrub(), replica.scrub(), views.scrub()]);
             tasks.spawn("scrub", scrub::run(Duration::from_secs(settings.scrub_s), begin));
         }
         if let Some(listed) = &requests.listed {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// The longest time for one step. A small store would otherwise be read in hours, for no benefit.
 const STEP_TIME_MAX: Duration = Duration::from_millis(250);
 
-/// Finds all damage `within` this time: a pass begins in each half of it, and takes at most that half. Log and state report damage themselves.
+/// Finds all damage `within` this time: a pass begins in each half of it, and takes at most that half. Each part repairs or reports its damage itself.
 pub(super) async fn run(within: Duration, begin: impl Fn() -> Scrub + Clone + Send + 'static) {
     let period = within / 2;
     // The start of the node has just read log and state.

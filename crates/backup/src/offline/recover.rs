@@ -124,6 +124,9 @@ impl Recovery {
         let cluster_id = read_cluster_id(path)?;
         let settings = LogSettings {
             thread: false,
+            checkpoint_index: CheckpointMark::new(Arc::new(SystemDisk), path)
+                .read()
+                .map_err(OfflineError::io(path))?,
             ..LogSettings::default()
         };
         let log = Log::open(Arc::new(SystemDisk), &path.join("log"), &settings, None)?;

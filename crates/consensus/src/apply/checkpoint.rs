@@ -119,7 +119,7 @@ pub async fn run(
 }
 
 /// The followers of this node; none if it is not the leader.
-fn followers(raft: &Raft<TypeConfig, StateMachine>) -> Vec<Follower> {
+pub(super) fn followers(raft: &Raft<TypeConfig, StateMachine>) -> Vec<Follower> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let silent_for = |id| {

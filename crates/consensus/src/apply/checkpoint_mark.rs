@@ -5,6 +5,8 @@
 //! each checkpoint records its log index here after its sync, and a store with an older index is refused. Rows missing
 //! *within* a state are found by recomputing its digest ([`crate::replica`]).
 //!
+//! A damaged mark is dropped. The log still replays all that follows the store's own index, and a store that ends before the log is refused.
+//!
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 8 | log index of the checkpoint, big-endian |
@@ -15,17 +17,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use banyan_storage::disk::Disk;
+use banyan_storage::in_place;
+use banyan_storage::os_error::is_unreadable;
+use parking_lot::Mutex;
 
 /// Its name in the data directory.
 pub const FILE: &str = "checkpoint";
 const FILE_NEW: &str = "checkpoint.new";
-const BYTES: usize = 12;
 
 /// The mark in a data directory. Cheap to clone.
 #[derive(Clone)]
 pub struct CheckpointMark {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
+    /// The index last read or written. Locked while the file changes.
+    known: Arc<Mutex<u64>>,
 }
 
 impl CheckpointMark {
@@ -35,26 +41,38 @@ impl CheckpointMark {
         Self {
             disk,
             directory: directory.to_path_buf(),
+            known: Arc::default(),
         }
     }
 
-    /// Log index of the last synced checkpoint, 0 before the first.
+    /// Log index of the last synced checkpoint; 0 before the first, and if the file is damaged, which removes it.
     ///
     /// # Errors
-    /// The file cannot be read, or is damaged.
+    /// The file cannot be read.
     pub fn read(&self) -> io::Result<u64> {
-        let bytes = match self.disk.read(&self.directory.join(FILE)) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+        let (mut known, path) = (self.known.lock(), self.directory.join(FILE));
+        let index = match self.disk.read(&path) {
+            Ok(bytes) => decode(&bytes),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Some(0),
             Err(error) => return Err(error),
         };
-        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the checkpoint mark is damaged");
-        let bytes: [u8; BYTES] = bytes.try_into().map_err(|_| damaged())?;
-        let (index, crc) = bytes.split_at(8);
-        if crc32c::crc32c(index).to_be_bytes() != crc {
-            return Err(damaged());
+        if index.is_none() {
+            self.disk.remove(&path)?;
+            in_place::report(&path, &"it had a wrong checksum; the next checkpoint writes it again");
         }
-        index.try_into().map(u64::from_be_bytes).map_err(|_| damaged())
+        *known = index.unwrap_or(0);
+        Ok(*known)
+    }
+
+    /// Writes the file again if it is damaged.
+    pub(crate) fn scrub(&self) -> io::Result<()> {
+        let (known, path) = (self.known.lock(), self.directory.join(FILE));
+        match in_place::read(&*self.disk, &path) {
+            Ok(bytes) if decode(&bytes).is_some() => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) if !is_unreadable(&error) => Err(error),
+            _ => in_place::restore(&*self.disk, &path, &encode(*known)),
+        }
     }
 
     /// Records a synced checkpoint at `index`. Durable and atomic.
@@ -62,18 +80,27 @@ impl CheckpointMark {
     /// # Errors
     /// Those of the disk; the node must stop.
     pub fn write(&self, index: u64) -> io::Result<()> {
-        let index = index.to_be_bytes();
-        let mut bytes = index.to_vec();
-        bytes.extend_from_slice(&crc32c::crc32c(&index).to_be_bytes());
+        let mut known = self.known.lock();
+        *known = index;
         let temporary = self.directory.join(FILE_NEW);
         let file = self.disk.open(&temporary, true)?;
         file.set_len(0)?;
-        file.write_at(0, &bytes)?;
+        file.write_at(0, &encode(index))?;
         file.sync()?;
         drop(file);
         self.disk.rename(&temporary, &self.directory.join(FILE))?;
         self.disk.sync_dir(&self.directory)
     }
+}
+
+fn encode(index: u64) -> Vec<u8> {
+    let index = index.to_be_bytes();
+    [&index[..], &crc32c::crc32c(&index).to_be_bytes()].concat()
+}
+
+fn decode(bytes: &[u8]) -> Option<u64> {
+    let index = u64::from_be_bytes(*bytes.first_chunk()?);
+    (encode(index) == bytes).then_some(index)
 }
 
 #[cfg(test)]
@@ -83,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mark_is_read_back_and_damage_is_refused() {
+    fn a_mark_is_read_back_and_damage_is_never_believed() {
         let directory = tempfile::tempdir().expect("a directory");
         let mark = CheckpointMark::new(Arc::new(SystemDisk), directory.path());
         assert_eq!(mark.read().expect("none yet"), 0);
@@ -96,10 +123,14 @@ mod tests {
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 1;
-            std::fs::write(&path, &damaged).expect("writes");
-            assert!(mark.read().is_err(), "byte {at}");
-            std::fs::write(&path, &bytes[..at]).expect("writes");
-            assert!(mark.read().is_err(), "cut at {at}");
+            for damaged in [&damaged, &bytes[..at]] {
+                mark.write(4711).expect("writes");
+                std::fs::write(&path, damaged).expect("writes");
+                mark.scrub().expect("repairs");
+                assert_eq!(mark.read().expect("readable"), 4711, "byte {at}");
+                std::fs::write(&path, damaged).expect("writes");
+                assert_eq!(mark.read().expect("dropped"), 0, "byte {at}");
+            }
         }
     }
 }

@@ -9,6 +9,7 @@
 //! | `read_ahead` | reading the topics of an entry from disk, many at a time |
 //! | `checkpoint` | writing the state to the store, and purging the log up to it |
 //! | `checkpoint_mark` | the record of the last completed checkpoint |
+//! | `log_repair` | purging the log to drop a damaged segment |
 //! | `brake` | slowing apply down while a checkpoint is late |
 //! | `compaction` | compacting the store beside checkpoints |
 //! | `slow` | reporting slow entries |
@@ -19,6 +20,7 @@ pub mod checkpoint;
 pub mod checkpoint_mark;
 pub(crate) mod compaction;
 pub mod digests;
+pub(crate) mod log_repair;
 pub(crate) mod opening;
 pub(crate) mod read_ahead;
 pub(crate) mod slow;

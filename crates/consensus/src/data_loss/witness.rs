@@ -9,14 +9,16 @@
 //! | 16 | 8 | log index |
 //! | 24 | 8 | CRC-32C of the above |
 //!
-//! A row stays true for ever and lies within one sector, so the file is overwritten in place. A damaged row is skipped: the other nodes have it too.
+//! A row stays true for ever and lies within one sector, so the file is overwritten in place. A damaged row is dropped: the other nodes have it too.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use banyan_peer::Progress;
 use banyan_storage::disk::{Disk, DiskFile};
+use banyan_storage::in_place;
 use bytes::{Buf, BufMut};
 use parking_lot::Mutex;
 
@@ -45,21 +47,35 @@ pub fn decode(bytes: &[u8]) -> impl Iterator<Item = (NodeId, Progress)> {
 
 /// The rows of one node.
 pub(crate) struct Witness {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
     rows: Mutex<BTreeMap<NodeId, Progress>>,
     /// The file and its contents.
     stored: Mutex<(Box<dyn DiskFile>, Vec<u8>)>,
 }
 
 impl Witness {
-    pub(crate) fn open(disk: &dyn Disk, log_directory: &Path) -> io::Result<Self> {
+    pub(crate) fn open(disk: &Arc<dyn Disk>, log_directory: &Path) -> io::Result<Self> {
         let path = log_directory.join(FILE);
         let file = disk.open(&path, true)?;
         disk.sync_dir(log_directory)?;
-        let contents = disk.read(&path)?;
+        let found = disk.read(&path)?;
+        let contents = Vec::from_iter(decode(&found).flat_map(|(node_id, progress)| encode_row(node_id, progress)));
+        if contents != found {
+            in_place::restore(&**disk, &path, &contents)?;
+        }
         Ok(Self {
+            disk: Arc::clone(disk),
+            path,
             rows: Mutex::new(decode(&contents).collect()),
             stored: Mutex::new((file, contents)),
         })
+    }
+
+    /// Writes the file again if it is damaged.
+    pub(crate) fn scrub(&self) -> io::Result<()> {
+        let (_, contents) = &*self.stored.lock();
+        in_place::restore(&*self.disk, &self.path, contents)
     }
 
     pub(super) fn get(&self, node_id: NodeId) -> Progress {
@@ -106,17 +122,19 @@ mod tests {
         let (disk, directory) = (MemoryDisk::new(), Path::new("/log"));
         let at = |term, index| Progress { term, index };
         disk.create_dir_all(directory).unwrap();
-        let witness = Witness::open(&disk, directory).unwrap();
+        let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+        let witness = Witness::open(&shared, directory).unwrap();
         for (node_id, progress) in [(1, at(2, 9)), (2, at(3, 5)), (2, at(0, 8))] {
             witness.raise(node_id, progress);
         }
         witness.save().unwrap();
         disk.crash(&mut |_| 0);
+        let sound = disk.read(&directory.join(FILE)).unwrap();
         for offset in 0..ROW_BYTES {
             disk.damage(&directory.join(FILE), offset, 1);
-            let witness = Witness::open(&disk, directory).unwrap();
+            let witness = Witness::open(&shared, directory).unwrap();
             assert_eq!([witness.get(1), witness.get(2)], [at(0, 0), at(3, 8)]);
-            disk.damage(&directory.join(FILE), offset, 1);
+            disk.replace(&directory.join(FILE), Some(sound.clone()));
         }
     }
 }

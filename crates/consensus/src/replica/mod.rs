@@ -25,10 +25,11 @@ use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
 use banyan_core::state::{Definitions, StateSnapshot};
-use banyan_core::store::Store;
+use banyan_core::store::{Scrub, Store};
 use banyan_core::topic::TopicName;
 use banyan_peer::{DataLossCheck, Peers};
 use banyan_runtime::tasks::Tasks;
+use banyan_storage::in_place;
 use banyan_storage::log::EntryId;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -319,6 +320,14 @@ impl Replica {
     #[must_use]
     pub fn store(&self) -> Arc<dyn Store> {
         Arc::clone(&self.shared.store)
+    }
+
+    /// Begins a pass over all files of log and state. They repair or report their damage themselves.
+    #[must_use]
+    pub fn scrub(&self) -> Scrub {
+        let (mark, check) = (self.shared.mark.clone(), Arc::clone(&self.data_loss_check));
+        let small = in_place::step(move || mark.scrub().and_then(|()| check.witness.scrub()));
+        Scrub::of_all([small, self.log.scrub(), self.store().scrub()])
     }
 
     /// The amount of changes in memory that starts a checkpoint, bytes.

@@ -22,7 +22,9 @@ use tokio::sync::watch;
 use super::leadership::{follow_metrics, leadership_of, members_of};
 use super::{ClusterMember, Replica, contact, read_index_round};
 use crate::apply::checkpoint;
+use crate::apply::checkpoint_mark::CheckpointMark;
 use crate::apply::compaction;
+use crate::apply::log_repair;
 use crate::apply::opening::open_state;
 use crate::apply::state_machine::{ApplyObserver, SharedState, StateMachine};
 use crate::apply::topic_cache::load_topic_cache;
@@ -121,7 +123,14 @@ impl Replica {
         reject: Reject,
         fatal: Fatal,
     ) -> Result<Arc<Self>, ReplicaOpenError> {
-        let log_store = LogStore::open(Arc::clone(&components.disk), &directory.join("log"), &settings.log, {
+        let log_settings = LogSettings {
+            // If it cannot be read, the state does not open either.
+            checkpoint_index: CheckpointMark::new(Arc::clone(&components.disk), directory)
+                .read()
+                .unwrap_or(0),
+            ..settings.log.clone()
+        };
+        let log_store = LogStore::open(Arc::clone(&components.disk), &directory.join("log"), &log_settings, {
             let fatal = fatal.clone();
             Arc::new(move |error: &LogError| fatal.stop(error.into()))
         })?;
@@ -144,7 +153,7 @@ impl Replica {
         );
         verify_at_start(directory, &components.disk, &log, &shared, opened_state, &tasks).await?;
         load_topic_cache(&shared);
-        let witness = Witness::open(&*components.disk, &directory.join("log"))
+        let witness = Witness::open(&components.disk, &directory.join("log"))
             .map_err(|error| FatalError::Storage(format!("log/{}: {error}", witness::FILE)))?;
         let data_loss_check = Arc::new(ReplicaDataLossCheck {
             node_id: settings.node_id,
@@ -193,6 +202,10 @@ impl Replica {
 
         tasks.spawn_finite(elect_once_founded(raft.clone(), peers.identity().clone()));
         let _ = raft_once.set(raft.clone());
+        tasks.spawn(
+            "log repair",
+            log_repair::run(Arc::clone(&shared), raft.clone(), log.clone()),
+        );
         let (members_sender, members) = watch::channel(members_of(&raft));
         let _ = data_loss_check.metrics.set(raft.metrics());
         tasks.spawn(

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use crate::fatal::DAMAGE_REMEDY;
-use crate::os_error::remedy;
+use crate::os_error::{is_unreadable, remedy};
 
 /// Why an operation on the log failed.
 ///
@@ -72,6 +72,18 @@ impl LogError {
     /// Whether stored data is damaged, so that a restart does not help (exit code 3).
     pub fn is_damage(&self) -> bool {
         matches!(self, Self::Damaged { .. } | Self::Version { .. })
+    }
+
+    pub(super) fn is_not_found(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
+    }
+
+    /// Whether the bytes of a file are wrong, or the disk cannot return them.
+    pub(super) fn is_loss(&self) -> bool {
+        match self {
+            Self::Io { source, .. } => is_unreadable(source),
+            other => matches!(other, Self::Damaged { .. }),
+        }
     }
 
     /// How to resolve the error: the end of the message, starting with a semicolon. Empty if the message is sufficient.

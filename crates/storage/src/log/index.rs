@@ -1,6 +1,7 @@
 //! The position of every entry in the files: rebuilt by recovery, updated by the writer.
 
 use std::collections::VecDeque;
+use std::fmt::Display;
 use std::sync::Arc;
 
 use super::record::{EntryId, SegmentKey};
@@ -28,6 +29,8 @@ pub(super) struct IndexedSegment {
     pub(super) first: u64,
     /// Entries with consecutive indexes.
     pub(super) positions: Vec<RecordPosition>,
+    /// The first damage that was found in its file.
+    pub(super) damage: Option<String>,
 }
 
 impl IndexedSegment {
@@ -57,6 +60,25 @@ impl Index {
     /// Whether segment `number` is still part of the log. The file of one that is not may have been reused.
     pub(super) fn has_segment(&self, number: u64) -> bool {
         self.segments.iter().any(|segment| segment.number == number)
+    }
+
+    /// Notes that segment `number` has `damage`, if it is still part of the log.
+    pub(super) fn mark_damaged(&mut self, number: u64, damage: &dyn Display) {
+        let segment = self.segments.iter_mut().find(|segment| segment.number == number);
+        if let Some(segment) = segment.filter(|segment| segment.damage.is_none()) {
+            tracing::warn!(%damage, "log segment damaged; it is dropped once a checkpoint covers its entries");
+            segment.damage = Some(damage.to_string());
+        }
+    }
+
+    /// The index up to which the log must be purged to drop all damaged segments; `None` if there is none.
+    pub(super) fn last_damaged_index(&self) -> Option<u64> {
+        let newest = self.segments.iter().rposition(|segment| segment.damage.is_some())?;
+        let mut filled = self
+            .segments
+            .range(..=newest)
+            .filter(|segment| !segment.positions.is_empty());
+        Some(filled.next_back().map_or(0, |segment| segment.end_index() - 1))
     }
 
     /// Adds an entry of the newest segment.
@@ -211,6 +233,7 @@ mod tests {
             end: 0,
             first: 0,
             positions: Vec::new(),
+            damage: None,
         });
         (0..6).for_each(|number| index.push(id(number), position));
         index.purge(id(3));

@@ -27,7 +27,7 @@ pub(super) struct Mark {
 
 /// The open file of the mark.
 pub(super) struct MarkFile {
-    slots: SlotFile,
+    pub(super) slots: SlotFile,
     sequence: u64,
     /// The slot that was not written last.
     next: usize,
@@ -56,7 +56,7 @@ impl MarkFile {
         })
     }
 
-    /// Opens the file and reads the newest valid mark.
+    /// Opens the file and reads the newest valid mark. An invalid slot gets that mark too.
     pub(super) fn open(disk: &dyn Disk, dir: &Path) -> Result<Self, LogError> {
         let (slots, found) = SlotFile::open(disk, dir, NAME, MAGIC)?;
         let (newest, slot) = match found {
@@ -69,12 +69,17 @@ impl MarkFile {
             segment: u64_at(&slot.content, 0),
             offset: u64_at(&slot.content, 8),
         };
-        Ok(Self {
+        let mut file = Self {
             slots,
             sequence: slot.sequence,
             next: 1 - newest,
             mark,
-        })
+        };
+        if found.contains(&None) {
+            file.write(mark)?;
+            file.slots.report_rewritten();
+        }
+        Ok(file)
     }
 
     /// The mark last written.

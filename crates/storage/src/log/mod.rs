@@ -20,8 +20,9 @@
 //! - Entries can be read when [`Log::append`] returns; they are on disk when its completion is called with `Ok`.
 //! - Appends, truncations, purges and votes take effect in the order of their calls, also on disk: after a crash the
 //!   log has the effect of all completed calls, and of a prefix of the others.
-//! - The log never has a gap. Damage to synced data is refused when the log is opened ([`LogError::Damaged`]); only
-//!   damage to the last append beyond the synced-through mark can be mistaken for a torn write.
+//! - The log never has a gap. When it is opened, damage to synced data purges it if a checkpoint covers the lost entries, and is refused
+//!   otherwise ([`LogError::Damaged`]); only damage to the last append beyond the synced-through mark can be mistaken for a torn write.
+//! - A damaged segment stays until its entries are purged ([`Log::retire_damaged`]).
 //! - The vote never decreases.
 //! - After the first disk failure all calls fail.
 //!
@@ -46,6 +47,8 @@ mod writer;
 #[cfg(test)]
 mod crash_test;
 #[cfg(test)]
+mod damage_test;
+#[cfg(test)]
 mod log_test;
 #[cfg(test)]
 mod model_test;
@@ -66,6 +69,7 @@ use tokio::time::Instant;
 pub use self::error::LogError;
 pub use self::latency::SyncLatency;
 use self::latency::SyncTimes;
+use self::read::Reader;
 pub use self::record::{EntryId, EntryKind, LogEntry, is_record};
 use self::recovery::{Recovered, RecoverySettings};
 pub use self::shared::{Completion, LogCounters, LogTimes, OnFatal};
@@ -97,6 +101,17 @@ pub struct LogSettings {
     /// Whether the writer runs concurrently: on a thread of its own, or as a task if the disk is simulated
     /// ([`Disk::latency`]). Otherwise every call does its own disk work.
     pub thread: bool,
+    /// Last log index of a durable checkpoint; 0 if there is none. The log opens without the entries up to it if they are damaged or missing.
+    pub checkpoint_index: u64,
+}
+
+/// The extent of the damage in a running log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogDamage {
+    /// A purge up to this index drops all damaged segments.
+    pub last_index: u64,
+    /// The latest entry that could not be read for a follower; 0 if none.
+    pub unreadable_index: u64,
 }
 
 impl Default for LogSettings {
@@ -110,6 +125,7 @@ impl Default for LogSettings {
             mark_idle: Duration::from_secs(1),
             salt: 0,
             thread: true,
+            checkpoint_index: 0,
         }
     }
 }
@@ -153,6 +169,7 @@ impl Log {
             segment_bytes,
             spare_count_max: settings.spare_count_max,
             salt: settings.salt,
+            checkpoint_index: settings.checkpoint_index,
         };
         let Recovered {
             lock,
@@ -163,6 +180,7 @@ impl Log {
             committed,
             next_batch,
             salt,
+            has_purged,
         } = recovery::recover(&disk, dir, &recovery)?;
         let (last, purged) = (index.last, index.purged);
         let active = Active::open(&*disk, dir, index.segments.back().ok_or(LogError::Closed)?)?;
@@ -203,6 +221,7 @@ impl Log {
             unmarked_bytes: 0,
             lock: Some(lock),
         });
+        writer.buffer.header_due = has_purged;
         let writer = if settings.thread && simulated {
             WriterHandle::Task(WriterTask::start(writer, settings.mark_idle))
         } else if settings.thread {
@@ -350,7 +369,15 @@ impl Log {
     /// # Errors
     /// [`LogError::Poisoned`], [`LogError::Closed`]; [`LogError::Io`] and [`LogError::Damaged`], which poison the log.
     pub fn read(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<LogEntry>, LogError> {
-        read::read(&self.shared, &self.dir, range, bytes_max)
+        read::read(&self.shared, &self.dir, range, bytes_max, Reader::Own)
+    }
+
+    /// As [`Log::read`], but a committed entry that is damaged only ends the result early, perhaps before its first entry.
+    ///
+    /// # Errors
+    /// Those of [`Log::read`].
+    pub fn read_for_follower(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<LogEntry>, LogError> {
+        read::read(&self.shared, &self.dir, range, bytes_max, Reader::Follower)
     }
 
     /// Index up to which every entry of the log is on disk; `None` if the first one is not.
@@ -408,9 +435,42 @@ impl Log {
             .collect()
     }
 
-    /// Begins a pass over the segments. Damage that it finds poisons the log.
+    /// Marks `path` as damaged if it is a segment that is no longer written, and returns whether it is.
+    pub fn give_up_segment(&self, path: &Path, damage: &str) -> bool {
+        let index = &mut self.shared.state.lock().index;
+        let newest = index.segments.back().map(|segment| segment.number);
+        let number = segment::name_number(path).filter(|number| Some(*number) < newest);
+        number.inspect(|number| index.mark_damaged(*number, &damage)).is_some()
+    }
+
+    /// Repairs the vote and the mark if necessary, and begins a pass that marks damaged segments.
     pub fn scrub(&self) -> Scrub {
+        self.enqueue(Op::ScrubSlots);
         scrub::begin(&self.shared, &self.disk, &self.dir)
+    }
+
+    /// Ends the appends to a damaged segment, and returns how far the log must be purged to drop it. The caller repeats this, and purges as far
+    /// as its checkpoints permit, until the result is `None`.
+    pub fn retire_damaged(&self) -> Option<LogDamage> {
+        let damage = {
+            let state = self.shared.state.lock();
+            LogDamage {
+                last_index: state.index.last_damaged_index()?,
+                unreadable_index: state.unreadable_index,
+            }
+        };
+        self.enqueue(Op::Retire);
+        Some(damage)
+    }
+
+    /// Queues `op`, unless the log has failed or is closed.
+    fn enqueue(&self, op: Op) {
+        let mut state = self.shared.state.lock();
+        if state.check().is_ok() {
+            state.queue.push(op);
+        }
+        drop(state);
+        self.wake();
     }
 
     /// Durations of the log's operations.

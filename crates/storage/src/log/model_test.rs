@@ -163,6 +163,7 @@ pub(super) fn small_settings() -> LogSettings {
         mark_idle: Duration::from_secs(3600),
         salt: 0xC0FF_EE00,
         thread: false,
+        checkpoint_index: 0,
     }
 }
 

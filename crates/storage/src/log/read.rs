@@ -17,9 +17,20 @@ use crate::disk::DiskFile;
 /// Largest read call for consecutive records, bytes.
 const READ_BYTES_MAX: u64 = 1024 * 1024;
 
+/// The purpose of a read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reader {
+    /// This node needs the entries.
+    Own,
+    /// A snapshot can take the place of committed entries.
+    Follower,
+}
+
 /// Records of one segment that are read with one call.
 struct RecordBatch {
     number: u64,
+    /// Index of the first entry.
+    first: u64,
     key: SegmentKey,
     file: Arc<dyn DiskFile>,
     positions: Vec<RecordPosition>,
@@ -31,12 +42,13 @@ struct RecordBatch {
 /// Payloads share the memory of the cache, or of the buffer that they were read into.
 ///
 /// # Errors
-/// I/O errors and damage. After either, the log is unusable.
+/// I/O errors and damage. After either, the log is unusable. A read for a follower ends before a damaged entry that is committed.
 pub(super) fn read(
     shared: &Shared,
     dir: &Path,
     range: Range<u64>,
     bytes_max: usize,
+    reader: Reader,
 ) -> Result<Vec<LogEntry>, LogError> {
     let mut entries: Vec<LogEntry> = Vec::new();
     let mut bytes = 0;
@@ -92,12 +104,26 @@ pub(super) fn read(
             Err(error) if !shared.state.lock().index.has_segment(batch.number) => {
                 tracing::debug!(%error, "the segment was purged during the read");
             }
+            Err(error) if reader == Reader::Follower && give_up(shared, &batch, &error) => return Ok(entries),
             Err(error) => {
                 shared.fail(&error);
                 return Err(error);
             }
         }
     }
+}
+
+/// Marks the segment of `batch` as damaged if `error` is the loss of a committed entry, and returns whether it is.
+fn give_up(shared: &Shared, batch: &RecordBatch, error: &LogError) -> bool {
+    let is_sound = |position: &&RecordPosition| matches!(error, LogError::Damaged { offset, .. } if u64::from(position.offset) < *offset);
+    let index = batch.first + batch.positions.iter().take_while(is_sound).count() as u64;
+    let mut state = shared.state.lock();
+    let is_dispensable = error.is_loss() && state.committed.is_some_and(|committed| index <= committed.index);
+    if is_dispensable {
+        state.index.mark_damaged(batch.number, error);
+        state.unreadable_index = state.unreadable_index.max(index);
+    }
+    is_dispensable
 }
 
 /// Selects the records to read for the first part of `range`. Selects none if the first does not fit into `bytes_max`
@@ -115,6 +141,7 @@ fn select(state: &State, range: Range<u64>, bytes_max: usize, one_at_least: bool
     let count = positions.iter().take_while(fits).count().max(usize::from(takes_first));
     Some(RecordBatch {
         number: segment.number,
+        first: range.start,
         key: segment.key,
         file: Arc::clone(&segment.file),
         positions: positions[..count].to_vec(),

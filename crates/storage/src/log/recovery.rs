@@ -1,4 +1,4 @@
-//! Opens a log: its contents are either restored exactly or refused.
+//! Opens a log: the entries after the checkpoint are either restored exactly or refused.
 //!
 //! Every segment but the last has a known end, which the next segment's header contains. Unreadable data before it is
 //! damage. The last segment ends at the first batch that is not complete and valid. That is a normal end, and not
@@ -15,6 +15,10 @@
 //! Truncations and purges are records in the same order as the entries, so replaying the segments replays them too:
 //! after a crash, truncated entries cannot reappear behind newer ones. Segments before a gap remain from an interrupted
 //! purge; they are dropped if the rest of the log is complete without them.
+//!
+//! Damage before the end, or a missing segment, is a *hole*. Replay discards all that precedes it, and continues with the next valid batch or
+//! segment. Each batch repeats the purged and the committed position, so the rest is exact from the first entry, truncation or segment header
+//! on. The log is purged up to there if the checkpoint reaches that far, and refused otherwise.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -42,6 +46,8 @@ pub(super) struct Recovered {
     pub(super) committed: Option<EntryId>,
     pub(super) next_batch: u64,
     pub(super) salt: u32,
+    /// Whether `index` has a purge that is not in the files yet.
+    pub(super) has_purged: bool,
 }
 
 /// The settings that recovery needs.
@@ -49,6 +55,7 @@ pub(super) struct RecoverySettings {
     pub(super) segment_bytes: u64,
     pub(super) spare_count_max: usize,
     pub(super) salt: u32,
+    pub(super) checkpoint_index: u64,
 }
 
 /// Opens the log in `dir`, or creates it.
@@ -125,6 +132,7 @@ pub(super) fn recover(disk: &Arc<dyn Disk>, dir: &Path, settings: &RecoverySetti
             committed: None,
             next_batch: 1,
             salt: settings.salt,
+            has_purged: false,
         });
     };
 
@@ -132,7 +140,6 @@ pub(super) fn recover(disk: &Arc<dyn Disk>, dir: &Path, settings: &RecoverySetti
         .windows(2)
         .rposition(|pair| pair[0] + 1 != pair[1])
         .map_or(0, |at| at + 1);
-    let (remains, present) = numbers.split_at(gap);
     let mut replay = Replay {
         disk,
         dir,
@@ -140,12 +147,18 @@ pub(super) fn recover(disk: &Arc<dyn Disk>, dir: &Path, settings: &RecoverySetti
         committed: None,
         next_batch: 0,
         salt: 0,
+        beginning: Beginning::After(None),
+        hole: None,
     };
-    let mut last_bytes = Vec::new();
-    let mut stop = 0;
-    for &number in present {
-        (last_bytes, stop) = replay.segment(number)?;
+    for &number in &numbers[gap..numbers.len() - 1] {
+        match read_segment(&**disk, dir, number) {
+            Ok((header, bytes)) => _ = replay.segment(&header, &bytes)?,
+            Err(error) if error.is_loss() => replay.discard(error),
+            Err(error) => return Err(error),
+        }
     }
+    let (header, last_bytes) = read_segment(&**disk, dir, newest)?;
+    let Tail { stop, stray } = replay.segment(&header, &last_bytes)?;
     let newest_path = segment::path(dir, newest);
     let end = replay.index.segments.back().map_or(DATA_START, |segment| segment.end);
     if mark.mark().segment > newest {
@@ -159,9 +172,9 @@ pub(super) fn recover(disk: &Arc<dyn Disk>, dir: &Path, settings: &RecoverySetti
             detail,
         });
     }
-    let torn_end = torn_end(&replay, &newest_path, &last_bytes, end, stop)?;
+    let torn_end = torn_end(&replay, &newest_path, &last_bytes, stray, stop)?;
     drop(last_bytes);
-    replay.check_complete()?;
+    let has_purged = replay.purge_lost(settings.checkpoint_index)?;
 
     if let Some(torn_end) = torn_end {
         tracing::warn!(file = %newest_path.display(), offset = end, "removed a torn last append from the log");
@@ -179,11 +192,17 @@ pub(super) fn recover(disk: &Arc<dyn Disk>, dir: &Path, settings: &RecoverySetti
             offset: end,
         })?;
     }
-    for &number in remains {
+    for &number in numbers.iter().filter(|number| !replay.index.has_segment(**number)) {
         let path = segment::path(dir, number);
         disk.remove(&path).context("remove", &path)?;
     }
     disk.sync_dir(dir).context("sync", dir)?;
+    // A segment that stays is reported when it is dropped.
+    if let (Some(hole), Some(oldest)) = (&replay.hole, replay.index.segments.front())
+        && oldest.damage.is_none()
+    {
+        segment::report_dropped(&segment::path(dir, oldest.number.saturating_sub(1)), hole);
+    }
     let Replay {
         index,
         committed,
@@ -202,7 +221,16 @@ pub(super) fn recover(disk: &Arc<dyn Disk>, dir: &Path, settings: &RecoverySetti
         committed,
         next_batch,
         salt,
+        has_purged,
     })
+}
+
+fn read_segment(disk: &dyn Disk, dir: &Path, number: u64) -> Result<(SegmentHeader, Vec<u8>), LogError> {
+    let path = segment::path(dir, number);
+    let mut bytes = disk.read(&path).context("read", &path)?;
+    let header = SegmentHeader::decode(&path, &bytes)?;
+    bytes.truncate(header.bytes as usize);
+    Ok((header, bytes))
 }
 
 fn missing(file: PathBuf) -> LogError {
@@ -213,14 +241,14 @@ fn missing(file: PathBuf) -> LogError {
     }
 }
 
-/// Checks the data after the end of the last segment: returns `Some(end)` of the remains of a torn last append, or
+/// Checks the data of the last segment from `stray` on: returns `Some(end)` of the remains of a torn last append, or
 /// damage if there is a record of a later batch.
-fn torn_end(replay: &Replay<'_>, path: &Path, bytes: &[u8], end: u64, stop: u64) -> Result<Option<u64>, LogError> {
+fn torn_end(replay: &Replay<'_>, path: &Path, bytes: &[u8], stray: u64, stop: u64) -> Result<Option<u64>, LogError> {
     let Some(key) = replay.index.segments.back().map(|segment| segment.key) else {
         return Ok(None);
     };
     let mut torn_end = None;
-    let mut at = end as usize;
+    let mut at = stray as usize;
     while at < bytes.len() {
         let Some(record) = Record::parse(&bytes[at..], &key) else {
             at += record::ALIGNMENT;
@@ -278,64 +306,125 @@ struct Replay<'a> {
     committed: Option<EntryId>,
     next_batch: u64,
     salt: u32,
+    beginning: Beginning,
+    /// The cause of the latest hole.
+    hole: Option<LogError>,
+}
+
+/// Where the entries that were read begin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Beginning {
+    /// All entries after this one were read; for `None`, all entries.
+    After(Option<EntryId>),
+    /// No record since the hole has shown where the log ends.
+    Unknown,
+}
+
+/// The part of a segment after its last complete batch.
+struct Tail {
+    /// Offset at which reading stopped: at the end of that batch, or within an incomplete one.
+    stop: u64,
+    /// Offset of the first valid record in it, or the size of the segment.
+    stray: u64,
 }
 
 impl Replay<'_> {
-    /// Reads segment `number`, which follows those read before. Returns its bytes, and the offset where reading
-    /// stopped: at its end, or within an incomplete batch.
-    fn segment(&mut self, number: u64) -> Result<(Vec<u8>, u64), LogError> {
-        let path = segment::path(self.dir, number);
-        let mut bytes = self.disk.read(&path).context("read", &path)?;
-        let header = SegmentHeader::decode(&path, &bytes)?;
-        bytes.truncate(header.bytes as usize);
-        match self.index.segments.back() {
-            Some(before) => {
-                let (end, next_batch, last) = (before.end, self.next_batch, self.index.last);
-                if (header.previous_end, header.first_batch, header.last) != (end, next_batch, last) {
-                    let file = segment::path(self.dir, before.number);
-                    let detail = format!(
-                        "valid through byte {end} and batch {next_batch}, but the next segment follows byte {} and batch {}",
-                        header.previous_end, header.first_batch
-                    );
-                    return Err(LogError::Damaged {
-                        file,
-                        offset: end,
-                        detail,
-                    });
-                }
-            }
-            None => {
-                self.next_batch = header.first_batch;
-                self.index.last = header.last;
-            }
-        }
+    /// Reads the segment that follows those read before.
+    fn segment(&mut self, header: &SegmentHeader, bytes: &[u8]) -> Result<Tail, LogError> {
+        let (path, key) = (segment::path(self.dir, header.number), header.key());
+        self.follow(header)?;
         if let Some(purged) = header.purged {
             self.index.purge(purged);
         }
         self.committed = header.committed;
         self.salt = header.salt;
-        self.index.segments.push_back(IndexedSegment {
-            number,
-            key: header.key(),
-            file: Arc::from(self.disk.open(&path, false).context("open", &path)?),
+        let file = Arc::from(self.disk.open(&path, false).context("open", &path)?);
+        let indexed = |damage| IndexedSegment {
+            number: header.number,
+            key,
+            file: Arc::clone(&file),
             bytes: header.bytes,
             end: DATA_START,
             first: 0,
             positions: Vec::new(),
-        });
-
-        let mut records = Vec::new();
+            damage,
+        };
+        self.index.segments.push_back(indexed(None));
         let mut at = DATA_START;
-        let stop = loop {
-            records.clear();
-            let batch = match read_batch(&bytes, at, &header.key(), self.next_batch, &mut records) {
+        loop {
+            let (end, stop) = self.batches(&path, bytes, &key, at)?;
+            let mut records = (end..bytes.len() as u64)
+                .step_by(record::ALIGNMENT)
+                .filter_map(|at| Some((at, Record::parse(&bytes[at as usize..], &key)?)))
+                .peekable();
+            let stray = records.peek().map_or(bytes.len() as u64, |(at, _)| *at);
+            let later = records.find_map(|(at, record)| {
+                let number = BatchHeader::from_record(&record)?.number;
+                let is_complete = || read_batch(bytes, at, &key, number, &mut Vec::new()).is_ok();
+                (number > self.next_batch && is_complete()).then_some((at, number))
+            });
+            let Some((later_at, number)) = later else {
+                return Ok(Tail { stop, stray });
+            };
+            let hole = LogError::Damaged {
+                file: path.clone(),
+                offset: stop,
+                detail: format!("not a valid record, but a later one follows at byte {later_at}"),
+            };
+            let segment = indexed(Some(hole.to_string()));
+            self.discard(hole);
+            self.index.segments.push_back(segment);
+            (at, self.next_batch) = (later_at, number);
+        }
+    }
+
+    /// Continues with the segment of `header`. If the one before it has not ended where `header` says, that is a hole.
+    fn follow(&mut self, header: &SegmentHeader) -> Result<(), LogError> {
+        if let Some(before) = self.index.segments.back() {
+            let (end, next_batch, last) = (before.end, self.next_batch, self.index.last);
+            if (header.previous_end, header.first_batch, header.last) == (end, next_batch, last) {
+                return Ok(());
+            }
+            let hole = LogError::Damaged {
+                file: segment::path(self.dir, before.number),
+                offset: end,
+                detail: format!(
+                    "valid through byte {end} and batch {next_batch}, but the next segment follows byte {} and batch {}",
+                    header.previous_end, header.first_batch
+                ),
+            };
+            // The segment belongs to another log.
+            if header.salt != self.salt {
+                return Err(hole);
+            }
+            self.discard(hole);
+        }
+        self.next_batch = header.first_batch;
+        self.index.last = header.last;
+        self.beginning = Beginning::After(header.last);
+        Ok(())
+    }
+
+    /// Discards all that was read before `hole`.
+    fn discard(&mut self, hole: LogError) {
+        self.index = Index::default();
+        self.beginning = Beginning::Unknown;
+        self.hole = Some(hole);
+    }
+
+    /// Reads the consecutive batches from `at` on. Returns their end, and the offset of the first invalid byte after it.
+    fn batches(&mut self, path: &Path, bytes: &[u8], key: &SegmentKey, mut at: u64) -> Result<(u64, u64), LogError> {
+        let mut records = Vec::new();
+        loop {
+            let batch = match read_batch(bytes, at, key, self.next_batch, &mut records) {
                 Ok(batch) => batch,
-                Err(stop) => break stop,
+                Err(stop) => return Ok((at, stop)),
             };
             for (kind, id, position) in records.drain(..) {
-                self.record(&path, kind, id, position)?;
+                self.record(path, kind, id, position)?;
             }
-            if let Some(purged) = batch.purged {
+            // A purge would take the unknown end of the log for an empty log. Later batches repeat it.
+            if let Some(purged) = batch.purged.filter(|_| self.beginning != Beginning::Unknown) {
                 self.index.purge(purged);
             }
             self.committed = batch.committed;
@@ -344,8 +433,7 @@ impl Replay<'_> {
             if let Some(segment) = self.index.segments.back_mut() {
                 segment.end = at;
             }
-        };
-        Ok((bytes, stop))
+        }
     }
 
     fn record(&mut self, path: &Path, kind: RecordKind, id: EntryId, position: RecordPosition) -> Result<(), LogError> {
@@ -363,26 +451,51 @@ impl Replay<'_> {
             RecordKind::TruncateAll => self.index.truncate_after(None),
             RecordKind::Batch => {}
         }
+        self.beginning = match (kind, self.beginning) {
+            (RecordKind::TruncateAll, _) => Beginning::After(None),
+            (RecordKind::Entry(_) | RecordKind::Truncate, Beginning::Unknown) => Beginning::After(Some(id)),
+            (RecordKind::Truncate, Beginning::After(Some(lost))) if id.index < lost.index => Beginning::After(Some(id)),
+            (_, unchanged) => unchanged,
+        };
         Ok(())
     }
 
-    /// Checks that no segment is missing before the first one.
-    fn check_complete(&self) -> Result<(), LogError> {
-        let Some(oldest) = self.index.segments.front() else {
-            return Ok(());
+    /// Purges the entries that were lost in a hole, and returns whether there were any.
+    ///
+    /// # Errors
+    /// The checkpoint does not cover them.
+    fn purge_lost(&mut self, checkpoint_index: u64) -> Result<bool, LogError> {
+        let oldest = self.index.segments.front().map_or(1, |segment| segment.number);
+        let missing_before = missing(segment::path(self.dir, oldest.saturating_sub(1)));
+        let Beginning::After(before) = self.beginning else {
+            return Err(self.hole.take().unwrap_or(missing_before));
         };
-        let complete = match (self.index.purged, self.index.last) {
+        let lost = before.filter(|lost| self.index.purged.is_none_or(|purged| purged.index < lost.index));
+        let is_covered = lost.is_none_or(|lost| checkpoint_index > 0 && lost.index <= checkpoint_index);
+        if let Some(lost) = lost {
+            self.index.purge(lost);
+        }
+        if !is_covered || !self.is_complete() {
+            return Err(self.hole.take().unwrap_or(missing_before));
+        }
+        if lost.is_some() {
+            self.hole.get_or_insert(missing_before);
+        }
+        Ok(lost.is_some())
+    }
+
+    /// Whether the segments contain all entries that are not purged.
+    fn is_complete(&self) -> bool {
+        let Some(oldest) = self.index.segments.front() else {
+            return true;
+        };
+        match (self.index.purged, self.index.last) {
             (None, None) => oldest.number == 1,
             (None, Some(last)) => oldest.number == 1 && self.index.segment_of(last.index).is_some(),
             (Some(purged), Some(last)) if last.index > purged.index => {
                 self.index.segment_of(purged.index + 1).is_some() && self.index.segment_of(last.index).is_some()
             }
             (Some(_), _) => true,
-        };
-        if complete {
-            Ok(())
-        } else {
-            Err(missing(segment::path(self.dir, oldest.number.saturating_sub(1))))
         }
     }
 }

@@ -10,23 +10,29 @@ use super::record::{HEADER_BYTES, Record, SegmentKey, padded, u32_at};
 use super::segment::{self, DATA_START, SegmentHeader};
 use super::shared::Shared;
 use crate::disk::Disk;
-use crate::os_error::is_unreadable;
 
-/// Begins a pass over the records that are written now. Damage makes the log fail.
+/// Begins a pass over the records that are written now. It marks the segments in which it finds damage.
 pub(super) fn begin(shared: &Arc<Shared>, disk: &Arc<dyn Disk>, dir: &Path) -> Scrub {
     let state = shared.state.lock();
-    Scrub::of_all(state.index.segments.iter().map(|indexed| {
-        let mut pass = SegmentPass {
-            shared: Arc::clone(shared),
-            disk: Arc::clone(disk),
-            path: segment::path(dir, indexed.number),
-            number: indexed.number,
-            key: indexed.key,
-            at: 0,
-            end: indexed.end,
-        };
-        Scrub::of_file(indexed.end, move || pass.step())
-    }))
+    Scrub::of_all(
+        state
+            .index
+            .segments
+            .iter()
+            .filter(|one| one.damage.is_none())
+            .map(|indexed| {
+                let mut pass = SegmentPass {
+                    shared: Arc::clone(shared),
+                    disk: Arc::clone(disk),
+                    path: segment::path(dir, indexed.number),
+                    number: indexed.number,
+                    key: indexed.key,
+                    at: 0,
+                    end: indexed.end,
+                };
+                Scrub::of_file(indexed.end, move || pass.step())
+            }),
+    )
 }
 
 /// The pass over one segment.
@@ -53,18 +59,13 @@ impl SegmentPass {
         let Err(error) = checked else {
             return Ok(Some(self.at - from));
         };
+        let index = &mut self.shared.state.lock().index;
         // The file of a purged segment is removed or reused.
-        if !self.shared.state.lock().index.has_segment(self.number) {
-            return Ok(None);
+        if index.has_segment(self.number) && !error.is_loss() {
+            return Err(StoreError(error.to_string()));
         }
-        let error = match error {
-            LogError::Io { source, .. } if is_unreadable(&source) => self.damaged(source.to_string()),
-            other => other,
-        };
-        if error.is_damage() {
-            self.shared.fail(&error);
-        }
-        Err(StoreError(error.to_string()))
+        index.mark_damaged(self.number, &error);
+        Ok(None)
     }
 
     fn check_header(&mut self) -> Result<(), LogError> {
@@ -142,14 +143,21 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_of_a_record_or_header_fails_the_log() {
+    fn every_flipped_bit_of_a_record_or_header_is_found_and_its_segment_dropped() {
         let path = segment::path(Path::new(DIR), 1);
         let end = log_of(&[16, 24], &small_settings()).1.scrub().bytes as usize;
         for offset in (0..136).chain(DATA_START as usize..end) {
             let (disk, log) = log_of(&[16, 24], &small_settings());
             disk.damage(&path, offset, 1 << (offset % 8));
-            assert!(log.scrub().any(|step| step.is_err()), "byte {offset}");
-            assert!(log.ends().is_err());
+            log.scrub().sum::<Result<u64, _>>().unwrap();
+            assert_eq!(
+                log.retire_damaged().map(|damage| damage.last_index),
+                Some(2),
+                "byte {offset}"
+            );
+            assert!(disk.files().contains_key(&path), "its entries are still needed");
+            log.purge(id(2)).unwrap();
+            assert!(log.retire_damaged().is_none() && !disk.files().contains_key(&path));
         }
     }
 
@@ -165,5 +173,6 @@ mod tests {
         pass.next();
         log.purge(id(7)).unwrap();
         assert!(pass.sum::<Result<u64, _>>().unwrap() < 4 * SCRUB_STEP_BYTES as u64);
+        assert!(log.retire_damaged().is_none());
     }
 }

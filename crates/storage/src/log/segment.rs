@@ -138,6 +138,12 @@ fn checksum(header: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&header[..12]), &header[16..HEADER_BYTES])
 }
 
+/// Reports that the segment at `path` was dropped because of `damage`.
+pub(super) fn report_dropped(path: &Path, damage: &dyn std::fmt::Display) {
+    let what = format_args!("dropped, since a checkpoint covers its entries ({damage})");
+    crate::in_place::report(path, &what);
+}
+
 /// Path of segment `number` in `dir`.
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:016x}.log"))

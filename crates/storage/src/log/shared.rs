@@ -34,6 +34,10 @@ pub(super) enum Op {
     Truncate(Option<EntryId>),
     Purge(EntryId),
     Commit(EntryId),
+    /// Ends the segment being written if it is damaged, and drops the purged ones.
+    Retire,
+    /// Compares the vote and the mark with their files.
+    ScrubSlots,
     Vote {
         vote: Vote,
         completion: Completion,
@@ -49,7 +53,7 @@ impl Op {
             Self::Append { completion, .. } | Self::Vote { completion, .. } | Self::Close { completion } => {
                 Some(completion)
             }
-            Self::Truncate(_) | Self::Purge(_) | Self::Commit(_) => None,
+            Self::Truncate(_) | Self::Purge(_) | Self::Commit(_) | Self::Retire | Self::ScrubSlots => None,
         }
     }
 }
@@ -102,6 +106,8 @@ pub(super) struct State {
     pub(super) truncations: u64,
     /// Index of the files.
     pub(super) index: Index,
+    /// The latest entry that could not be read for a follower; 0 if none.
+    pub(super) unreadable_index: u64,
     /// The first failure.
     pub(super) failure: Option<String>,
     pub(super) closed: bool,
@@ -131,6 +137,7 @@ impl State {
             vote,
             truncations: 0,
             index,
+            unreadable_index: 0,
             failure: None,
             closed: false,
         }

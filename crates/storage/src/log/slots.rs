@@ -17,6 +17,8 @@ use std::path::{Path, PathBuf};
 use super::error::{IoContext, LogError};
 use super::record::{COUNT_MAX, u32_at, u64_at};
 use crate::disk::{Disk, DiskFile};
+use crate::in_place;
+use crate::os_error::is_unreadable;
 
 /// Distance between the slots, bytes: a torn write of one never affects the other.
 const PAGE_BYTES: usize = 4096;
@@ -39,6 +41,8 @@ pub(super) struct SlotFile {
     file: Box<dyn DiskFile>,
     path: PathBuf,
     magic: [u8; 7],
+    /// The bytes that each slot must have.
+    stored: [[u8; SLOT_BYTES]; 2],
 }
 
 impl SlotFile {
@@ -62,7 +66,13 @@ impl SlotFile {
         file.write_at(0, &bytes).context("write", &beside)?;
         file.sync().context("sync", &beside)?;
         disk.rename(&beside, &path).context("rename", &beside)?;
-        Ok(Self { file, path, magic })
+        let stored = [0, 1].map(|number| encode(magic, number, slot));
+        Ok(Self {
+            file,
+            path,
+            magic,
+            stored,
+        })
     }
 
     /// Opens `dir`/`name` and returns both slots; `None` for a slot that is not valid.
@@ -98,12 +108,49 @@ impl SlotFile {
             }
         }
         let file = disk.open(&path, false).context("open", &path)?;
-        Ok((Self { file, path, magic }, slots.map(|slot| slot.map(|(_, slot)| slot))))
+        let slots = slots.map(|slot| slot.map(|(_, slot)| slot));
+        let stored = [0, 1].map(|number| slots[number].map_or([0; SLOT_BYTES], |slot| encode(magic, number, &slot)));
+        Ok((
+            Self {
+                file,
+                path,
+                magic,
+                stored,
+            },
+            slots,
+        ))
+    }
+
+    /// Writes each slot again whose bytes on the device are wrong.
+    pub(super) fn scrub(&self, disk: &dyn Disk) -> Result<(), LogError> {
+        for (offset, stored) in [0, PAGE_BYTES as u64].into_iter().zip(&self.stored) {
+            match disk.read_uncached(&self.path, offset, SLOT_BYTES) {
+                Ok(found) if found == stored => {}
+                Err(error) if !is_unreadable(&error) => {
+                    tracing::warn!(file = %self.path.display(), %error, "scrub cannot verify a file");
+                }
+                _ => {
+                    // The system would have to read the page to write a part of it.
+                    let mut page = stored.to_vec();
+                    page.resize(PAGE_BYTES, 0);
+                    self.file.write_at(offset, &page).context("write", &self.path)?;
+                    self.file.sync().context("sync", &self.path)?;
+                    self.report_rewritten();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports that an invalid slot was written again.
+    pub(super) fn report_rewritten(&self) {
+        in_place::report(&self.path, &"one of its two slots was invalid, and was written again");
     }
 
     /// Writes `slot` into slot `number` (0 or 1) and syncs.
-    pub(super) fn write(&self, number: usize, slot: &Slot) -> Result<(), LogError> {
+    pub(super) fn write(&mut self, number: usize, slot: &Slot) -> Result<(), LogError> {
         let bytes = encode(self.magic, number, slot);
+        self.stored[number] = bytes;
         self.file
             .write_at((number * PAGE_BYTES) as u64, &bytes)
             .context("write", &self.path)?;

@@ -87,16 +87,27 @@ impl Spares {
     /// Returns a file of at least `bytes`, whose contents are arbitrary.
     pub(super) fn take(&mut self, bytes: u64) -> Result<PathBuf, LogError> {
         if bytes == self.bytes {
-            if let Some(path) = self.ready.pop() {
-                return Ok(path);
-            }
-            if let Some(coming) = self.coming.take() {
-                return join(coming);
+            while let Some(path) = self.take_ready()? {
+                // Another program may have removed or shortened it.
+                let len = self.disk.open(&path, false).and_then(|file| file.len());
+                match len.context("open", &path) {
+                    Ok(len) if len == bytes => return Ok(path),
+                    Ok(_) => self.disk.remove(&path).context("remove", &path)?,
+                    Err(error) if error.is_not_found() => {}
+                    Err(error) => return Err(error),
+                }
             }
         }
         let path = self.next_path();
         create(&*self.disk, &path, bytes, false)?;
         Ok(path)
+    }
+
+    fn take_ready(&mut self) -> Result<Option<PathBuf>, LogError> {
+        match self.ready.pop() {
+            Some(path) => Ok(Some(path)),
+            None => self.coming.take().map(join).transpose(),
+        }
     }
 
     /// Keeps the segment file `path` of `bytes` for reuse, or removes it. Durable after the directory is synced, which

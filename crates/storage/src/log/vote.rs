@@ -49,7 +49,7 @@ pub struct Vote {
 
 /// The open file of the vote.
 pub(super) struct VoteFile {
-    slots: SlotFile,
+    pub(super) slots: SlotFile,
     sequence: u64,
     vote: Option<Vote>,
 }
@@ -90,6 +90,9 @@ impl VoteFile {
             vote,
         };
         file.write(vote)?;
+        if found.contains(&None) {
+            file.slots.report_rewritten();
+        }
         Ok(file)
     }
 
@@ -217,7 +220,7 @@ mod tests {
     fn an_older_first_slot_is_refused() {
         let disk = created();
         save_votes(&disk, 1);
-        let (slots, found) = SlotFile::open(&disk, dir(), NAME, MAGIC).unwrap();
+        let (mut slots, found) = SlotFile::open(&disk, dir(), NAME, MAGIC).unwrap();
         let newer = Slot {
             sequence: found[0].unwrap().sequence + 1,
             content: encode(Some(vote(9))),

@@ -96,7 +96,7 @@ pub(super) struct BatchBuffer {
     /// Times at which its appends were called.
     called: Vec<Instant>,
     /// Whether the batch must be written even without a record.
-    header_due: bool,
+    pub(super) header_due: bool,
     /// Whether `committed` differs from the last written value.
     committed_due: bool,
 }
@@ -172,6 +172,25 @@ impl Writer {
                 self.committed = Some(committed);
                 self.buffer.committed_due = true;
                 Ok(())
+            }
+            Op::Retire => {
+                self.flush()?;
+                let newest = self
+                    .shared
+                    .state
+                    .lock()
+                    .index
+                    .segments
+                    .back()
+                    .map(|one| one.damage.is_some());
+                if newest == Some(true) {
+                    self.roll(DATA_START)?;
+                }
+                self.drop_purged()
+            }
+            Op::ScrubSlots => {
+                self.vote.slots.scrub(&*self.disk)?;
+                self.mark.slots.scrub(&*self.disk)
             }
             Op::Vote { vote, completion } => {
                 // Keep the order on disk: earlier appends before the vote, later ones after it.
@@ -396,8 +415,19 @@ impl Writer {
             return Ok(());
         }
         for segment in dropped {
-            self.spares
-                .recycle(&segment::path(&self.dir, segment.number), segment.bytes)?;
+            let path = segment::path(&self.dir, segment.number);
+            // The disk may have a bad spot under a damaged file.
+            let freed = match segment.damage {
+                Some(_) => self.disk.remove(&path).context("remove", &path),
+                None => self.spares.recycle(&path, segment.bytes),
+            };
+            match freed {
+                Err(error) if !error.is_not_found() => return Err(error),
+                _ => {}
+            }
+            if let Some(damage) = segment.damage {
+                segment::report_dropped(&path, &damage);
+            }
         }
         self.disk.sync_dir(&self.dir).context("sync", &self.dir)?;
         // Advance the mark past the record of the purge, so that damage to it is not mistaken for a torn write.
@@ -436,5 +466,6 @@ pub(super) fn create_segment(
         end: DATA_START,
         first: 0,
         positions: Vec::new(),
+        damage: None,
     })
 }

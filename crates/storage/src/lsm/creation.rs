@@ -5,15 +5,17 @@
 //! treats the directory as new, and fails at the first of these files that exists.
 //!
 //! So the files left by a killed process are removed before fjall opens the directory. A directory without `version`
-//! that contains anything else is a store that has lost this file: it is not changed.
+//! that contains any other file of a store is a store that has lost this file: it is not changed.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
+use super::foreign::{entries, is_journal, is_number};
+use super::partitions;
 use crate::StoreOpenError;
 
-const VERSION: &str = "version";
+pub(super) const VERSION: &str = "version";
 const LOCK: &str = "lock";
 pub(super) const KEYSPACES: &str = "keyspaces";
 const FIRST_JOURNAL: &str = "0.jnl";
@@ -58,13 +60,14 @@ pub(super) fn remove_unfinished(directory: &Path) -> Result<(), StoreOpenError> 
     Ok(())
 }
 
-/// Whether `entry` is one of the files created before the store can contain data, and is still empty.
+/// Whether `entry` is one of the files created before the store can contain data, and is still empty, or is not the store's.
 fn is_blank(entry: &fs::DirEntry) -> io::Result<bool> {
     match entry.file_name().to_str() {
         Some(LOCK | VERSION) => Ok(true),
-        Some(KEYSPACES) => Ok(fs::read_dir(entry.path())?.next().is_none()),
+        Some(KEYSPACES) => Ok(!entries(&entry.path())?.iter().any(|lsm| is_number(&lsm.file_name()))),
         Some(FIRST_JOURNAL) => is_file_of_zeros(&entry.path()),
-        _ => Ok(false),
+        Some(partitions::FOLDERS) => Ok(false),
+        _ => Ok(!is_journal(entry)),
     }
 }
 

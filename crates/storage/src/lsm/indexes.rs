@@ -105,7 +105,16 @@ impl IndexStores for LsmIndexStores {
             .into_iter()
             .flatten()
             .flatten()
+            // The name of an index begins with the id of its cluster. Others are not the node's, such as `lost+found`.
+            .filter(|entry| {
+                entry
+                    .file_name()
+                    .as_encoded_bytes()
+                    .first()
+                    .is_some_and(u8::is_ascii_hexdigit)
+            })
             .map(|entry| entry.path())
+            .filter(|path| path.is_dir())
             .collect()
     }
 

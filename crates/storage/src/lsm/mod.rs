@@ -13,12 +13,13 @@ mod cache;
 mod compaction;
 mod creation;
 mod error;
+mod foreign;
 mod garbage;
 mod indexes;
 mod ingest;
 mod journal_format;
 mod journals;
-mod leftovers;
+mod lists;
 mod partitions;
 mod replacement;
 mod scrub;
@@ -48,6 +49,7 @@ use self::compaction::Compaction;
 use self::error::{DamageReport, opening_error, store_error};
 pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
+use self::lists::Catalog;
 use self::partitions::{ContentsSnapshot, Diverted, Partitions};
 use self::replacement::LsmReplacement;
 use self::scrub::FindLsm;
@@ -68,6 +70,7 @@ pub struct LsmStore {
     directory: PathBuf,
     damage: DamageReport,
     database: Database,
+    catalog: Arc<Catalog>,
     store: Keyspace,
     current: Arc<RwLock<Current>>,
     /// Contents that were not current when the store was opened. They are kept until the first write: if the store is
@@ -167,6 +170,7 @@ impl LsmStore {
                 &database, generation, lsm, partitions, &damage,
             ))),
             directory: directory.to_owned(),
+            catalog: Arc::new(Catalog::of(directory)),
             damage,
             database,
             store,
@@ -255,7 +259,8 @@ impl Stores for LsmStores {
 
 /// Opens a database that caches the descriptors of its tables in one `files_share`th of the limit of open files.
 fn open_database(directory: &Path, cache_bytes: u64, files_share: u64) -> fjall::Result<Database> {
-    leftovers::remove(directory)?;
+    foreign::clear(directory)?;
+    lists::check_at_start(directory)?;
     blocking::run_where_workers_yield(workers::THREAD_NAME, || {
         cache::with_large_shards(|| Database::builder(directory).cache_size(cache_bytes))
             .max_cached_files(Some(cached_files(files_share)))
@@ -376,7 +381,9 @@ impl Store for LsmStore {
         ];
         let partitions = Arc::clone(&self.current.read().partitions).scrub();
         let journals = scrub::of_journals(&self.database, &self.directory);
-        let all = Scrub::of_all(lsms.iter().map(scrub::of_lsm).chain([partitions, journals]));
+        let catalog = Arc::clone(&self.catalog);
+        let catalog = Scrub::new(0, std::iter::once_with(move || catalog.scrub()));
+        let all = Scrub::of_all(lsms.iter().map(scrub::of_lsm).chain([partitions, journals, catalog]));
         Scrub::new(all.bytes, all.map(move |step| step.map_err(|error| damage.pass(error))))
     }
 

@@ -1,6 +1,6 @@
 //! Reads the files of a store again, and compares them with their checksums.
 //!
-//! fjall checks a block when it reads it, and a journal or a list of tables only at the start. Meanwhile it writes and deletes these files, so
+//! fjall checks a block when it reads it, a journal only at the start, and a list of tables never. Meanwhile it writes and deletes these files, so
 //! a difference counts only if the file is still in use afterwards.
 
 use std::io::{self, BufReader, Read};
@@ -10,13 +10,16 @@ use std::sync::Arc;
 use banyan_core::store::{SCRUB_STEP_BYTES, Scrub, StoreError};
 use fjall::{Database, Keyspace, PersistMode};
 use lsm_tree::{AbstractTree, Table};
-use xxhash_rust::xxh3::{Xxh3, xxh3_128};
+use xxhash_rust::xxh3::Xxh3;
 
 use super::creation::is_zero;
-use super::error::{damage, read_error, store_error};
+use super::error::{damage, read_error, store_error, table_error};
 use super::journal_format::{journals, read_batch};
+use super::lists::read_list;
 use super::snapshot::files;
 use crate::disk::{Disk, SystemDisk};
+use crate::in_place;
+use crate::os_error::is_unreadable;
 
 /// Returns an lsm, unless it is closed. A pass takes hours, and must not keep replaced contents on the disk.
 pub(super) type FindLsm = Arc<dyn Fn() -> Option<Keyspace> + Send + Sync>;
@@ -27,7 +30,7 @@ pub(super) fn of_lsm(find: &FindLsm) -> Scrub {
         return Scrub::default();
     };
     let find_later = Arc::clone(find);
-    let list = std::iter::once_with(move || find_later().map_or(Ok(0), |lsm| check_list(lsm.path())));
+    let list = std::iter::once_with(move || find_later().map_or(Ok(0), |lsm| check_list(&lsm)));
     let version = lsm.tree.current_version();
     let tables = version.iter_tables().map(|table| {
         let find = Arc::clone(find);
@@ -57,28 +60,21 @@ pub(super) fn of_table(table: &Table, is_in_use: impl Fn(&Path) -> bool + Send +
     })
 }
 
-/// The file `current` contains the number of the list of tables (u64), its checksum (u128), and a zero.
-fn check_list(directory: &Path) -> Result<u64, StoreError> {
-    let read = |path: &Path| {
-        let mut bytes = Vec::new();
-        let read = uncached(path, 0).read_to_end(&mut bytes);
-        read.map(|_| bytes).map_err(|error| unreadable(path, error))
-    };
-    let pointer_path = directory.join("current");
-    let pointer = read(&pointer_path)?;
-    let (number, expected) = pointer
-        .split_first_chunk()
-        .ok_or_else(|| wrong_checksum(&pointer_path))?;
-    let path = directory.join(format!("v{}", u64::from_le_bytes(*number)));
-    let error = match read(&path) {
-        Ok(list) if expected.starts_with(&xxh3_128(&list).to_le_bytes()) => return Ok(list.len() as u64),
-        Ok(_) => wrong_checksum(&path),
-        Err(error) => error,
-    };
-    if read(&pointer_path)? == pointer {
-        Err(error)
-    } else {
-        Ok(0)
+/// Checks the list of tables, and has a damaged one replaced from memory.
+fn check_list(lsm: &Keyspace) -> Result<u64, StoreError> {
+    let read = || read_list(lsm.path()).map(|[_, (_, list)]| list.len() as u64);
+    match read() {
+        Err(error) if is_unreadable(&error) && lsm.path().exists() => {
+            // Any change of the tables writes a new list, also an empty change.
+            lsm.tree.register_tables(&[], None, None, &[], 0).map_err(table_error)?;
+            let bytes = read().map_err(|error| unreadable(lsm.path(), error))?;
+            in_place::report(
+                lsm.path(),
+                &format_args!("its list of tables was written again ({error})"),
+            );
+            Ok(bytes)
+        }
+        read => read.map_err(|error| unreadable(lsm.path(), error)),
     }
 }
 
@@ -139,7 +135,7 @@ fn wrong_checksum(path: &Path) -> StoreError {
     damage(format_args!("{} has a wrong checksum", path.display()))
 }
 
-fn unreadable(path: &Path, error: io::Error) -> StoreError {
+pub(super) fn unreadable(path: &Path, error: io::Error) -> StoreError {
     StoreError(format!("{} in {}", read_error(error.into()).0, path.display()))
 }
 

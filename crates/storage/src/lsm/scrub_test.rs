@@ -45,16 +45,13 @@ fn flip(path: &Path, offset: u64) {
 }
 
 #[test]
-fn a_flipped_bit_is_found_in_each_kind_of_file() {
+fn a_flipped_bit_is_found_in_tables_and_journals() {
     let directory = tempfile::tempdir().unwrap();
     let (store, reports) = store_in(directory.path());
-    let [table, pointer] = <[PathBuf; 2]>::try_from(store.files()).unwrap();
-    let list = pointer.with_file_name(format!("v{}", store.lsm().tree.current_version().id()));
+    let [table, _] = <[PathBuf; 2]>::try_from(store.files()).unwrap();
     let (journal, table_bytes) = (directory.path().join("0.jnl"), table.metadata().unwrap().len());
     let places = [
         (&table, vec![0, 1_200_000, table_bytes - 1]),
-        (&pointer, vec![0, 10]),
-        (&list, vec![30]),
         (&journal, vec![0, 1, 13, 3_000, 6_000]),
     ];
     for (path, offsets) in places {
@@ -68,6 +65,53 @@ fn a_flipped_bit_is_found_in_each_kind_of_file() {
             flip(path, offset);
         }
     }
+}
+
+#[test]
+fn lists_and_the_catalog_are_written_again_from_memory() {
+    let directory = tempfile::tempdir().unwrap();
+    let (store, reports) = store_in(directory.path());
+    let catalog = directory.path().join("keyspaces/0");
+    let scrub = || store.scrub().sum::<Result<u64, _>>().unwrap();
+    for folder in [store.lsm().path(), &catalog] {
+        for (file, offset) in [(0, 0), (0, 10), (0, 24), (1, 30)] {
+            flip(&read_list(folder).unwrap()[file].0, offset);
+            scrub();
+            read_list(folder).unwrap();
+        }
+    }
+    for table in std::fs::read_dir(catalog.join("tables")).unwrap() {
+        flip(&table.unwrap().path(), 40);
+    }
+    flip(&directory.path().join("version"), 3);
+    scrub();
+    assert!(reports.try_recv().is_err());
+    drop(store);
+    let store = LsmStore::open(directory.path(), 1 << 20).unwrap();
+    assert_eq!(store.snapshot().range(b"", None, Direction::Ascending).count(), 300);
+    assert_eq!(store.get(&row(3, 0).0), Ok(row(3, 2_000).1));
+}
+
+#[test]
+fn a_start_corrects_a_pointer_and_deletes_no_table_for_a_damaged_list() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = store_in(directory.path()).0.files();
+    let open = || LsmStore::open(directory.path(), 1 << 20);
+    for offset in 0..25 {
+        flip(&files[1], offset);
+        assert_eq!(open().unwrap().get(&row(7, 0).0), Ok(row(7, 5_000).1));
+    }
+    let [_, (path, list)] = read_list(files[1].parent().unwrap()).unwrap();
+    for offset in 0..list.len() as u64 {
+        flip(&path, offset);
+        let error = open().err().unwrap().to_string();
+        assert!(
+            error.contains("damaged") && error.contains(path.to_str().unwrap()),
+            "{error}"
+        );
+        flip(&path, offset);
+    }
+    assert!(files[0].exists());
 }
 
 #[test]

@@ -17,19 +17,22 @@ mod record;
 mod rules;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use banyan_consensus::Replica;
 use banyan_consensus::replica::ClusterMember;
 use banyan_core::feature::HAS_FOUNDING_IDS;
+use banyan_core::store::Scrub;
 use banyan_peer::Peers;
 use banyan_runtime::backoff::Backoff;
-use banyan_runtime::blocking;
 use banyan_runtime::net::Net;
+use banyan_runtime::{blocking, simulation};
 use banyan_service::components::Components;
 use banyan_settings::{Entry, InitialMember, Settings};
 use banyan_storage::fatal::FatalError;
+use banyan_storage::identity::Identity;
+use banyan_storage::in_place;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -56,6 +59,8 @@ pub(super) struct Founder {
     record: Mutex<Record>,
     /// Set if the node had no cluster at its start.
     candidate: Option<Candidate>,
+    /// Set once the record is final.
+    identity: OnceLock<Identity>,
 }
 
 impl Founder {
@@ -104,6 +109,7 @@ impl Founder {
             peers: peers.clone(),
             record: Mutex::new(record.clone()),
             candidate,
+            identity: OnceLock::new(),
         });
         match (record, &founder.candidate) {
             (Record::HasData(founding), _) => founder.activate(&founding).await?,
@@ -155,8 +161,21 @@ impl Founder {
         if let Record::Founded(founding) = record {
             self.store(Record::HasData(founding)).await?;
         }
+        if matches!(self.record(), Record::HasData(_)) && !simulation::is_active() {
+            let data_dir = self.settings.data_dir.clone();
+            match blocking::run(move || Identity::seal(&data_dir)).await {
+                Ok(identity) => drop(self.identity.set(identity)),
+                Err(error) => tracing::warn!(%error, "cannot write log/identity; the next start tries again"),
+            }
+        }
         self.warn_of_unlisted_members().await;
         Ok(())
+    }
+
+    /// Begins a pass over the files that name the node and its cluster.
+    pub(super) fn scrub(self: &Arc<Self>) -> Scrub {
+        let founder = Arc::clone(self);
+        in_place::step(move || founder.identity.get().map_or(Ok(()), Identity::scrub))
     }
 
     /// Answers the question of node `from`, which has no cluster.

@@ -3,10 +3,10 @@
 //! A table is written under its number, and renamed to `NUMBER-CHECKSUM` once it is synced.
 
 use std::ffi::OsStr;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::{fs, io};
 
 use banyan_core::store::PartitionId;
 use fjall::Keyspace;
@@ -15,9 +15,10 @@ use lsm_tree::{AbstractTree, Cache, Checksum, CompressionType, DescriptorTable, 
 use tokio::time::Instant;
 
 use crate::disk::{Disk, SystemDisk};
-use crate::lsm::leftovers::entries;
+use crate::lsm::foreign::{entries, is_leftover, is_number};
 use crate::lsm::smoothing::Smoothing;
 use crate::lsm::{FILES_SHARE, smoothing_of};
+use crate::os_error::is_unreadable;
 
 /// The folder with the tables of all partitions of some contents.
 pub(super) struct Folder {
@@ -49,7 +50,7 @@ pub(super) struct NewTable {
 }
 
 impl Folder {
-    /// Opens the tables in `path`, which need not exist, and removes all other files.
+    /// Opens the tables in `path`, which need not exist, and removes unfinished ones. Files of other programs stay.
     pub(super) fn open(path: PathBuf, main: &Keyspace) -> lsm_tree::Result<(Arc<Self>, Vec<Arc<PartitionTable>>)> {
         let folder = Arc::new(Self {
             path,
@@ -60,12 +61,16 @@ impl Folder {
         });
         let mut tables = Vec::new();
         for file in entries(&folder.path)? {
-            match file.file_name().to_str().and_then(parse_name) {
+            let (name, path) = (file.file_name(), file.path());
+            match name.to_str().and_then(parse_name) {
+                _ if path.is_dir() => {}
                 Some((number, checksum)) => {
                     folder.next_number.fetch_max(number + 1, Ordering::Relaxed);
-                    tables.push(folder.open_table(file.path(), checksum, Instant::now())?);
+                    let table = folder.open_table(path.clone(), checksum, Instant::now());
+                    tables.push(table.map_err(|error| naming(&path, error))?);
                 }
-                None => fs::remove_file(file.path())?,
+                None if is_number(&name) || is_leftover(&name) => fs::remove_file(path)?,
+                None => {}
             }
         }
         // The name of the last one may not be durable yet, and the next list has it.
@@ -114,9 +119,22 @@ impl Folder {
     }
 }
 
+/// Adds `path` to an error of its contents. An error of the system must keep its number, which selects the remedy.
+fn naming(path: &Path, error: lsm_tree::Error) -> lsm_tree::Error {
+    match error {
+        lsm_tree::Error::Io(error) if !is_unreadable(&error) => {
+            tracing::error!(file = %path.display(), %error, "cannot open a table");
+            error.into()
+        }
+        other => io::Error::other(format!("{} is invalid ({other:?})", path.display())).into(),
+    }
+}
+
 fn parse_name(name: &str) -> Option<(u64, Checksum)> {
     let (number, checksum) = name.split_once('-')?;
-    let checksum = u128::from_str_radix(checksum, 16).ok()?;
+    let checksum = u128::from_str_radix(checksum, 16)
+        .ok()
+        .filter(|_| checksum.len() == 32)?;
     Some((number.parse().ok()?, Checksum::from_raw(checksum)))
 }
 

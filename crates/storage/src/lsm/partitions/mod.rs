@@ -30,10 +30,10 @@ use self::folder::{Folder, NewTable, PartitionTable};
 use self::list::List;
 pub(super) use self::snapshot::ContentsSnapshot;
 use super::error::{store_error, table_error};
-use super::leftovers::entries;
+use super::foreign::entries;
 use super::{ingest, scrub};
 
-const FOLDERS: &str = "partitions";
+pub(super) const FOLDERS: &str = "partitions";
 
 /// In the order of their partitions.
 type Tables = Arc<Vec<Arc<PartitionTable>>>;
@@ -51,7 +51,7 @@ pub(super) struct Partitions {
 /// Deletes the partitions of each generation that `must_go` from the store in `directory`. No snapshot may read them.
 pub(super) fn remove_generations(directory: &Path, must_go: impl Fn(u64) -> bool) -> io::Result<()> {
     for folder in entries(&directory.join(FOLDERS))? {
-        if folder.file_name().to_string_lossy().parse().is_ok_and(&must_go) {
+        if folder.file_name().to_string_lossy().parse().is_ok_and(&must_go) && folder.path().is_dir() {
             fs::remove_dir_all(folder.path())?;
         }
     }
@@ -120,7 +120,7 @@ impl Partitions {
         tables.iter().map(|one| one.table.path.to_path_buf()).collect()
     }
 
-    /// Begins a pass over the current tables.
+    /// Begins a pass over the current tables, and their list.
     pub(super) fn scrub(self: &Arc<Self>) -> Scrub {
         let of_table = |one: &Arc<PartitionTable>| {
             let partitions = Arc::clone(self);
@@ -128,7 +128,18 @@ impl Partitions {
                 partitions.files().iter().any(|file| file == path)
             })
         };
-        Scrub::of_all(self.tables().iter().map(of_table))
+        let partitions = Arc::clone(self);
+        let list = Scrub::new(0, std::iter::once_with(move || partitions.scrub_list()));
+        Scrub::of_all(self.tables().iter().map(of_table).chain([list]))
+    }
+
+    fn scrub_list(&self) -> Result<u64, StoreError> {
+        let (list, tables) = (self.list.lock(), self.tables());
+        // Discarded partitions have left their list as it was.
+        if !tables.is_empty() {
+            list.scrub(&tables).map_err(|error| store_error(error.into()))?;
+        }
+        Ok(0)
     }
 }
 
