@@ -5,6 +5,8 @@
 //! | [`copies`] | directories that were rolled back or cloned |
 //! | [`damage`] | flipped bits in the files of running nodes |
 //! | [`data_gone`] | nodes that restart with their old id and no data |
+//! | [`dispensable`] | old segments that are damaged or missing, and files of other programs |
+//! | [`flipped_bits`] | one flipped bit in each kind of file |
 //! | [`large_checkpoint`] | checkpoints that are written as tables |
 //! | [`log_files`] | the files of the log under steady load |
 //! | [`repair`] | listed nodes that take a fresh copy under a new id |
@@ -15,6 +17,8 @@
 mod copies;
 mod damage;
 mod data_gone;
+mod dispensable;
+mod flipped_bits;
 mod large_checkpoint;
 mod log_files;
 pub(crate) mod repair;
