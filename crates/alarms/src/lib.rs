@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`kind`](AlarmKind) | the kinds of alarms with their meanings and remedies |
 //! | `board` | the alarms raised by this node |
+//! | `blocked` | members whose own connections are blocked |
 //! | [`vitals`] | the status that members exchange |
 //! | `monitor`, `self_check`, `status_exchange`, `settings_exchange` | the tasks: watch the quorum, check this node, request status and settings of the others |
 //! | [`space`] | free disk space: floor and reserve |
@@ -22,6 +23,7 @@
 //! | `divergence` | states that differ |
 //! | this one | the API for the rest of the node |
 
+mod blocked;
 mod board;
 pub mod common_settings;
 pub mod damage;
@@ -173,7 +175,7 @@ impl Alarms {
     /// The alarms of all members, as far as this node has received them; the most severe first.
     #[must_use]
     pub fn all(&self) -> Vec<ClusterAlarm> {
-        let mut all: BTreeMap<(AlarmKind, u64), ClusterAlarm> = BTreeMap::new();
+        let mut all = blocked::Merged::new();
         let mut add = |raised_by: u64, alarm: Alarm| {
             let known = all.entry((alarm.kind, alarm.node_id)).or_insert_with(|| ClusterAlarm {
                 alarm: alarm.clone(),
@@ -190,11 +192,26 @@ impl Alarms {
             known.raised_by.insert(raised_by);
         };
         self.own().into_iter().for_each(|alarm| add(self.0.node_id, alarm));
+        let mut answering = vec![self.0.node_id];
         for (node_id, received) in &*self.0.received.lock() {
             if received.at.elapsed() < SHOWN_MAX {
+                answering.push(*node_id);
                 received.vitals.alarms().for_each(|alarm| add(*node_id, alarm));
             }
         }
+        let mut sound = answering.clone();
+        if answering.len() == 1 {
+            // This node reaches nobody, so only their requests show that the others run.
+            let requested = self.0.requested.lock();
+            sound.extend(
+                requested
+                    .iter()
+                    .filter(|(_, at)| at.elapsed() < FRESH_MAX)
+                    .map(|(node_id, _)| *node_id),
+            );
+        }
+        sound.sort_unstable();
+        blocked::blame_openers(&mut all, &answering, &sound);
         all.into_values().collect()
     }
 

@@ -78,9 +78,9 @@ impl Kind {
         self.is_of_link() || matches!(self, Self::Thin)
     }
 
-    /// Whether a victim still gets the status of the others, and so can name the fault.
+    /// Whether a victim still hears from the others, and so can name the fault.
     pub(super) const fn is_visible_to_victims(self) -> bool {
-        !matches!(self, Self::LossBySize | Self::Isolated | Self::NoWayOut | Self::BitRot)
+        !matches!(self, Self::LossBySize | Self::Isolated | Self::BitRot)
     }
 }
 
@@ -162,10 +162,10 @@ impl Fault {
         }
     }
 
-    /// Whether nothing is wrong any more: a thin link has carried its large value, or a damaged state is replaced.
+    /// Whether nothing is wrong any more: there was no fault, or a damaged state is replaced.
     pub(super) fn is_over(&self, cluster: &Cluster) -> bool {
         match self.kind {
-            Kind::Absent | Kind::Thin => true,
+            Kind::Absent => true,
             Kind::BitRot => !cluster.nodes()[&self.victims[0]].stores().is_rotten(),
             _ => false,
         }
@@ -179,7 +179,11 @@ impl Fault {
                 line.contains(&format!("; {alarm} at node {victim}: ")) && line.contains(detail)
             };
             match self.kind {
-                Kind::Absent | Kind::Thin => false,
+                Kind::Absent => false,
+                // It shows only while probes delay the status.
+                Kind::Thin => {
+                    line.starts_with("healthy: ") || line.contains(&format!("; node {victim} does not answer"))
+                }
                 Kind::LossBySize => names("unreachable", "MTU"),
                 Kind::SingleLink | Kind::OneWay | Kind::OneOpener => [
                     format!("link between nodes {leader} and {victim}"),

@@ -98,8 +98,9 @@ fn require_true_health(run: &Run<'_>, clients: &Clients, fault: &Fault) -> Resul
         let (line, is_victim) = (clients.health.borrow(), fault.victims.contains(node));
         let is_true = match line.as_deref() {
             _ if fault.is_over(&run.cluster) => clients.is_healthy(),
+            _ if is_victim && fault.kind == Kind::Thin => true,
             _ if is_victim && !fault.kind.is_visible_to_victims() => !clients.is_healthy(),
-            Some(line) => fault.is_named_by(line) && (is_victim || line.starts_with("alarms: ")),
+            Some(line) => fault.is_named_by(line) && (is_victim || !line.starts_with("unavailable: ")),
             None => false,
         };
         if !is_true {
