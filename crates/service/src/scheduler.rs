@@ -8,6 +8,7 @@ use banyan_core::command::{JobChange, Operation};
 use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_runtime::metrics::Families;
 use futures_util::future::join_all;
+use tokio::time::Instant;
 
 use crate::Service;
 use crate::counts::summary;
@@ -63,22 +64,29 @@ pub(crate) async fn keep_spreading(service: Service) {
     let replica = &service.0.layers.replica;
     // The applied index at each of the last checks.
     let mut applied = VecDeque::from(vec![0; LAG_MAX.div_duration_f64(SPREAD_INTERVAL) as usize]);
+    let mut led_since = Instant::now();
     loop {
         tokio::time::sleep(SPREAD_INTERVAL).await;
+        if !replica.is_leader() || service.readiness().is_cut_off() {
+            led_since = Instant::now();
+        }
         applied.push_back(replica.applied().index);
         let (index_min, definitions) = (applied.pop_front().unwrap_or(0), replica.definitions());
         if KINDS.iter().any(|kind| (kind.has_jobs)(&definitions)) && replica.is_leader() {
-            let ready = ready_nodes(&service, index_min);
+            let ready = ready_nodes(&service, index_min, led_since);
             let changes = Vec::from_iter(KINDS.iter().flat_map(|kind| (kind.assignments)(&definitions, &ready)));
             join_all(changes.into_iter().map(|change| service.write(change))).await;
         }
     }
 }
 
-fn ready_nodes(service: &Service, index_min: u64) -> Vec<u64> {
+/// This node has led with a quorum since `led_since`.
+fn ready_nodes(service: &Service, index_min: u64, led_since: Instant) -> Vec<u64> {
+    // Such a node cannot write for a job. Just after an election, its status may still be that from before.
+    let is_cut_off = |node_id| led_since.elapsed() > SILENCE_MAX && service.alarms().is_cut_off(node_id);
     let is_ready = |node_id: &u64| match *node_id == service.node_id() {
         true => !service.drain().is_draining(),
-        false => service.alarms().is_serving(*node_id, SILENCE_MAX, index_min),
+        false => service.alarms().is_serving(*node_id, SILENCE_MAX, index_min) && !is_cut_off(*node_id),
     };
     let members = service.0.layers.replica.members();
     members.iter().map(|member| member.node_id).filter(is_ready).collect()
