@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::counts::Counts;
+use crate::meaning::Meaning;
 
 /// Largest number of members that are listed for one group.
 pub const MEMBERS_LISTED_MAX: usize = 100;
@@ -23,6 +24,9 @@ pub struct Groups {
     /// On the first page: the policies by the names of their groups, also of those without members.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub policies: BTreeMap<String, GroupPolicy>,
+    /// The `meaning` of each of `policies`, unless it is unknown.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub meanings: BTreeMap<String, Meaning>,
     /// On the first page: the policies that have a tenant or a filter. They are not in `policies`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scoped_policies: Vec<ScopedPolicy>,
@@ -41,6 +45,9 @@ pub struct ScopedPolicy {
     pub filter: Option<String>,
     /// Its settings.
     pub policy: GroupPolicy,
+    /// Its `meaning`, unless that is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub meaning: Option<Meaning>,
 }
 
 /// Answer to a change of a policy.
@@ -60,6 +67,12 @@ pub struct NamedGroups {
     pub revision: u64,
     /// The policy of this name without a filter, if one is set.
     pub policy: Option<GroupPolicy>,
+    /// Its `meaning`, unless that is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub meaning: Option<Meaning>,
+    /// Settings of these policies that are valid but probably do not do what is intended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The policies of this name that have a filter.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scoped_policies: Vec<ScopedPolicy>,
@@ -95,6 +108,10 @@ pub struct GroupPolicy {
     /// messages of all of them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
+    /// The version whose rules apply. If it is omitted, a policy keeps its own. Answers have it beside the policy, because earlier
+    /// versions of `banyanctl` refuse a policy with an unknown member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub meaning: Option<Meaning>,
 }
 
 /// Answer to `POST /v1/groups/{name}/skip`.

@@ -35,6 +35,7 @@
 //! | [`backlog`] | messages that wait for sessions and groups |
 //! | [`security`] | users, roles and tokens |
 //! | [`check`] | refusals and warnings for changes of definitions |
+//! | [`meaning`] | the version whose rules apply to a sink or a policy |
 //! | [`problem`] | errors, RFC 9457 |
 //! | [`schema`] | JSON schemas of texts with a syntax |
 //! | [`timestamp`] | times as text |
@@ -56,6 +57,7 @@ pub mod joining;
 pub mod keep;
 pub mod link;
 pub mod list;
+pub mod meaning;
 pub mod messages;
 pub mod object;
 pub mod past;

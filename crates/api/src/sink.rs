@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::counts::Counts;
 use crate::job::JobState;
 use crate::link::{Displacement, LinkSettings};
+use crate::meaning::Meaning;
 use crate::messages::MessageItem;
 
 /// Body of `PUT /v1/sinks/{name}`.
@@ -48,6 +49,9 @@ pub struct SinkSettings {
     /// The CA certificates that the sink trusts, or the server's own, as PEM. The default is `sync_ca`, or else those of the system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
+    /// The version whose rules apply. If it is omitted, a sink keeps its own. It is not shown if that version is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub meaning: Option<Meaning>,
     /// Whether the sink is paused. Its messages wait.
     #[serde(default)]
     pub paused: bool,
@@ -71,6 +75,15 @@ pub enum SinkMode {
     #[default]
     Messages,
     State,
+}
+
+/// The way to a webhook. `proxy`: through the HTTP proxy of the node's environment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[expect(missing_docs, reason = "described together, which keeps the schema a plain list")]
+pub enum Route {
+    Direct,
+    Proxy,
 }
 
 /// The setting that holds the credential of a sink.
@@ -129,6 +142,9 @@ pub struct Sink {
 pub struct SinkProgress {
     /// Its state; never `done`.
     pub state: JobState,
+    /// For a webhook: the route that has first worked. The sink uses no other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route: Option<Route>,
     /// Why it is waiting.
     pub error: Option<String>,
     /// When it tries again, microseconds since the Unix epoch.
@@ -233,6 +249,34 @@ pub enum SinkItemContent {
         #[serde(flatten)]
         gap: Option<SinkGap>,
     },
+}
+
+impl SinkSettings {
+    /// Whether the target is a webhook.
+    #[must_use]
+    pub fn is_webhook(&self) -> bool {
+        self.to.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("http"))
+    }
+
+    /// Whether a skipped message becomes a dead letter.
+    #[must_use]
+    pub fn writes_letters(&self) -> bool {
+        self.meaning != Some(Meaning::V0_4) || self.dead_letters.is_some()
+    }
+
+    /// The name of the first option that is set, and that version 0.4 lacks.
+    #[must_use]
+    pub fn option_since_0_5(&self) -> Option<&'static str> {
+        let options = [
+            (self.send_late, "send_late"),
+            (self.dead_letters.is_some(), "dead_letters"),
+            (self.batch_items.is_some(), "batch_items"),
+            (self.single, "single"),
+            (!self.headers.is_empty(), "headers"),
+            (self.ca.is_some(), "ca"),
+        ];
+        options.into_iter().find_map(|(is_set, name)| is_set.then_some(name))
+    }
 }
 
 impl SinkGap {

@@ -232,6 +232,9 @@ pub const PLACES_PRESENCE: FeatureLevel = FeatureLevel(6);
 /// A large history stores its versions in partitions.
 pub const PARTITIONS_HISTORIES: FeatureLevel = FeatureLevel(6);
 
+/// The same text of a sink, a policy or a sync job has another [meaning](crate::meaning) than at lower levels.
+pub const CHANGES_MEANINGS: FeatureLevel = FeatureLevel(6);
+
 /// The report of a sink names its messages, and apply counts those among them that retention has dropped as rescued.
 pub const RESCUES_FOR_SINKS: FeatureLevel = FeatureLevel(7);
 
@@ -252,6 +255,9 @@ pub const MANAGES_TENANTS: FeatureLevel = FeatureLevel(7);
 
 /// Values can be erased from a history any number of times.
 pub const ERASES_WITHOUT_LIMIT: FeatureLevel = FeatureLevel(7);
+
+/// Sinks, policies and sync jobs are marked with their [meaning](crate::meaning).
+pub const MARKS_MEANINGS: FeatureLevel = FeatureLevel(7);
 
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::connection::{Ca, ConnectError, Connection, Connector, IDLE_TIME_MAX, excerpt};
+use crate::connection::{Ca, ConnectError, Connection, Connector, IDLE_TIME_MAX, KeptRoutes, excerpt};
 use crate::signature::{SigningKey, sign};
 
 /// Largest answer, bytes.
@@ -32,6 +32,7 @@ struct Caller {
     service: Service,
     /// By URL.
     pools: Mutex<BTreeMap<String, Arc<Pool>>>,
+    routes: KeptRoutes,
 }
 
 /// The connections to one service.
@@ -46,8 +47,8 @@ struct Pool {
 /// The function with which `service` calls login services.
 #[must_use]
 pub fn caller(service: Service) -> CallService {
-    let pools = Mutex::default();
-    let caller = Arc::new(Caller { service, pools });
+    let (pools, routes) = Default::default();
+    let caller = Arc::new(Caller { service, pools, routes });
     Box::new(move |url, login| {
         let caller = Arc::clone(&caller);
         Box::pin(async move {
@@ -88,7 +89,7 @@ impl Caller {
         }
         let parsed = RemoteUrl::parse_document(url)?;
         let pool = Arc::new(Pool {
-            connector: Connector::new(&self.service.handle(), parsed.clone(), Ca::System)
+            connector: Connector::new(&self.service.handle(), parsed.clone(), Ca::System, self.routes.of(url))
                 .map_err(ConnectError::for_issuers)?,
             url: parsed,
             created_at: Instant::now(),

@@ -17,7 +17,7 @@ use banyan_service::issuer_keys::FetchKeys;
 use banyan_settings::Remotes;
 use serde::Deserialize;
 
-use crate::connection::{Ca, ConnectError, Connector};
+use crate::connection::{Ca, ConnectError, Connector, KeptRoute, KeptRoutes};
 
 /// Time for both requests.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,11 +36,12 @@ enum Document {
 /// The function with which `service` fetches keys.
 #[must_use]
 pub fn fetcher(service: Service) -> FetchKeys {
+    let routes = Arc::<KeptRoutes>::default();
     Box::new(move |issuer: Arc<Issuer>| {
-        let service = service.clone();
+        let (service, routes) = (service.clone(), Arc::clone(&routes));
         Box::pin(async move {
             let url = issuer.keys_url.as_deref().unwrap_or_default();
-            let fetched = tokio::time::timeout(TIMEOUT, fetch(&service, url, &issuer.issuer)).await;
+            let fetched = tokio::time::timeout(TIMEOUT, fetch(&service, url, &issuer.issuer, &routes.of(url))).await;
             let fetched = fetched.unwrap_or_else(|_| Err(format!("no answer within {TIMEOUT:?}").into()));
             // The text may quote the provider.
             fetched.map_err(|error| format!("{url}: {:.400}", error.to_string()))
@@ -48,9 +49,9 @@ pub fn fetcher(service: Service) -> FetchKeys {
     })
 }
 
-async fn fetch(service: &Service, url: &str, iss: &str) -> Result<String> {
+async fn fetch(service: &Service, url: &str, iss: &str, route: &KeptRoute) -> Result<String> {
     let url = RemoteUrl::parse_document(url)?;
-    let mut document = get(service, &url).await?;
+    let mut document = get(service, &url, route).await?;
     if let Document::Discovery { issuer, jwks_uri } = &document {
         if issuer != iss {
             return Err(format!("it describes the issuer {issuer:?}; set that as `issuer`").into());
@@ -59,7 +60,7 @@ async fn fetch(service: &Service, url: &str, iss: &str) -> Result<String> {
         let next = RemoteUrl::parse_document(jwks_uri).ok().filter(is_near);
         let next = next
             .ok_or_else(|| format!("it refers to another server; if you trust {jwks_uri:?}, set that as `keys_url`"))?;
-        document = get(service, &next).await?;
+        document = get(service, &next, route).await?;
     }
     let Document::Keys { keys } = document else {
         return Err("its `jwks_uri` is not a key set".into());
@@ -75,8 +76,9 @@ async fn fetch(service: &Service, url: &str, iss: &str) -> Result<String> {
     }
 }
 
-async fn get(service: &Service, url: &RemoteUrl) -> Result<Document> {
-    let connector = Connector::new(&service.handle(), url.clone(), Ca::System).map_err(ConnectError::for_issuers)?;
+async fn get(service: &Service, url: &RemoteUrl, route: &KeptRoute) -> Result<Document> {
+    let connector =
+        Connector::new(&service.handle(), url.clone(), Ca::System, route.clone()).map_err(ConnectError::for_issuers)?;
     let mut connection = connector
         .connect(&Remotes::default())
         .await

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use banyan_consensus::Replica;
 use banyan_consensus::leader::proposal_queue::Submission;
-use banyan_core::feature::{FeatureLevel, Need};
+use banyan_core::feature::{CHANGES_MEANINGS, FeatureLevel, HAS_SINKS, MARKS_MEANINGS, Need};
 use banyan_origin::Origin;
 use tokio::time::Instant;
 
@@ -98,6 +98,7 @@ impl Levels {
         if level >= needed {
             return Ok(());
         }
+        let needed = if self.skips(needed) { MARKS_MEANINGS } else { needed };
         let status = self.status.of_cluster().await;
         let knows = |member: &&MemberStatus| member.feature_level_max().is_some_and(|known| known >= needed);
         if status.members.iter().all(|member| knows(&member)) && self.reaches(needed).await {
@@ -114,6 +115,16 @@ impl Levels {
             level,
             by: by.collect(),
         })
+    }
+
+    /// Whether the cluster must not be raised to exactly `level`: its definitions of version 0.4 would change their
+    /// [meaning](banyan_core::meaning) there. It then waits below that level until all members support the next.
+    fn skips(&self, level: FeatureLevel) -> bool {
+        if level != CHANGES_MEANINGS || self.current() >= level {
+            return false;
+        }
+        let state = self.replica.snapshot();
+        !state.sinks().is_empty() || !state.jobs().is_empty() || state.group_policies().next().is_some()
     }
 
     /// Waits until the leader has raised the level to `needed`; returns whether it has in time.
@@ -163,6 +174,7 @@ impl Levels {
                 .of_cluster()
                 .await
                 .common_level()
+                .map(|common| if self.skips(common) { HAS_SINKS } else { common })
                 .filter(|common| *common > level)
             {
                 tracing::info!(level = %common, "all members support a higher feature level");

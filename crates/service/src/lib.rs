@@ -17,6 +17,7 @@
 //! | [`keeps`] | rules that turn messages into values |
 //! | [`jobs`], `scheduler`, [`local_node`] | the frame of all kinds of jobs; their nodes and alarms; the part of a node that they use |
 //! | [`sync_jobs`], [`sinks`], [`sources`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers |
+//! | [`meanings`] | the version whose rules apply to a sink or a policy |
 //! | [`warnings`] | definitions that do not do what they seem to do |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
 //! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
@@ -65,6 +66,7 @@ pub mod live;
 pub mod load_statistics;
 pub mod local_node;
 pub mod logins;
+pub mod meanings;
 pub mod members;
 pub mod metrics;
 pub mod needle;

@@ -132,6 +132,7 @@ mod tests {
             pass: 1,
             node_id: 1,
             is_paused: false,
+            is_of_0_4: false,
             definition: r#"{"of_a_later_version":1}"#.into(),
             report: "".into(),
         };

@@ -3,8 +3,8 @@
 use banyan_api::check::DefinitionWarning;
 use banyan_api::link::LinkSettings;
 use banyan_core::command::PolicyScope;
-use banyan_core::security::is_covered;
 use banyan_core::security::warnings::{Accounts, of_filter, of_name, of_subtree};
+use banyan_core::security::{Mode, is_covered};
 use banyan_core::state::StateSnapshot;
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -13,7 +13,7 @@ use banyan_runtime::blocking;
 use crate::jobs::JobKind;
 use crate::sinks::SinkKind;
 use crate::sources::SourceKind;
-use crate::sync_jobs;
+use crate::{meanings, sync_jobs};
 
 /// One definition, by its name.
 #[derive(Debug, Clone, Copy)]
@@ -130,9 +130,20 @@ fn judge(state: &StateSnapshot, accounts: &Accounts<'_>, defined: Defined<'_>) -
             found.0.extend(tenant.into_iter().chain([name]).filter_map(of_name));
             found.0.extend(scope.filter.and_then(of_filter));
             found.subtree("dead_letters", policy.dead_letters.as_ref().map(TopicName::as_str));
+            let is_enforced = all.directory.mode() == Mode::Enforce;
+            found.0.extend(meanings::policy_warnings(
+                (scope, policy),
+                state.feature_level,
+                is_enforced,
+            ));
         }
         Defined::Sink(name) => {
-            let sink = SinkKind::definition(all.sinks.get(name)?).ok()?.settings;
+            let row = all.sinks.get(name)?;
+            let definition = SinkKind::definition(row)
+                .ok()?
+                .effective(Some(row), state.feature_level);
+            let sink = definition.settings;
+            found.0 = meanings::sink_warnings(&sink, definition.route);
             found.filters("filters", sink.filters.iter().map(String::as_str));
             found.subtree("dead_letters", sink.dead_letters.as_deref());
             sink.mqtt.iter().for_each(|link| found.link(link));

@@ -10,14 +10,12 @@ import { LETTERS_FIELD, lettersLink } from './counts.js'
 
 /** @typedef {Api['ScopedPolicy']} Scoped */
 
-/** The idle timeout unless a policy has its own. */
-const IDLE_TIMEOUT_S = 86_400
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
 const NUMBER = { type: 'number', min: 1 }
 
-/** @type {(page: Pick<Api['Groups'], 'policies' | 'scoped_policies'>) => Scoped[]} */
-const policiesOf = ({ policies = {}, scoped_policies = [] }) => [
-  ...Object.entries(policies).map(([group, policy]) => ({ group, policy })),
+/** @type {(page: Pick<Api['Groups'], 'policies' | 'meanings' | 'scoped_policies'>) => Scoped[]} */
+const policiesOf = ({ policies = {}, meanings = {}, scoped_policies = [] }) => [
+  ...Object.entries(policies).map(([group, policy]) => ({ group, policy, meaning: meanings[group] })),
   ...scoped_policies,
 ]
 
@@ -27,6 +25,13 @@ const scopeOf = ({ group, tenant, filter }) => ({ name: group, tenant: tenant ||
 /** @param {Scoped} scoped */
 const lettersOf = ({ group, tenant, policy }) =>
   `${policy.dead_letters ?? (tenant ? `dead-letters/tenants/${tenant}` : 'dead-letters')}/${group}`
+
+/**
+ * The idle timeout unless a policy has its own.
+ *
+ * @param {Scoped} [scoped]
+ */
+const idleDefaultOf = (scoped) => (scoped?.meaning === '0.4' ? 0 : 86_400)
 
 export const newPolicyButton = () => button('New policy', () => edit(), ADMIN)
 
@@ -46,7 +51,7 @@ export function policyTable(page) {
     ['Key levels', ({ policy }) => policy.key_levels, 'number'],
     ['Ack timeout', ({ policy }) => policy.ack_timeout_s && format.seconds(policy.ack_timeout_s), 'number'],
     ['Deliveries at most', ({ policy }) => policy.max_deliveries, 'number'],
-    ['Idle timeout', ({ policy }) => format.seconds(policy.idle_timeout_s ?? IDLE_TIMEOUT_S), 'number'],
+    ['Idle timeout', (scoped) => format.seconds(scoped.policy.idle_timeout_s ?? idleDefaultOf(scoped)), 'number'],
     ['Dead letters', (scoped) => lettersLink(lettersOf(scoped))],
     [
       'Actions',
@@ -78,7 +83,7 @@ function edit(former) {
     field('Idle timeout, seconds', 'idle_timeout_s', policy?.idle_timeout_s, {
       ...NUMBER,
       min: 0,
-      placeholder: `${IDLE_TIMEOUT_S}`,
+      placeholder: `${idleDefaultOf(former)}`,
       hint: 'Messages wait for this long after the last member has left. 0 ends the group at once.',
     }),
     field('Topic of dead letters', 'dead_letters', policy?.dead_letters, LETTERS_FIELD),

@@ -14,6 +14,7 @@ import { describeLink, linkFields, linkOf } from './links.js'
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
 const TONES = /** @type {const} */ ({ running: 'good', waiting: 'warn', paused: 'plain', done: 'plain' })
 const MODES = { messages: 'Every message', state: 'The latest values' }
+const ROUTES = { direct: 'direct', proxy: 'through the proxy' }
 const CREDENTIALS = { secret: 'Key of signatures', token: 'Bearer token', password: 'Password' }
 /** The size of a batch unless a sink has its own. */
 const BATCH_ITEMS = 500
@@ -55,6 +56,7 @@ function describe(sink, now) {
     facts([
       ['Sends', [`${MODES[sink.mode ?? 'messages']} of `, h('span', 'mono', sink.filters.join(', '))]],
       ['To', [sink.to, sink.table && `, table ${sink.table}`]],
+      ['Route', sink.route && ROUTES[sink.route]],
       ['Headers', Object.keys(sink.headers ?? {}).join(', ')],
       ['Trusts', sink.ca && format.counted(sink.ca.split('-----BEGIN').length - 1, 'certificate')],
       ['Options', optionsOf(sink)],
@@ -70,7 +72,7 @@ function describe(sink, now) {
 }
 
 /** @param {Api['Sink']} sink */
-const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters, mqtt }) =>
+const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters, mqtt, meaning }) =>
   [
     describeLink(mqtt),
     single && 'one item in each request',
@@ -78,6 +80,7 @@ const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters,
     send_late && 'sends late writes',
     skip_refused && 'skips refused items',
     dead_letters && `dead letters beneath ${dead_letters}`,
+    meaning === '0.4' && 'the meaning of version 0.4',
   ]
     .filter(Boolean)
     .join(', ')
@@ -101,7 +104,8 @@ function actions(sink) {
   const effect = [
     h('span', 'mono', failing?.topic ?? failing?.cursor),
     h('br', ''),
-    'It becomes a dead letter, and the target gets a gap instead.',
+    sink.meaning === '0.4' && !sink.dead_letters ? 'It is dropped' : 'It becomes a dead letter',
+    ', and the target gets a gap instead.',
     !sink.refused && ' If the target is down, the next item fails too.',
   ]
   const skip = () =>
@@ -222,6 +226,8 @@ function edit(sink) {
       headers: headersOf(values.headers),
       ca: values.ca.trim() ? values.ca : undefined,
       mqtt: linkOf(values),
+      // The sink keeps its own.
+      meaning: undefined,
     })
     // Whatever the list shows, PostgreSQL and brokers take only a password.
     const body = { ...settings, [/^(postgres|mqtt)/.test(to) ? 'password' : kind]: credential || undefined }

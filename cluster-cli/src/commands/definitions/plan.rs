@@ -85,6 +85,10 @@ fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinit
             Some(denied) => drop(members.entry("deny").or_insert_with(|| denied.clone())),
             None => members.retain(|key, value| key != "deny" || texts(value).next().is_some()),
         }
+        // A file that was written for an earlier version does not change what its definitions mean.
+        if let Some(meaning) = before.and_then(|before| before.get("meaning")) {
+            members.entry("meaning").or_insert_with(|| meaning.clone());
+        }
     }
     // The file of the original does not show whether this cluster replaces it, or is a copy that would take its sessions and offsets.
     if former.is_some_and(|former| former.is_restored) {

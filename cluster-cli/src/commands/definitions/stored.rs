@@ -29,7 +29,7 @@ pub(super) fn read(session: &Session<'_>, kinds: impl Iterator<Item = Kind>) -> 
     let mut stored = Stored::new();
     for kind in kinds {
         for (id, item) in items(session, kind)? {
-            let places = ["/replacement/definition", "/definition", "/quota", "/policy"];
+            let places = ["/replacement/definition", "/definition", "/quota"];
             let settings = places.iter().find_map(|place| item.pointer(place)).unwrap_or(&item);
             let (settings, secrets) = ((Form::of(kind).stored)(settings)?, secrets_of(kind, &item));
             let lacks_secrets = item["login_secret_missing"] == true;
@@ -91,10 +91,23 @@ fn items(session: &Session<'_>, kind: Kind) -> Result<Vec<(Id, Value)>, CliError
 /// The first page of the groups has all of them.
 fn policies(page: &Value) -> Vec<(Id, Value)> {
     let plain = page["policies"].as_object().into_iter().flatten();
-    let plain = plain.map(|(group, policy)| (Id::of_policy(None, group, None), policy.clone()));
+    let with_meaning = |policy: &Value, meaning: &Value| {
+        let mut policy = policy.clone();
+        policy["meaning"] = meaning.clone();
+        policy
+    };
+    let plain = plain.map(|(group, policy)| {
+        (
+            Id::of_policy(None, group, None),
+            with_meaning(policy, &page["meanings"][group]),
+        )
+    });
     let scoped = page["scoped_policies"].as_array().into_iter().flatten().map(|item| {
         let [tenant, group, filter] = ["tenant", "group", "filter"].map(|member| item[member].as_str());
-        (Id::of_policy(tenant, group.unwrap_or_default(), filter), item.clone())
+        (
+            Id::of_policy(tenant, group.unwrap_or_default(), filter),
+            with_meaning(&item["policy"], &item["meaning"]),
+        )
     });
     plain.chain(scoped).collect()
 }

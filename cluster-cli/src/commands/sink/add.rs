@@ -5,6 +5,7 @@ use std::num::{NonZeroU16, NonZeroU32};
 use std::path::{Path, PathBuf};
 
 use banyan_api::link::LinkSettings;
+use banyan_api::meaning::Meaning;
 use banyan_api::sink::{Sink, SinkMode, SinkSettings};
 use banyan_runtime::files::secret;
 use clap::Args;
@@ -68,6 +69,9 @@ pub(crate) struct Add {
     /// For a broker: send at most this many messages per second
     #[arg(long, value_name = "COUNT")]
     rate: Option<NonZeroU32>,
+    /// The version whose rules apply: 0.4, or 0.5 for the present ones; otherwise a sink keeps its own
+    #[arg(long, value_name = "VERSION")]
+    meaning: Option<Meaning>,
     /// Do not try the target first
     #[arg(long)]
     no_try: bool,
@@ -98,6 +102,7 @@ impl Add {
             single: self.single,
             headers: self.headers()?,
             ca: self.ca_file.as_deref().map(read_authorities).transpose()?,
+            meaning: self.meaning,
             paused: false,
             secret: read(self.secret_file.as_deref(), secret::token_in)?.or(self.no_credential.then(String::new)),
             token: read(self.token_file.as_deref(), secret::token_in)?,

@@ -1,7 +1,8 @@
 //! Sinks as text.
 
 use banyan_api::job::JobState;
-use banyan_api::sink::{GapReason, RefusedItem, Sink, SinkList, SinkMode};
+use banyan_api::meaning::Meaning;
+use banyan_api::sink::{GapReason, RefusedItem, Route, Sink, SinkList, SinkMode};
 
 use crate::commands::counts::dropped;
 use crate::commands::link;
@@ -72,6 +73,7 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
     let lines = [
         ("sends", Some(format!("{sends} of {}", settings.filters.join(" ")))),
         ("to", Some(settings.to.clone())),
+        ("route", progress.route.map(|route| route_text(route).to_owned())),
         ("table", settings.table.clone()),
         ("with", settings.mqtt.as_ref().and_then(link::summary)),
         (
@@ -85,6 +87,10 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
                 .ca
                 .as_ref()
                 .map(|pem| output::counted(pem.matches("-----BEGIN").count() as u64, "certificate")),
+        ),
+        (
+            "meaning",
+            (settings.meaning == Some(Meaning::V0_4)).then(|| "0.4; `sink add --meaning 0.5` changes it".to_owned()),
         ),
         ("state", Some(state(sink).to_owned())),
         ("node", sink.node.map(|node| node.to_string())),
@@ -138,7 +144,15 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
     let mut lines = lines
         .into_iter()
         .filter_map(|(label, text)| Some(format!("{label:<14} {}", printable(&text?))));
+    crate::warnings::print(&sink.warnings);
     lines.try_for_each(|line| output.line(&line))
+}
+
+const fn route_text(route: Route) -> &'static str {
+    match route {
+        Route::Direct => "direct",
+        Route::Proxy => "through the proxy",
+    }
 }
 
 pub(super) fn refused(item: &RefusedItem) -> String {

@@ -4,6 +4,7 @@
 //! ChangeGroup  kind u8 | body         1 SetPolicy: scope | flag u8 | policy if it is 1      2 Skip: filter | position
 //! policy       key_levels u8 | ack_timeout_s u32 | max_deliveries u32 | flags u8 | topic if flag 1 is set      numbers: 0 for none
 //!              | idle_timeout_s u32, if it is set                                                           flag 2: shared
+//!                                                                          flag 4: the meaning of 0.4; flag 8: that of 0.5
 //! ```
 
 use std::fmt;
@@ -11,7 +12,8 @@ use std::num::{NonZeroU8, NonZeroU32};
 
 use super::body::Body;
 use crate::dead_letter::LetterOwner;
-use crate::feature::{HAS_IDLE_GROUPS, HAS_TENANTS, Need, SCOPES_POLICIES};
+use crate::feature::{HAS_IDLE_GROUPS, HAS_TENANTS, MARKS_MEANINGS, Need, SCOPES_POLICIES};
+use crate::meaning::Meaning;
 use crate::position::MessagePosition;
 use crate::tenant::Qualified;
 use crate::topic::{SharedFilter, SubscriptionFilter, TopicName};
@@ -22,6 +24,8 @@ const SKIP: u8 = 2;
 
 const HAS_TOPIC: u8 = 1;
 const IS_SHARED: u8 = 2;
+const MEANS_0_4: u8 = 4;
+const MEANS_0_5: u8 = 8;
 
 /// One member that hangs stops a whole ordered group.
 const ORDERED_ACK_TIMEOUT_S: u32 = 60;
@@ -43,6 +47,8 @@ pub struct GroupPolicy {
     pub idle_timeout_s: Option<u32>,
     /// An administrator has confirmed that the readers of its dead letters may see the messages of all its groups.
     pub is_shared: bool,
+    /// Its mark. A command without one keeps that of the stored policy.
+    pub meaning: Option<Meaning>,
 }
 
 /// The groups that a policy is for. Its text is `NAME` or `NAME/FILTER`.
@@ -110,7 +116,17 @@ impl GroupPolicy {
     /// The time for which a group outlives its members, seconds.
     #[must_use]
     pub fn effective_idle_timeout_s(&self) -> u32 {
-        self.idle_timeout_s.unwrap_or(IDLE_TIMEOUT_S)
+        let default = match self.meaning {
+            Some(Meaning::V0_4) => 0,
+            Some(Meaning::V0_5) | None => IDLE_TIMEOUT_S,
+        };
+        self.idle_timeout_s.unwrap_or(default)
+    }
+
+    /// Whether a dead letter goes to a private topic if the members of another group could read it.
+    #[must_use]
+    pub fn guards_letters(&self) -> bool {
+        !self.is_shared && self.meaning != Some(Meaning::V0_4)
     }
 
     /// The topic beneath which the groups called `name` write their dead letters.
@@ -130,7 +146,12 @@ impl GroupPolicy {
         for number in [self.ack_timeout_s, self.max_deliveries] {
             out.extend(number.map_or(0, NonZeroU32::get).to_be_bytes());
         }
-        out.push(u8::from(self.dead_letters.is_some()) * HAS_TOPIC + u8::from(self.is_shared) * IS_SHARED);
+        let meaning = match self.meaning {
+            None => 0,
+            Some(Meaning::V0_4) => MEANS_0_4,
+            Some(Meaning::V0_5) => MEANS_0_5,
+        };
+        out.push(u8::from(self.dead_letters.is_some()) * HAS_TOPIC + u8::from(self.is_shared) * IS_SHARED + meaning);
         if let Some(topic) = &self.dead_letters {
             put_field(out, topic.as_bytes());
         }
@@ -139,7 +160,7 @@ impl GroupPolicy {
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let (key_levels, ack_timeout_s, max_deliveries) = (reader.u8()?, reader.u32()?, reader.u32()?);
-        let flags = reader.flags(HAS_TOPIC | IS_SHARED)?;
+        let flags = reader.flags(HAS_TOPIC | IS_SHARED | MEANS_0_4 | MEANS_0_5)?;
         let topic = (flags & HAS_TOPIC != 0).then(|| reader.topic()).transpose()?;
         Ok(Self {
             key_levels: NonZeroU8::new(key_levels),
@@ -147,6 +168,12 @@ impl GroupPolicy {
             max_deliveries: NonZeroU32::new(max_deliveries),
             dead_letters: topic.as_ref().map(TopicName::detach),
             is_shared: flags & IS_SHARED != 0,
+            meaning: match flags & (MEANS_0_4 | MEANS_0_5) {
+                0 => None,
+                MEANS_0_4 => Some(Meaning::V0_4),
+                MEANS_0_5 => Some(Meaning::V0_5),
+                _ => return Err(DecodeError::Flags(flags)),
+            },
             idle_timeout_s: (!reader.is_at_end()).then(|| reader.u32()).transpose()?,
         })
     }
@@ -198,6 +225,9 @@ impl Body for ChangeGroup {
         let Self::SetPolicy { scope, policy } = self else {
             return None;
         };
+        if policy.as_ref().is_some_and(|policy| policy.meaning.is_some()) {
+            return Some(Need::of(MARKS_MEANINGS, "a policy with this `meaning`"));
+        }
         if Qualified::of(scope).tenant.is_some() {
             return Some(Need::of(HAS_TENANTS, "a tenant"));
         }

@@ -12,7 +12,7 @@ use super::{
     State, invariants,
 };
 use crate::command::{Batch, BatchId, Command, Entry, Item, Operation, Sender};
-use crate::feature::{FeatureLevel, UnknownLevel};
+use crate::feature::{CHANGES_MEANINGS, FeatureLevel, MARKS_MEANINGS, UnknownLevel};
 use crate::keyspace::FormatError;
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::planted::{Bug, planted};
@@ -131,6 +131,11 @@ impl State {
                     self.rows.raise_level(level);
                     self.consumers.follow_level(&mut self.rows, former);
                     self.topics.begin_names(&mut self.rows);
+                    if former < CHANGES_MEANINGS && level >= MARKS_MEANINGS {
+                        self.consumers.mark_policies_of_0_4(&mut self.rows)?;
+                        self.consumers.mark_sinks_of_0_4(&mut self.rows);
+                        self.jobs.mark_jobs_of_0_4(&mut self.rows);
+                    }
                 }
                 Item::MemberChange(change) => self.cluster.change_members(&mut writer!(self), &change, &mut applied)?,
             }

@@ -6,9 +6,11 @@
 //! | this one | HTTP |
 //! | `dial` | the choice of an address, and TLS |
 //! | `proxy` | the HTTP proxy of the environment |
+//! | `route` | the choice between that proxy and a direct connection |
 
 pub(crate) mod dial;
 mod proxy;
+mod route;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,6 +22,7 @@ use axum::extract::Request;
 use axum::http::header::{HOST, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
+use banyan_api::sink::Route;
 use banyan_api::url::RemoteUrl;
 use banyan_runtime::blocking;
 use banyan_runtime::net::BoxStream;
@@ -32,6 +35,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::dial::Tls;
 use self::proxy::{Forwarding, HttpProxy};
+pub(crate) use self::route::{KeptRoute, KeptRoutes};
 
 /// A connection that was unused for longer is not used again. Common servers close theirs after 2 to 5 s, which could cross a request.
 pub(crate) const IDLE_TIME_MAX: Duration = Duration::from_millis(1_500);
@@ -44,6 +48,7 @@ pub(crate) struct Connector {
     url: RemoteUrl,
     tls: Option<Tls>,
     proxy: Option<HttpProxy>,
+    kept: KeptRoute,
 }
 
 /// The authorities that certify a server.
@@ -90,6 +95,8 @@ pub(crate) enum ConnectError {
 pub(crate) struct Connection {
     host: HeaderValue,
     forwarding: Option<Forwarding>,
+    route: Route,
+    kept: KeptRoute,
     sender: SendRequest<Body>,
     _driver: AbortOnDropHandle<hyper::Result<()>>,
 }
@@ -115,47 +122,80 @@ impl<'a> Ca<'a> {
 
 impl Connector {
     /// Reads the trusted authorities, and the proxy of the environment.
-    pub(crate) fn new(node: &NodeHandle, url: RemoteUrl, ca: Ca<'_>) -> Result<Self, ConnectError> {
+    pub(crate) fn new(node: &NodeHandle, url: RemoteUrl, ca: Ca<'_>, kept: KeptRoute) -> Result<Self, ConnectError> {
         Ok(Self {
             node: Arc::clone(node),
             tls: url
                 .has_tls
                 .then(|| Tls::new(ca.trust(Trust::Host)?, &url.host))
                 .transpose()?,
-            proxy: HttpProxy::of(&url)?,
+            proxy: match kept.get() {
+                Some(Route::Direct) => None,
+                Some(Route::Proxy) | None => HttpProxy::of(&url)?,
+            },
             url,
+            kept,
         })
     }
 
-    /// Opens a connection.
+    /// Opens a connection on the kept route, or else on the first that works.
     pub(crate) async fn connect(&self, permitted: &Remotes) -> Result<Connection, ConnectError> {
+        let open = |route| self.open(route, permitted);
+        let (mut stream, mut route) = match self.kept.get().or(self.proxy.is_none().then_some(Route::Direct)) {
+            Some(route) => (open(route).await?, route),
+            None => route::first_open(self.url.has_tls, open).await?,
+        };
+        // A proxy that forwards plain requests has not reached the server yet.
+        if route == Route::Direct || self.url.has_tls {
+            if self.kept.get().is_none() && route == Route::Direct && self.proxy.is_some() && self.url.has_tls {
+                tracing::warn!(host = %self.url.host, "proxy does not reach the host; connecting directly from now on");
+            }
+            self.kept.keep(route);
+        }
+        // Another connection may have been first.
+        if let Some(kept) = self.kept.get().filter(|kept| *kept != route) {
+            (stream, route) = (open(kept).await?, kept);
+        }
+        let (sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        let proxy = self.proxy.as_ref().filter(|_| route == Route::Proxy);
+        Ok(Connection {
+            host: self.url.authority.parse().map_err(io::Error::other)?,
+            forwarding: proxy.and_then(|proxy| proxy.forwarding(&self.url)),
+            route,
+            kept: self.kept.clone(),
+            sender,
+            _driver: AbortOnDropHandle::new(tokio::spawn(driver)),
+        })
+    }
+
+    async fn open(&self, route: Route, permitted: &Remotes) -> Result<BoxStream, ConnectError> {
         let (node, RemoteUrl { host, port, .. }) = (&self.node, &self.url);
         let secure = async |stream| match &self.tls {
             Some(tls) => tls.secure(stream).await.map(BoxStream::new),
             None => Ok(stream),
         };
-        let direct = dial::dial(node, host, *port, Some(permitted), secure);
-        let (stream, proxy) = match &self.proxy {
-            Some(proxy) => {
-                let proxied = dial::in_time(async { secure(proxy.open(node, &self.url, permitted).await?).await });
-                proxy.choose(&self.url, proxied, direct).await?
+        match (route, &self.proxy) {
+            (Route::Direct, _) => dial::dial(node, host, *port, Some(permitted), secure).await,
+            (Route::Proxy, Some(proxy)) => {
+                dial::in_time(async { secure(proxy.open(node, &self.url, permitted).await?).await }).await
             }
-            None => (direct.await?, None),
-        };
-        let (sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        Ok(Connection {
-            host: self.url.authority.parse().map_err(io::Error::other)?,
-            forwarding: proxy.and_then(|proxy| proxy.forwarding(&self.url)),
-            sender,
-            _driver: AbortOnDropHandle::new(tokio::spawn(driver)),
-        })
+            (Route::Proxy, None) => Err(ConnectError::Explained(format!(
+                "the environment of node {} has no proxy for this host; check its variables",
+                node.id()
+            ))),
+        }
     }
 }
 
+/// Whether the environment names a proxy for `url`.
+pub(crate) fn has_proxy(url: &RemoteUrl) -> bool {
+    proxy::named_for(url).is_some()
+}
+
 impl Connection {
-    /// Whether a request can be sent; `false` if the server has closed the connection.
+    /// Whether a further request can be sent; `false` if the server has closed the connection, or its route has not worked yet.
     pub(crate) async fn is_ready(&mut self) -> bool {
-        self.sender.ready().await.is_ok()
+        self.kept.get() == Some(self.route) && self.sender.ready().await.is_ok()
     }
 
     /// The body of the response can be read while the connection is held.
@@ -165,7 +205,12 @@ impl Connection {
             .iter()
             .for_each(|forwarding| forwarding.address(&mut request));
         self.sender.ready().await?;
-        Ok(self.sender.send_request(request).await?.map(Body::new))
+        let response = self.sender.send_request(request).await?;
+        // Any other status may be the proxy's own.
+        if response.status().is_success() {
+            self.kept.keep(self.route);
+        }
+        Ok(response.map(Body::new))
     }
 
     /// Names the proxy, if one may have answered in place of the server.

@@ -14,18 +14,15 @@ use banyan_runtime::net::tls::remotes::Trust;
 use banyan_runtime::simulation;
 use banyan_service::local_node::NodeHandle;
 use banyan_settings::Remotes;
-use futures_util::future::{Either, TryFutureExt};
 use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::dial::{Tls, dial, first_success};
+use super::dial::{Tls, dial};
 use super::{ConnectError, excerpt};
 
 /// Time for the addresses of a target. In a network with a proxy, public names often have none.
 const LOOKUP_TIME: Duration = Duration::from_secs(1);
-/// Time for the first way to a target, before the other begins.
-const HEAD_START: Duration = Duration::from_secs(3);
 /// Longest answer to `CONNECT`, bytes.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 
@@ -47,9 +44,7 @@ pub(super) struct Forwarding {
 impl HttpProxy {
     /// The proxy for `target`, if there is one.
     pub(super) fn of(target: &RemoteUrl) -> Result<Option<Self>, ConnectError> {
-        let scheme = if target.has_tls { "https" } else { "http" };
-        let named = Proxy::of(&format!("{scheme}://{}:{}/", target.host, target.port));
-        let Some(named) = named.filter(|_| !simulation::is_active()) else {
+        let Some(named) = named_for(target) else {
             return Ok(None);
         };
         let (scheme, rest) = named.url.split_once("://").unwrap_or(("http", &named.url));
@@ -67,33 +62,6 @@ impl HttpProxy {
             server,
             named,
         }))
-    }
-
-    /// The stream of the first way to `target` that works, and the proxy if the stream passes through it. If both fail, the error is
-    /// that of the proxy.
-    ///
-    /// Version 0.4 ignored the proxy, so a target that only the node reaches must keep working. Without TLS the direct way comes
-    /// first, because the refusal of a proxy looks like an answer of the target.
-    pub(super) async fn choose(
-        &self,
-        target: &RemoteUrl,
-        proxied: impl Future<Output = Result<BoxStream, ConnectError>>,
-        direct: impl Future<Output = Result<BoxStream, ConnectError>>,
-    ) -> Result<(BoxStream, Option<&Self>), ConnectError> {
-        let mut ways = vec![
-            Either::Left(proxied.map_ok(|stream| (stream, Some(self))).map_err(Some)),
-            Either::Right(direct.map_ok(|stream| (stream, None)).map_err(|_| None)),
-        ];
-        if !target.has_tls {
-            ways.reverse();
-        }
-        let (stream, proxy) = first_success(ways, HEAD_START)
-            .await
-            .map_err(|errors| errors.into_iter().flatten().next().expect("the proxy was tried"))?;
-        if target.has_tls && proxy.is_none() {
-            tracing::warn!(host = %target.host, "connected directly, after an attempt {}", self.named);
-        }
-        Ok((stream, proxy))
     }
 
     /// Opens a stream for the requests to `target`, or for its TLS.
@@ -176,6 +144,12 @@ impl Forwarding {
         let login = self.authorization.clone().map(|value| (PROXY_AUTHORIZATION, value));
         request.headers_mut().extend(login);
     }
+}
+
+/// The proxy that the environment names for `target`.
+pub(super) fn named_for(target: &RemoteUrl) -> Option<Proxy> {
+    let scheme = if target.has_tls { "https" } else { "http" };
+    Proxy::of(&format!("{scheme}://{}:{}/", target.host, target.port)).filter(|_| !simulation::is_active())
 }
 
 fn failed(proxy: &Proxy, cause: impl Display) -> ConnectError {

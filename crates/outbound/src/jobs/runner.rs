@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use banyan_api::job::{FlowProgress, JobDirection, JobProgress, JobSettings, JobState};
+use banyan_api::sink::Route;
 use banyan_api::url::RemoteUrl;
+use banyan_core::meaning::Meaning;
 use banyan_runtime::backoff::Backoff;
 use banyan_service::jobs::{Assignment, JobKind};
 use banyan_service::sync_jobs::{SyncKind, SyncReport};
@@ -17,6 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::flow::Flow;
 use super::side::Side;
 use super::{JobError, JobParts, Result, excerpt};
+use crate::connection::KeptRoute;
 use crate::frame::{Retries, of_cluster};
 
 /// Waits after errors.
@@ -36,6 +39,7 @@ pub(super) struct SyncRunner {
     pub(super) job: Assignment<SyncKind>,
     pub(super) settings: JobSettings,
     report: Mutex<SyncReport>,
+    route: KeptRoute,
     /// The directions that have not completed a batch in this attempt. The last error is shown until then.
     unproven: Mutex<Vec<JobDirection>>,
     /// Whether this attempt has copied a revision or advanced a checkpoint.
@@ -46,7 +50,16 @@ pub(super) struct SyncRunner {
 /// Runs until the job is done, or until it is dropped. If two nodes run a job for a moment, revisions are sent twice, without effect.
 pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SyncKind>) {
     let (settings, report) = SyncKind::shown(&job.row);
+    // Version 0.4 used no proxy. The mark of the row and the level must be those of one state.
+    let meaning = {
+        let state = job.node.snapshot();
+        state
+            .jobs()
+            .get(&job.name)
+            .and_then(|row| row.meaning(state.feature_level))
+    };
     let runner = SyncRunner {
+        route: KeptRoute::new((meaning == Some(Meaning::V0_4)).then_some(Route::Direct)),
         parts,
         job,
         settings,
@@ -185,7 +198,7 @@ impl SyncRunner {
         let secret = snapshot.job_secret(&self.job.name).map_err(JobError::new)?;
         drop(snapshot);
         let url = RemoteUrl::parse(&self.settings.remote).map_err(JobError::new)?;
-        Side::other(&self.parts, url, secret.as_deref()).await
+        Side::other(&self.parts, url, secret.as_deref(), self.route.clone()).await
     }
 
     async fn keep_comparing(&self, own: &Side, other: &Side) -> Infallible {

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use super::remote::Remote;
 use super::{JobError, JobParts, Result, excerpt};
+use crate::connection::KeptRoute;
 use crate::connection::retry_after;
 use crate::spool::{Folder, Patience, Spool, SpoolError};
 
@@ -95,12 +96,17 @@ impl Side {
     }
 
     /// Connects to the database at `url`.
-    pub(super) async fn other(parts: &Arc<JobParts>, url: RemoteUrl, secret: Option<&[u8]>) -> Result<Self> {
+    pub(super) async fn other(
+        parts: &Arc<JobParts>,
+        url: RemoteUrl,
+        secret: Option<&[u8]>,
+        route: KeptRoute,
+    ) -> Result<Self> {
         let mut side = Self {
             parts: Arc::clone(parts),
             path: url.path.clone(),
             label: url.authority.clone(),
-            server: Server::Other(Remote::new(parts, url, secret)?.into()),
+            server: Server::Other(Remote::new(parts, url, secret, route)?.into()),
             is_banyan: false,
             instance: None,
         };

@@ -30,7 +30,8 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 const LINGER: Duration = Duration::from_millis(20);
 /// Interval at which a sink without items moves its offset past the changes of other topics.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which a sink compares its offset with that of its table, which may have been restored, or pings its broker.
+/// Interval at which a sink compares its offset with that of its table, which may have been restored, pings its broker, or looks
+/// for the route to its webhook.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) type Result<T> = std::result::Result<T, TargetError>;
@@ -40,6 +41,11 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SinkKind>) {
     // Every node shows the error of unreadable settings.
     let Ok(definition) = SinkKind::definition(&job.row) else {
         return;
+    };
+    // The mark of the row and the level must be those of one state.
+    let definition = {
+        let state = job.node.snapshot();
+        definition.effective(state.sinks().get(&job.name), state.feature_level)
     };
     tracing::info!(sink = job.name, "sink started");
     let reporter = Reporter::new(&job, &definition);
@@ -142,6 +148,7 @@ impl SinkRunner<'_> {
 
     /// Sends `batch`, or what the target must get first. Returns whether more items are ready.
     async fn send_batch(&mut self, batch: &Batch) -> Result<bool> {
+        self.find_route().await;
         if self.send_owed_gap().await? || self.replace_refused(batch).await? || self.expire_events(batch).await? {
             return Ok(true);
         }
@@ -173,6 +180,17 @@ impl SinkRunner<'_> {
             self.store_report().await;
         }
         Ok(self.refill_table(batch) || batch.has_more)
+    }
+
+    /// Finds the route of a webhook before it has items, because it may be down by then.
+    async fn find_route(&mut self) {
+        if let Some(target) = self.target.as_mut().filter(|_| Instant::now() >= self.probe_at)
+            && target.find_route().await
+        {
+            self.reporter.with(|report| report.progress.route = target.route());
+            self.reporter.store().await;
+            self.probe_at = Instant::now() + PROBE_INTERVAL;
+        }
     }
 
     /// Advances the time of expiry if `batch` is for a table, and has an event that has expired. Returns whether the sink must read again.
@@ -362,6 +380,7 @@ impl SinkRunner<'_> {
             .as_mut()
             .ok_or_else(|| TargetError::new("the sink has no target"))?;
         let sent = target.send(previous, items).await;
+        self.reporter.with(|report| report.progress.route = target.route());
         let (refused_through, end) = (target.refused_through(), target.take_end());
         if self
             .reporter

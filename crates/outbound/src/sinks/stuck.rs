@@ -169,7 +169,7 @@ impl SinkRunner<'_> {
         Ok(true)
     }
 
-    /// Moves the offset past the only item of `batch`, together with `change`. A message becomes a dead letter. `confirmed` is the last
+    /// Moves the offset past the only item of `batch`, together with `change`. A message becomes a dead letter, if the sink writes them. `confirmed` is the last
     /// key that the target has.
     async fn pass_over(
         &mut self,
@@ -182,7 +182,8 @@ impl SinkRunner<'_> {
         self.failure_count = 0;
         let owner = LetterOwner::Sink(self.job.name.clone());
         let subtree = owner.subtree(self.definition.settings.dead_letters.as_deref());
-        let has_dead_letters = self.job.node.feature_level() >= RETRIES_LETTERS;
+        let has_dead_letters =
+            self.job.node.feature_level() >= RETRIES_LETTERS && self.definition.settings.writes_letters();
         let dead_letter = TopicName::parse(&format!("{subtree}/{}", key.position()))
             .ok()
             .filter(|_| has_dead_letters);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use banyan_api::sink::SinkCredential;
+use banyan_api::sink::{Route, SinkCredential};
 use banyan_api::url::BrokerUrl;
 use banyan_runtime::net::tls::remotes::Trust;
 use banyan_service::local_node::NodeHandle;
@@ -70,7 +70,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// The target of the sink `name`, with the `secrets` that `definition` names.
+    /// The target of the sink `name`, with its [effective](SinkDefinition::effective) `definition` and the `secrets` that it names.
     ///
     /// # Errors
     /// A setting is invalid; the text says what to write.
@@ -109,13 +109,30 @@ impl Target {
         Ok(Self { kind, secrets })
     }
 
-    /// Sends an empty batch.
+    /// Sends an empty batch. Returns the route of a webhook.
     ///
     /// # Errors
     /// The target has not accepted it; the text says what to do.
-    pub async fn try_once(mut self) -> Result<(), String> {
+    pub async fn try_once(mut self) -> Result<Option<Route>, String> {
         let sent = self.send_within(TRIAL_TIME, ItemKey::default(), &[]).await;
-        sent.map(drop).map_err(|error| error.text)
+        sent.map(|_| self.route()).map_err(|error| error.text)
+    }
+
+    /// The route of a webhook, once one has worked.
+    pub(super) fn route(&self) -> Option<Route> {
+        match &self.kind {
+            Kind::Webhook(webhook) => webhook.route.get(),
+            Kind::Table(_) | Kind::Broker(_) => None,
+        }
+    }
+
+    /// Looks for the route of a webhook that lacks one, without sending anything. Returns whether it has looked.
+    pub(super) async fn find_route(&mut self) -> bool {
+        match &mut self.kind {
+            Kind::Webhook(webhook) if webhook.lacks_route() => Box::pin(webhook.find_route()).await,
+            _ => return false,
+        }
+        true
     }
 
     /// Whether the target stores the key of its last item, which an empty batch compares.

@@ -58,7 +58,7 @@ impl JobKind for SinkKind {
     fn refresh(report: &mut SinkReport, sink: &Sink, definition: &SinkDefinition, is_former: bool) {
         let progress = &mut report.progress;
         if is_former {
-            (progress.refused, progress.displaced) = (None, None);
+            (progress.refused, progress.displaced, progress.route) = (None, None, definition.route);
             progress
                 .failing
                 .take_if(|item| !sink.is_paused || definition.skip.as_ref() == Some(&item.cursor));

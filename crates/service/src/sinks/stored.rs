@@ -1,9 +1,12 @@
 //! The two texts in the row of a sink, which apply does not read.
 
 use banyan_api::counts::Counts;
-use banyan_api::sink::{self as api, SinkCredential, SinkGap, SinkProgress, SinkSettings};
+use banyan_api::meaning::Meaning;
+use banyan_api::sink::{self as api, Route, SinkCredential, SinkGap, SinkProgress, SinkSettings};
 use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
+use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::job::Sink;
+use banyan_core::meaning::Meaning as Mark;
 use serde::{Deserialize, Serialize};
 
 use super::batch_size::BatchSize;
@@ -12,11 +15,12 @@ use super::offset::SinkOffset;
 use super::{BATCH_ITEMS_MAX, SinkKind};
 use crate::counts::counts;
 use crate::jobs::{JobKind, node_of};
+use crate::meanings;
 
 /// [`Sink::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SinkDefinition {
-    /// The settings, without credentials.
+    /// The settings, without credentials. They are stored without `meaning`, with which earlier versions could not read them.
     pub settings: SinkSettings,
     /// A random identifier. A table recognises the sink by it, also after a restore, and tells it from one of the same name in another cluster.
     pub id: String,
@@ -26,6 +30,12 @@ pub struct SinkDefinition {
     pub runs: u64,
     /// The cursor of the item that an operator has given up.
     pub skip: Option<String>,
+    /// The meaning that a request has named, or with which the sink was created. It overrides the mark of the row.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub meaning: Option<Meaning>,
+    /// The route of a webhook, if it was known when this definition was stored. Otherwise the report gets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route: Option<Route>,
 }
 
 /// [`Sink::report`].
@@ -92,6 +102,19 @@ pub struct Passed {
 }
 
 impl SinkDefinition {
+    /// Adds the meaning and the route that apply in a state of `level`, where the sink has `row`. The result is not for storing.
+    #[must_use]
+    pub fn effective(mut self, row: Option<&Sink>, level: FeatureLevel) -> Self {
+        let mark = row.map_or(Some(Mark::of_new(level)), |row| row.meaning(level));
+        self.settings.meaning = self.meaning.or(mark.map(meanings::shown));
+        let has_same_target =
+            |row: &&Sink| SinkKind::definition(row).is_ok_and(|own| own.settings.to == self.settings.to);
+        let reported = || SinkKind::shown(row.filter(has_same_target)?).1.progress.route;
+        let is_direct = self.settings.meaning == Some(Meaning::V0_4) && self.settings.is_webhook();
+        self.route = self.route.or(is_direct.then_some(Route::Direct)).or_else(reported);
+        self
+    }
+
     /// Whether the sink presents a client certificate to a broker.
     #[must_use]
     pub fn has_certificate(&self) -> bool {
@@ -133,8 +156,10 @@ impl SinkReport {
 }
 
 /// A sink as the API shows it, without its waiting items, and its offset.
-pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
-    let (definition, report) = SinkKind::shown(sink);
+pub(super) fn describe(name: &str, sink: &Sink, level: FeatureLevel) -> (api::Sink, SinkOffset) {
+    let (definition, mut report) = SinkKind::shown(sink);
+    let definition = definition.effective(Some(sink), level);
+    report.progress.route = definition.route;
     let (counts, next_batch_items) = (
         report.counts(sink),
         report.size.items(definition.batch_items_max()) as u64,

@@ -89,7 +89,7 @@ fn check_each(ending: &str) {
             level_6::check(&cluster);
         }
         if *name >= "level-5" {
-            level_5::check(&cluster);
+            level_5::check(&cluster, name.starts_with("level-5"));
         }
         if *name >= "level-4" {
             level_4::check(&cluster);

@@ -26,11 +26,14 @@ pub(super) fn write(cluster: &Cluster) {
     wait_for_names(cluster);
 }
 
-pub(super) fn check(cluster: &Cluster) {
+pub(super) fn check(cluster: &Cluster, is_of_0_4: bool) {
     let sink = read(cluster, "/v1/sinks/archive");
     assert_eq!(sink["filters"][0], "meters/#");
     assert_eq!(sink["state"], "paused");
     assert_eq!(sink["waiting"], 1);
+    for shown in [sink, read(cluster, "/v1/groups/fitters")] {
+        assert_eq!(shown["meaning"].as_str(), is_of_0_4.then_some("0.4"));
+    }
     assert_eq!(read(cluster, "/v1/groups")["policies"]["fitters"]["max_deliveries"], 5);
     assert_eq!(read(cluster, "/v1/security/roles/meter")["limits"]["sessions"], 7);
 }

@@ -14,12 +14,15 @@
 //! | [`kept`] | opens the stored directories and verifies them |
 //! | [`levels`] | operations that need a higher level than the cluster has; the level of a new cluster |
 //! | [`make`] | creates them |
+//! | [`definitions`] | the behaviour of the sinks, policies and jobs that a released program has stored |
+//! | [`meanings`] | the same without such a program; `apply`, `dump` and restores |
 //! | [`mixed`] | clusters in which one node has an older version |
 //! | [`rolling`] | an upgrade from the program of the previous version |
 //! | [`views`] | a view during the upgrade from each released program |
 
 mod commands;
 mod contents;
+mod definitions;
 mod inputs;
 mod kept;
 mod level_3;
@@ -28,6 +31,7 @@ mod level_5;
 mod level_6;
 mod levels;
 mod make;
+mod meanings;
 mod mixed;
 mod rolling;
 mod scripts;

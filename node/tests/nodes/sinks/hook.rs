@@ -64,12 +64,19 @@ impl Received {
 
 impl Hook {
     pub(crate) fn start() -> Self {
+        Self::at(0)
+    }
+
+    /// Listens at `port` until it is dropped.
+    pub(crate) fn at(port: u16) -> Self {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
             .build()
             .unwrap();
-        let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
+        let listener = runtime
+            .block_on(tokio::net::TcpListener::bind(("127.0.0.1", port)))
+            .unwrap();
         let url = format!("http://{}/hook?of=test", listener.local_addr().unwrap());
         let received = Arc::<Mutex<Received>>::default();
         let shared = Arc::clone(&received);
@@ -91,6 +98,11 @@ impl Hook {
 
     pub(crate) fn answer_always(&self, status: StatusCode) {
         self.answer(move |_, _| status);
+    }
+
+    /// The value of `http_proxy` with which this webhook takes the requests for all others.
+    pub(crate) fn as_proxy(&self) -> &str {
+        self.url.split_once("/hook").expect("the path").0
     }
 
     pub(crate) fn request_count(&self) -> usize {

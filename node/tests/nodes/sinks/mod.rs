@@ -4,6 +4,8 @@
 mod accounting;
 mod failures;
 pub(crate) mod hook;
+mod routes;
+pub(crate) mod servers;
 mod settings;
 
 use std::time::Duration;

@@ -2,7 +2,8 @@
 //! source receives messages from one. Apply stores their definitions and reports without reading them.
 //!
 //! ```text
-//! job     input | revision, pass, node id: u64 each | is paused u8 | definition | report, to the end
+//! job     input | revision, pass, node id: u64 each | flags u8 | definition | report, to the end
+//! flags   1: paused; 2: stored by version 0.4 or an earlier one
 //! input   the database of a sync job, the queue of a sink, or the offset of a source
 //! secret  key: 0x41 | name of the sync job; value: the header `Authorization`
 //!         key: 0x41 | `sink/` | name of the sink; value: its key, token or password
@@ -20,8 +21,13 @@ pub use self::sink::{Sink, SinkQueue, own_backlog};
 pub use self::source::{SourceJob, SourceOffset};
 use super::KeyKind;
 use super::sync::Row;
+use crate::feature::FeatureLevel;
+use crate::meaning::Meaning;
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_field, put_numbers};
+
+const IS_PAUSED: u8 = 1;
+const IS_OF_0_4: u8 = 2;
 
 /// The row of a job. Without a parameter, it is that of a sync job.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,10 +42,20 @@ pub struct Job<S = TopicName> {
     pub node_id: u64,
     /// Whether the job is paused.
     pub is_paused: bool,
+    /// Whether it is marked with the [meaning](crate::meaning) of version 0.4. A change keeps the mark.
+    pub is_of_0_4: bool,
     /// The settings, as JSON.
     pub definition: Bytes,
     /// The progress as the node last reported it, as JSON; empty at the start of a pass.
     pub report: Bytes,
+}
+
+impl<S> Job<S> {
+    /// Its meaning in a state of `level`, as far as its row shows that.
+    #[must_use]
+    pub fn meaning(&self, level: FeatureLevel) -> Option<Meaning> {
+        Meaning::of_stored(self.is_of_0_4.then_some(Meaning::V0_4), level)
+    }
 }
 
 /// Key of the secret of the sink `name`. The name of a job contains no `/`.
@@ -80,18 +96,21 @@ impl<S: Row> Row for Job<S> {
     fn encode(&self, out: &mut Vec<u8>) {
         self.input.encode(out);
         put_numbers(out, &[self.revision, self.pass, self.node_id]);
-        out.push(self.is_paused.into());
+        out.push(u8::from(self.is_paused) * IS_PAUSED + u8::from(self.is_of_0_4) * IS_OF_0_4);
         put_field(out, &self.definition);
         out.extend_from_slice(&self.report);
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let (input, revision, pass, node_id) = (S::decode(reader)?, reader.u64()?, reader.u64()?, reader.u64()?);
+        let flags = reader.flags(IS_PAUSED | IS_OF_0_4)?;
         Ok(Self {
-            input: S::decode(reader)?,
-            revision: reader.u64()?,
-            pass: reader.u64()?,
-            node_id: reader.u64()?,
-            is_paused: reader.flag()?,
+            input,
+            revision,
+            pass,
+            node_id,
+            is_paused: flags & IS_PAUSED != 0,
+            is_of_0_4: flags & IS_OF_0_4 != 0,
             definition: reader.field()?,
             report: reader.rest(),
         })

@@ -33,6 +33,20 @@ impl Consumers {
         }
     }
 
+    /// Marks all sinks as those of version 0.4.
+    pub(in crate::state) fn mark_sinks_of_0_4(&mut self, rows: &mut Rows) {
+        for (name, sink) in self.sinks.clone() {
+            self.store_sink(
+                rows,
+                name,
+                Some(Sink {
+                    is_of_0_4: true,
+                    ..sink
+                }),
+            );
+        }
+    }
+
     /// Lets a sink of the latest values begin a new pass.
     pub(super) fn start_sink_over(&mut self, rows: &mut Rows, name: &str) {
         if let Some(sink) = self.sinks.get(name).cloned() {

@@ -82,6 +82,13 @@ impl JobState {
         }
     }
 
+    /// Marks all sync jobs as those of version 0.4, which had no sources.
+    pub(in crate::state) fn mark_jobs_of_0_4(&mut self, rows: &mut Rows) {
+        for (name, job) in self.sync_jobs.clone() {
+            self.store_job(rows, name, Some(Job { is_of_0_4: true, ..job }));
+        }
+    }
+
     fn store_job(&mut self, rows: &mut Rows, name: String, new: Option<Job>) {
         let old = self.sync_jobs.remove(&name);
         rows.replace(Table::Job.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
@@ -133,6 +140,7 @@ pub(in crate::state) fn changed_job<S>(
                 pass: continued.map_or(revision, |old| old.pass),
                 node_id: old.as_ref().map_or(0, |old| old.node_id),
                 is_paused,
+                is_of_0_4: old.as_ref().is_some_and(|old| old.is_of_0_4),
                 definition: Bytes::copy_from_slice(&definition),
                 report: continued.map(|old| old.report.clone()).unwrap_or_default(),
             })

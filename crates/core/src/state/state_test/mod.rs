@@ -32,6 +32,7 @@ mod former_passwords;
 mod founding;
 mod levels;
 mod lookups;
+mod meanings;
 mod members;
 mod messages;
 mod names;

@@ -14,8 +14,10 @@ use banyan_core::tenant::Qualified;
 use banyan_security::Access;
 use banyan_service::counts::counts;
 use banyan_service::groups::Ages;
+use banyan_service::meanings;
 use banyan_service::sessions::{GroupLag, group_lags, message_at};
 use banyan_service::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
+use banyan_service::warnings::{self, Defined};
 use bytes::Bytes;
 
 use super::{policies, selection};
@@ -48,14 +50,18 @@ pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap
         let policies = snapshot
             .group_policies()
             .filter(|_| after.is_none())
-            .map(policies::render_scoped);
-        let (scoped_policies, plain): (Vec<_>, _) = policies
+            .map(|entry| policies::render_scoped(entry, snapshot.feature_level));
+        let (scoped_policies, plain): (Vec<_>, Vec<_>) = policies
             .filter(|scoped| is_selected(scoped.tenant.as_deref()))
             .partition(|scoped| scoped.tenant.is_some() || scoped.filter.is_some());
         let page = Groups {
             revision: snapshot.revision,
             items: renderer.groups(snapshot, &listed)?,
             next: last.map(|last| encode_base64url(last.filter().as_bytes())),
+            meanings: plain
+                .iter()
+                .filter_map(|plain| Some((plain.group.clone(), plain.meaning?)))
+                .collect(),
             policies: plain.into_iter().map(|plain| (plain.group, plain.policy)).collect(),
             scoped_policies,
         };
@@ -80,10 +86,18 @@ pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
         if policy.is_none() && scoped.is_empty() && groups.is_empty() {
             return Err(policies::not_found());
         }
+        let (level, scopes) = (snapshot.feature_level, snapshot.policies_named(&name));
         let named = NamedGroups {
             revision: snapshot.revision,
             policy: policy.map(policies::render),
-            scoped_policies: scoped.into_iter().map(policies::render_scoped).collect(),
+            meaning: policy.and_then(|policy| meanings::of_policy(policy, level)),
+            warnings: scopes
+                .flat_map(|(scope, _)| warnings::of(snapshot, Defined::Policy(scope)))
+                .collect(),
+            scoped_policies: scoped
+                .into_iter()
+                .map(|entry| policies::render_scoped(entry, level))
+                .collect(),
             dead_letters: policy.cloned().unwrap_or_default().dead_letters_of(&name),
             stored_letters: dead_letters::find(snapshot, &LetterOwner::Group(name.clone()), u64::MAX, DEAD_LETTERS_MAX)?
                 .len() as u64,

@@ -8,15 +8,16 @@ use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeGroup, GroupPolicy, PolicyScope};
 use banyan_core::control::parse_cursor;
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::feature::{HAS_GROUP_POLICIES, Need};
+use banyan_core::feature::{FeatureLevel, HAS_GROUP_POLICIES, Need};
 use banyan_core::limits::TOPIC_LEVELS_MAX;
+use banyan_core::meaning::Meaning;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
-use banyan_service::Consistency;
 use banyan_service::groups::reach;
 use banyan_service::warnings::Defined;
+use banyan_service::{Consistency, meanings};
 
 use crate::http::access::Caller;
 use crate::http::dead_letters;
@@ -67,6 +68,14 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
     let mut warnings = warnings.await;
     // Clients take each warning of a dry run as a reason to confirm `shared`, so it lacks the others.
     let mut revision = snapshot.revision;
+    let former = snapshot
+        .group_policies()
+        .find(|(own, _)| *own == PolicyScope::of(&scope));
+    let meaning = policy.meaning.or(former.and_then(|(_, former)| former.meaning));
+    if is_dry_run && meaning == Some(Meaning::V0_4) {
+        // Its dead letters are shared without a confirmation.
+        warnings.clear();
+    }
     if !is_dry_run {
         let Json(changed) = set(&http, scope, Some(policy)).await?;
         revision = changed.revision;
@@ -102,6 +111,9 @@ pub(in crate::http) async fn plan(
         dead_letters,
         idle_timeout_s: settings.idle_timeout_s,
         is_shared: settings.shared,
+        // Low levels have one meaning for all policies, and no mark.
+        meaning: (settings.meaning.map(meanings::stored))
+            .filter(|given| Some(*given) != Meaning::of_stored(None, http.service.levels().current())),
     };
     dead_letter_topic(&policy, PolicyScope::of(scope).name, MessagePosition::END)?;
     Ok(policy)
@@ -192,16 +204,18 @@ pub(super) fn render(policy: &GroupPolicy) -> group::GroupPolicy {
         dead_letters: policy.dead_letters.as_ref().map(ToString::to_string),
         idle_timeout_s: policy.idle_timeout_s,
         shared: policy.is_shared,
+        meaning: None,
     }
 }
 
-pub(super) fn render_scoped((scope, policy): (PolicyScope<'_>, &GroupPolicy)) -> ScopedPolicy {
+pub(super) fn render_scoped((scope, policy): (PolicyScope<'_>, &GroupPolicy), level: FeatureLevel) -> ScopedPolicy {
     let Qualified { tenant, name } = Qualified::of(scope.name);
     ScopedPolicy {
         group: name.to_owned(),
         tenant: tenant.map(str::to_owned),
         filter: scope.filter.map(str::to_owned),
         policy: render(policy),
+        meaning: meanings::of_policy(policy, level),
     }
 }
 

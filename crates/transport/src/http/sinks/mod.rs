@@ -5,7 +5,7 @@ mod settings;
 use axum::body::Body;
 use axum::http::HeaderMap;
 use banyan_api::problem::ProblemKind;
-use banyan_api::sink::{self as api, SinkMode};
+use banyan_api::sink::{self as api, Route, SinkMode};
 use banyan_core::command::OperationKind;
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::job::Sink;
@@ -52,17 +52,17 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let body = body::read_object(&http, &headers, body).await?;
     require_level(&http.service, OperationKind::ChangeSink.need()).await?;
     let proposal = plan(&http, name, &body, &latest(&http).await?).await?;
-    if is_tried && !proposal.is_paused {
-        let tried = Box::pin(proposal.target.try_once()).await;
-        tried.map_err(|error| {
+    let change = match is_tried && !proposal.is_paused {
+        true => Box::pin(proposal.after_trial()).await.map_err(|error| {
             Failure::new(
                 ProblemKind::TargetFailed,
                 format!("Node {} has tried it: {error}.", http.service.node_id()),
             )
-        })?;
-    }
-    let revision = proposal.change.job.revision;
-    commit::<SinkKind>(&http, proposal.change).await?;
+        })?,
+        false => proposal.change,
+    };
+    let revision = change.job.revision;
+    commit::<SinkKind>(&http, change).await?;
     answer_put::<SinkKind>(&http, name, revision).await
 }
 
@@ -82,8 +82,21 @@ pub(crate) async fn pause(http: Caller, target: RequestTarget) -> Answer {
 }
 
 pub(crate) async fn run(http: Caller, target: RequestTarget) -> Answer {
-    let starts_over = target.query()?.flag("from_start", false)?;
+    let query = target.query()?;
+    let starts_over = query.flag("from_start", false)?;
+    let route = match query.get("route") {
+        None => None,
+        Some("direct") => Some(Route::Direct),
+        Some("proxy") => Some(Route::Proxy),
+        Some(_) => return Err(Failure::parameter("route", "write direct or proxy.")),
+    };
     restart(&http, &target, starts_over, |_, definition| {
+        if route.is_some() && !definition.settings.is_webhook() {
+            return Err(refused(
+                "Only a webhook can be reached through a proxy. Omit the route.",
+            ));
+        }
+        definition.route = route.or(definition.route);
         if starts_over && definition.settings.mode != SinkMode::State {
             return Err(refused(
                 "Sent messages are not stored, so only a sink of the mode state can start again.",
@@ -130,6 +143,11 @@ async fn restart(
     jobs::restart::<SinkKind>(http, target, starts_over, |sink| {
         let mut definition = SinkKind::definition(sink).map_err(refused)?;
         definition.settings.paused = sink.is_paused;
+        // A report does not outlast a new pass or a restore.
+        definition.route = definition
+            .clone()
+            .effective(Some(sink), http.service.levels().current())
+            .route;
         // Otherwise the sink may have yet to skip its item. It never returns to one that it has passed.
         definition.skip.take_if(|_| starts_over);
         change(sink, &mut definition)?;

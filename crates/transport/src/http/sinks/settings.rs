@@ -1,10 +1,11 @@
 //! Checks the body of `PUT /v1/sinks/{name}`, and combines it with the former settings.
 
+use banyan_api::meaning::Meaning;
 use banyan_api::sink::{SinkCredential, SinkMode, SinkSettings};
 use banyan_api::url::BrokerUrl;
 use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::feature::{ADDRESSES_SINKS, HAS_LINKS, Need};
+use banyan_core::feature::{ADDRESSES_SINKS, CHANGES_MEANINGS, HAS_LINKS, MARKS_MEANINGS, Need};
 use banyan_core::limits::{SINK_FILTERS_MAX, SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
@@ -30,7 +31,8 @@ const HEADERS_MAX: usize = 32;
 /// A sink that is about to be set.
 pub(in crate::http) struct Proposal {
     pub(in crate::http) change: ChangeSink,
-    pub(super) target: Target,
+    definition: SinkDefinition,
+    target: Target,
     pub(super) is_paused: bool,
     /// Earlier versions cannot read the settings that they do not know.
     pub(super) need: Need,
@@ -41,13 +43,23 @@ impl Proposal {
         let mut settings: SinkSettings = json::parse_up_to(body, BODY_BYTES_MAX)?;
         let filters = filters_of(http, &settings)?;
         check_options(http, name, &settings)?;
-        let (sink, need) = (snapshot.sinks().get(name), need_of(&settings));
+        let (sink, level, given) = (
+            snapshot.sinks().get(name),
+            snapshot.feature_level,
+            settings.meaning.take(),
+        );
+        // A node of version 0.5 would ignore it.
+        let need = match given == Some(Meaning::V0_4) && level >= CHANGES_MEANINGS {
+            true => Need::of(MARKS_MEANINGS, "a sink with this `meaning`"),
+            false => need_of(&settings),
+        };
         let former = match sink {
             Some(sink) => SinkKind::definition(sink).map_err(refused)?,
             None if snapshot.sinks().len() >= SINKS_MAX => return Err(SinkKind::too_many()),
             None => SinkDefinition {
                 settings: settings.clone(),
                 id: format!("{:016x}{:016x}", http.service.random(), http.service.random()),
+                meaning: (level >= CHANGES_MEANINGS).then_some(Meaning::V0_5),
                 ..SinkDefinition::default()
             },
         };
@@ -73,8 +85,17 @@ impl Proposal {
         let starts_over = is_state && selection(&former.settings) != selection(&settings);
         let is_paused = settings.paused;
         settings.paused = SinkKind::stored_pause(sink, is_paused);
+        let known = former.clone().effective(sink, level);
+        let route = match given {
+            Some(Meaning::V0_4) if known.settings.meaning != given => None,
+            _ => known
+                .route
+                .filter(|_| sink.is_some() && former.settings.to == settings.to),
+        };
         let definition = SinkDefinition {
             settings,
+            meaning: given.or(former.meaning),
+            route,
             credential,
             skip: None,
             ..former
@@ -83,7 +104,7 @@ impl Proposal {
             &http.service.handle_at(snapshot),
             &http.settings.sink_targets,
             name,
-            &definition,
+            &definition.clone().effective(sink, level),
             secrets.clone(),
         );
         let job = ChangeJob {
@@ -114,7 +135,17 @@ impl Proposal {
             need,
             target: target.map_err(|advice| Failure::body(format!("{advice}.")))?,
             is_paused,
+            definition,
         })
+    }
+
+    /// Tries the target. Returns the change, with the route that has worked.
+    pub(super) async fn after_trial(mut self) -> Result<ChangeSink, String> {
+        self.definition.route = self.target.try_once().await?;
+        if let JobChange::Put { definition, .. } = &mut self.change.job.change {
+            *definition = encode(&self.definition);
+        }
+        Ok(self.change)
     }
 }
 
@@ -122,17 +153,9 @@ fn need_of(settings: &SinkSettings) -> Need {
     if BrokerUrl::is_meant(&settings.to) {
         return Need::of(HAS_LINKS, "a sink to a broker");
     }
-    let options = [
-        (settings.send_late, "send_late"),
-        (settings.dead_letters.is_some(), "dead_letters"),
-        (settings.batch_items.is_some(), "batch_items"),
-        (settings.single, "single"),
-        (!settings.headers.is_empty(), "headers"),
-        (settings.ca.is_some(), "ca"),
-        (PostgresUrl::is_extended(&settings.to), "this form of a URL"),
-    ];
-    let used = options.into_iter().find(|(is_used, _)| *is_used);
-    used.map_or(Need::NONE, |(_, name)| Need::of(ADDRESSES_SINKS, name))
+    let url = PostgresUrl::is_extended(&settings.to).then_some("this form of a URL");
+    let used = settings.option_since_0_5().or(url);
+    used.map_or(Need::NONE, |name| Need::of(ADDRESSES_SINKS, name))
 }
 
 fn check_options(http: &Caller, name: &str, settings: &SinkSettings) -> Result<(), Failure> {

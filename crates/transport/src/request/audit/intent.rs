@@ -3,12 +3,14 @@
 use std::fmt::Display;
 
 use banyan_api::job::JobSettings;
+use banyan_api::sink::Route;
 use banyan_core::command::{
     ChangeGroup, ChangeJob, ChangeSync, JobChange, Operation, PolicyScope, SecurityChange, Step, SyncChange,
     TenantChange, ViewChange,
 };
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keep::TopicTemplate;
+use banyan_core::meaning::Meaning;
 use banyan_core::security::{Bounds, Tenancy};
 use banyan_core::state::{Outcome, StepResult};
 use banyan_core::tenant::Qualified;
@@ -153,13 +155,18 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
                 scope,
                 policy: Some(policy),
             } => setting(format!(
-                "policy of group {} set: key_levels {}, ack_timeout_s {}, max_deliveries {}, dead_letters {}{}",
+                "policy of group {} set: key_levels {}, ack_timeout_s {}, max_deliveries {}, dead_letters {}{}{}",
                 PolicyScope::of(scope),
                 or_none(policy.key_levels),
                 or_none(policy.ack_timeout_s),
                 or_none(policy.max_deliveries),
                 or_none(policy.dead_letters.as_ref()),
-                if policy.is_shared { ", shared" } else { "" }
+                if policy.is_shared { ", shared" } else { "" },
+                if policy.meaning == Some(Meaning::V0_4) {
+                    ", meaning 0.4"
+                } else {
+                    ""
+                }
             )),
             ChangeGroup::Skip { filter, position } => {
                 let text = format!("message {position} of group {} skipped", Qualified::of(filter.group()));
@@ -236,14 +243,26 @@ fn of_sink(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
             starts_over,
             ..
         } => {
-            let SinkDefinition { settings, skip, .. } = serde_json::from_slice(definition).unwrap_or_default();
+            let SinkDefinition {
+                settings,
+                skip,
+                meaning,
+                route,
+                ..
+            } = serde_json::from_slice(definition).unwrap_or_default();
             format!(
-                "sink {name} set: filters {}, to {}, table {}, skip_refused {}, paused {is_paused}, from_start {starts_over}, skip {}",
+                "sink {name} set: filters {}, to {}, table {}, skip_refused {}, paused {is_paused}, from_start {starts_over}, skip {}, meaning {}{}",
                 list(&settings.filters),
                 settings.to,
                 or_none(settings.table),
                 settings.skip_refused,
-                or_none(skip)
+                or_none(skip),
+                or_none(meaning),
+                if route == Some(Route::Proxy) {
+                    ", through a proxy"
+                } else {
+                    ""
+                }
             )
         }
         JobChange::Delete => format!("sink {name} deleted"),

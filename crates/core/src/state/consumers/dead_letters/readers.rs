@@ -25,7 +25,7 @@ impl Consumers {
         };
         let (name, policy) = (group.filter.group(), group.policy().cloned().unwrap_or_default());
         let is_guarded =
-            rows.level() >= SCOPES_POLICIES && access.directory().mode() == Mode::Enforce && !policy.is_shared;
+            rows.level() >= SCOPES_POLICIES && access.directory().mode() == Mode::Enforce && policy.guards_letters();
         let Some(letter) = policy.dead_letter_topic(name, change.position()).filter(|_| is_guarded) else {
             return policy.dead_letters_of(name);
         };

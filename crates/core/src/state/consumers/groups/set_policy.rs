@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use crate::command::{ChangeGroup, GroupPolicy, PolicyScope};
+use crate::feature::MARKS_MEANINGS;
+use crate::meaning::Meaning;
 use crate::state::consumers::Consumers;
 use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::write::Writer;
@@ -11,8 +13,17 @@ use crate::store::StoreSnapshot;
 use crate::topic::SharedFilter;
 
 impl Consumers {
-    fn set_policy(&mut self, rows: &mut Rows, scope: &str, policy: Option<GroupPolicy>) -> Result<Outcome, ApplyError> {
+    fn set_policy(
+        &mut self,
+        rows: &mut Rows,
+        scope: &str,
+        mut policy: Option<GroupPolicy>,
+    ) -> Result<Outcome, ApplyError> {
         let (policies, is_set) = (&mut self.groups.policies.0, policy.is_some());
+        if let Some(policy) = policy.as_mut().filter(|_| rows.level() >= MARKS_MEANINGS) {
+            let former = policies.get(scope).map_or(Some(Meaning::V0_5), |former| former.meaning);
+            policy.meaning = policy.meaning.or(former);
+        }
         let created = match policies.set(scope, policy.map(Arc::new)) {
             Ok(former) => former.is_none(),
             Err(refusal) => return Ok(refusal),
@@ -44,6 +55,23 @@ impl Consumers {
             true => Outcome::Applied { revision, created },
             false => Outcome::Deleted { revision },
         })
+    }
+
+    /// Marks all policies as those of version 0.4. None has a filter, because that needs a higher level.
+    pub(in crate::state) fn mark_policies_of_0_4(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+        for name in Vec::from_iter(self.groups.policies.0.keys().cloned()) {
+            let Some(policy) = self.groups.policies.0.get_mut(&name) else {
+                continue;
+            };
+            Arc::make_mut(policy).meaning = Some(Meaning::V0_4);
+            let policy = Arc::clone(policy);
+            for text in Vec::from_iter(self.groups.named(&name).map(|group| group.filter.as_bytes().clone())) {
+                if let Some(group) = self.groups.get_mut(&text) {
+                    group.policy = Some(Arc::clone(&policy));
+                }
+            }
+        }
+        self.groups.policies.0.write_rows(rows)
     }
 
     /// Reads the policies of a state that is being opened.
