@@ -65,7 +65,11 @@ async fn follow_quorum(alarms: Alarms, Watched { replica, peers, .. }: Watched) 
     let mut tick = every(QUORUM_INTERVAL);
     loop {
         tick.tick().await;
-        let reason = replica.contact().await.err();
+        let reason = replica
+            .contact()
+            .await
+            .err()
+            .filter(|_| !replica.awaits_first_snapshot());
         let is_lost = lost.see(reason.is_some());
         let detail = |reason| match replica.leadership().leader {
             None if let Some(reason) = peers.identity().wait_reason() => {

@@ -125,7 +125,11 @@ impl StatusExchange {
         let successor = self.successor_of(node_id);
         let is_damaged = self.follow_damage(node_id, successor);
         // A node that is not among its members is still copying the log, and has the members of the past.
-        let is_expected = successor.is_none() && members.iter().any(|member| member.node_id == own_id);
+        let is_member = members.iter().any(|member| member.node_id == own_id);
+        // Without a quorum, a member that is to leave may still be needed.
+        let is_leaving =
+            self.watched.replica.member_goals().is_leaving(node_id) && !self.alarms.is_raised(AlarmKind::NoQuorum);
+        let is_expected = is_member && successor.is_none() && !is_leaving;
         let detail = (is_unreachable && is_expected).then(|| {
             let witness = self
                 .reaching(node_id, members)

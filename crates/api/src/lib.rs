@@ -25,7 +25,7 @@
 //! | [`source`], [`link`] | subscriptions at other brokers; the settings of a connection to one |
 //! | [`messages`] | samples of messages |
 //! | [`cluster`] | members and their progress |
-//! | [`verdict`], [`joining`] | the first line of `banyanctl health`; the nodes that join, which it takes for no fault |
+//! | [`verdict`] | the first line of `banyanctl health` |
 //! | [`history`] | the recent load of the members |
 //! | [`drain`] | the drain of a node before it stops |
 //! | [`session`] | MQTT sessions |
@@ -53,7 +53,6 @@ pub mod drain;
 pub mod group;
 pub mod history;
 pub mod job;
-pub mod joining;
 pub mod keep;
 pub mod link;
 pub mod list;

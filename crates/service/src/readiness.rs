@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use banyan_alarms::{AlarmKind, Alarms};
-use banyan_api::joining::NEEDS_SNAPSHOT;
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
 use banyan_consensus::snapshot::SnapshotNeed;
@@ -78,9 +77,11 @@ impl Readiness {
         match self.replica.snapshot_need() {
             None => reason.to_owned(),
             Some(SnapshotNeed::Receiving { from }) => {
-                format!("{reason}: {NEEDS_SNAPSHOT}, and receives it from node {from}")
+                format!("{reason}: it needs a snapshot, and receives it from node {from}")
             }
-            Some(SnapshotNeed::NoRoom { .. }) => format!("{reason}: {NEEDS_SNAPSHOT}, but its disk has no room for it"),
+            Some(SnapshotNeed::NoRoom { .. }) => {
+                format!("{reason}: it needs a snapshot, but its disk has no room for it")
+            }
         }
     }
 
@@ -108,10 +109,10 @@ impl Readiness {
         Ok(())
     }
 
-    /// Whether this node has lost contact with a leader that has a quorum.
+    /// Whether this node has lost contact with a leader that has a quorum, or has had none yet.
     #[must_use]
     pub fn is_cut_off(&self) -> bool {
-        self.alarms.is_raised(AlarmKind::NoQuorum)
+        self.alarms.is_raised(AlarmKind::NoQuorum) || self.replica.awaits_first_snapshot()
     }
 
     /// Waits until this node [is ready](Self::check), at most `timeout`; returns at once while it drains.

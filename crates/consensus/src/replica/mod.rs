@@ -118,6 +118,12 @@ impl Replica {
         self.intake.need()
     }
 
+    /// Whether a leader offers this node the snapshot from which it learns the members. It can have no contact with them before.
+    #[must_use]
+    pub fn awaits_first_snapshot(&self) -> bool {
+        self.snapshot_need().is_some() && self.members().is_empty()
+    }
+
     /// Whether its state contains the origin of this node. Takes no snapshot.
     #[must_use]
     pub fn has_own_origin(&self) -> bool {

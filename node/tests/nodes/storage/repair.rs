@@ -235,7 +235,7 @@ fn repairs_are_counted_and_the_fourth_damage_stops_the_node() {
         damage(&cluster, 0);
         cluster.spawn_listed(0, SECRET);
         wait_for_voters(&cluster, &[2, 3, 3 + count]);
-        let metric = format!("banyan_repairs_total{{kind=\"node\"}} {count}\n");
+        let metric = format!("banyan_repairs_total{{kind=\"node\"}} {count}.0\n");
         wait::until(&metric, READY_TIMEOUT, || cluster.get(0, "/metrics")?.1.find(&metric));
     }
     wait::until("a notice", READY_TIMEOUT, || {
