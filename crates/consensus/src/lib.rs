@@ -19,6 +19,7 @@
 //! | [`peer_requests`] | handles the requests and messages of other nodes |
 //! | [`read_index`] | linearizable reads on any node |
 //! | [`replica`] | this node's copy of the shard, which combines all of these |
+//! | [`stateless`] | a replica that votes while its damaged state is replaced |
 //! | [`runtime`] | the tasks, time and randomness that openraft uses |
 //! | [`changes`] | the bounded ring of recent changes |
 
@@ -40,6 +41,7 @@ pub mod replica;
 pub mod requests;
 pub mod runtime;
 pub mod snapshot;
+pub mod stateless;
 pub mod time;
 pub mod timing;
 pub mod types;

@@ -320,7 +320,7 @@ fn to_range(range: &impl RangeBounds<u64>) -> Range<u64> {
     start..end
 }
 
-fn to_log_id(id: EntryId) -> LogId {
+pub(crate) fn to_log_id(id: EntryId) -> LogId {
     LogId {
         leader_id: LeaderId {
             term: id.term,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use banyan_peer::kinds::{self, BATCH};
 use banyan_peer::{Channel, DataLossCheck, PeerStream, Response};
+use banyan_runtime::tasks;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::Replica;
@@ -12,6 +13,7 @@ use crate::apply::state_machine::StateMachine;
 use crate::leader::proposal_queue::Submission;
 use crate::network::{RaftServer, UNAPPLIED_BYTES_MAX};
 use crate::requests::{CONFIRM, OPEN_ORIGIN, READ_INDEX, RESET_TIME, WITNESSED};
+use crate::snapshot::send_copy;
 
 /// The refusal of a stopping replica. openraft would log an error for each request.
 const STOPPING: &str = "the node is stopping";
@@ -101,6 +103,9 @@ impl ReplicaRequests {
     pub fn on_stream(&self, from: u64, channel: Channel, kind: u8, stream: PeerStream) {
         match self.replica.is_stopping() {
             true => stream.sender.fail(STOPPING),
+            false if kind == kinds::COPY_STREAM => {
+                tasks::spawn(send_copy(Arc::clone(&self.replica.shared), from, stream));
+            }
             false => self.raft.on_stream(from, channel, kind, stream),
         }
     }

@@ -27,6 +27,8 @@ kinds! {
     APPEND_STREAM = 0x05,
     /// Stream of a snapshot.
     SNAPSHOT_STREAM = 0x06,
+    /// Stream of a snapshot that a member without a state has requested.
+    COPY_STREAM = 0x07,
     /// Requests a read index from the leader.
     READ_INDEX = 0x40,
     /// Requests the leader to open an origin.

@@ -28,6 +28,9 @@ pub enum FatalError {
     /// Stored bytes are wrong or unreadable.
     #[error("the data of this node is damaged: {0}; {DAMAGE_REMEDY}")]
     Damaged(String),
+    /// Stored bytes of the state are wrong or missing. The log may be sound.
+    #[error("the state of this node is damaged: {0}")]
+    StateDamaged(String),
     /// The state differs from that of a majority of the voters.
     #[error("{0}; {NEVER_AGAIN}")]
     Diverged(String),
@@ -74,7 +77,7 @@ impl FatalError {
     /// Whether stored bytes are wrong or unreadable.
     #[must_use]
     pub const fn is_damage(&self) -> bool {
-        matches!(self, Self::Damaged(_))
+        matches!(self, Self::Damaged(_) | Self::StateDamaged(_))
     }
 }
 

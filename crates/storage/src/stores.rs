@@ -14,6 +14,14 @@ pub trait Stores: Send + Sync {
     /// # Errors
     /// It is in use, or damaged.
     fn open(&self, directory: &Path, cache_bytes: u64) -> Result<Arc<dyn Store>, StoreOpenError>;
+
+    /// Moves the closed store in `directory` to `aside`, which does not exist. Durable once their parent is synced.
+    ///
+    /// # Errors
+    /// The operating system's.
+    fn move_aside(&self, directory: &Path, aside: &Path) -> std::io::Result<()> {
+        std::fs::rename(directory, aside)
+    }
 }
 
 /// The stores of the indexes of views, one in each directory. Calls may block.

@@ -85,7 +85,7 @@ pub(super) fn configured_addresses(entry: &Entry) -> Vec<String> {
 }
 
 /// Searches for unreachable members at the addresses in the settings. If all have moved, none could announce its address otherwise.
-async fn find_moved_members(peers: &Peers, entry: &Entry) {
+pub(super) async fn find_moved_members(peers: &Peers, entry: &Entry) {
     let searches = configured_addresses(entry).into_iter().map(async |address| {
         if let Ok(node) = peers.identify(&address, ANSWER_TIMEOUT).await
             && peers.address(node).is_some_and(|known| known != address)

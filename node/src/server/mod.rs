@@ -15,6 +15,7 @@
 
 mod announce;
 mod clients;
+mod damaged_state;
 mod enter;
 mod file_watch;
 mod files;
@@ -32,12 +33,13 @@ mod resources;
 mod run;
 mod scrub;
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::damage::Outlook;
-use banyan_alarms::{Alarms, Watched};
+use banyan_alarms::{AlarmKind, Alarms, Watched};
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
 use banyan_consensus::peer_requests::ReplicaRequests;
@@ -65,12 +67,11 @@ pub use self::enter::stored_id_counts;
 use self::file_watch::FileWatch;
 use self::founding::Founder;
 use self::listed::ListedNode;
-pub use self::listed::repair;
 pub use self::listeners::due_certificates;
 use self::listeners::{Addresses, Certificates, ClientListeners, Listeners, sync_validities};
 use self::part_settings::{alarm_settings, replica_settings, service_settings, telemetry_settings, write_timeout};
 use self::peer_requests::PeerRequests;
-pub use self::run::{Ending, RunError, run};
+pub use self::run::{Ending, RunError, repair, run};
 
 /// Time limit for disconnecting the clients when the node stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
@@ -122,6 +123,9 @@ impl Opened {
     async fn new(mut settings: Settings, components: Components) -> Result<Self, RunError> {
         enter::refuse_diverged(&settings, &*components.disk)?;
         settings.node_id = enter::enter(&settings, &components).await?;
+        if let Some(reason) = damaged_state::recorded(&settings, &*components.disk)? {
+            return Err(FatalError::StateDamaged(reason).into());
+        }
         let listeners = Listeners::open(&settings, &components).await?;
         Ok(Self {
             settings,
@@ -166,13 +170,7 @@ impl Opened {
             fatal.clone(),
         )
         .await
-        // Damage that the replay of the log meets ends the start of Raft, with an error that does not name it.
-        .map_err(|error| {
-            fatal
-                .error()
-                .filter(FatalError::is_damage)
-                .map_or_else(|| error.into(), RunError::Fatal)
-        })?;
+        .map_err(|error| RunError::of_opening(error, &fatal))?;
         let tasks = fatal.tasks();
         broker.start_after(replica.opened_revision());
         tasks.spawn("dispatcher", Arc::clone(&broker).dispatch(Arc::clone(replica.ring())));
@@ -234,6 +232,7 @@ impl Replicating {
         let stop_peers = CancellationToken::new();
         let requests = Arc::new(PeerRequests {
             replica: ReplicaRequests::new(Arc::clone(replica), settings.catch_up_rate_max),
+            alarms: layers.alarms.clone(),
             peers: peers.clone(),
             origin: layers.origin.clone(),
             events: Arc::new(Events::new(layers)),
@@ -452,14 +451,16 @@ impl Server {
         &self.fatal
     }
 
-    /// Handles the fatal `error` of this node. Damage is recorded in the data directory, and announced to the other members. A node with a list
-    /// of nodes then restarts, to be [repaired](repair).
+    /// Handles the fatal `error` of this node. Damage is recorded in the data directory, and announced to the other members. A node with a damaged
+    /// state or a list of nodes then restarts, to be [repaired](repair).
     ///
     /// # Errors
     /// `error` in all other cases.
     pub async fn fail(&self, error: FatalError) -> Result<Ending, RunError> {
-        let FatalError::Damaged(reason) = &error else {
-            return Err(error.into());
+        let reason = match &error {
+            FatalError::Damaged(reason) => reason,
+            FatalError::StateDamaged(reason) => return self.give_up_state(reason).await,
+            _ => return Err(error.into()),
         };
         let Layers {
             alarms,
@@ -480,6 +481,41 @@ impl Server {
         match outlook {
             Outlook::Restarts => Ok(Ending::Restart),
             _ => Err(error.into()),
+        }
+    }
+
+    async fn give_up_state(&self, reason: &str) -> Result<Ending, RunError> {
+        let Layers {
+            alarms,
+            replica,
+            peers,
+            components,
+            ..
+        } = &self.layers;
+        let ending = damaged_state::record(&self.settings, &*components.disk, reason);
+        let outlook = match ending {
+            Ok(_) => Outlook::Restarts,
+            Err(_) => Outlook::Stops("its data directory cannot be written, so start it on a sound disk"),
+        };
+        let announcement = outlook.with_cause(reason);
+        // Otherwise this node's log may be the longest, and no other node could be elected until it has a state again.
+        futures_util::future::join(self.hand_over(), alarms.announce_damage(replica, peers, &announcement)).await;
+        ending
+    }
+
+    /// Hands the leadership over to a voter that is not damaged, if this node leads.
+    async fn hand_over(&self) {
+        let Layers { alarms, replica, .. } = &self.layers;
+        let mut heirs = BTreeSet::from_iter(replica.members().iter().map(|member| member.node_id));
+        for damaged in alarms.all().iter().filter(|one| one.alarm.kind == AlarmKind::Damaged) {
+            heirs.remove(&damaged.alarm.node_id);
+        }
+        let handing_over = replica.transfer_leadership_to(heirs);
+        if tokio::time::timeout(replica.stretched(HAND_OVER_TIMEOUT), handing_over)
+            .await
+            .is_err()
+        {
+            tracing::warn!("the leadership was not handed over in time");
         }
     }
 
@@ -551,13 +587,7 @@ impl Server {
         tracing::info!("shutting down: disconnecting clients and handing over the leadership");
         self.part_with_clients().await;
         self.layers.origin.close();
-        let timeout = self.layers.replica.stretched(HAND_OVER_TIMEOUT);
-        if tokio::time::timeout(timeout, self.layers.replica.transfer_leadership())
-            .await
-            .is_err()
-        {
-            tracing::warn!("the leadership was not handed over in time");
-        }
+        self.hand_over().await;
         self.layers.replica.shutdown().await;
         self.stop_peers.cancel();
         self.tasks.abort();

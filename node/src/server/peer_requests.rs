@@ -11,9 +11,10 @@
 
 use std::sync::Arc;
 
+use banyan_alarms::{AlarmKind, Alarms};
 use banyan_consensus::peer_requests::ReplicaRequests;
 use banyan_origin::Origin;
-use banyan_peer::{Channel, DataLossCheck, PeerHandler, PeerStream, Peers, Response};
+use banyan_peer::{Channel, DataLossCheck, PeerHandler, PeerStream, Peers, Response, kinds};
 use banyan_service::events::Events;
 use banyan_service::peer_requests::ServiceRequests;
 use bytes::Bytes;
@@ -24,6 +25,7 @@ use super::listed::{ListedNode, Poll};
 /// The layers of a node that other nodes communicate with.
 pub(super) struct PeerRequests {
     pub(super) replica: ReplicaRequests,
+    pub(super) alarms: Alarms,
     pub(super) peers: Peers,
     pub(super) origin: Origin,
     pub(super) events: Arc<Events>,
@@ -60,6 +62,10 @@ impl PeerHandler for PeerRequests {
     }
 
     fn on_stream(&self, from: u64, channel: Channel, kind: u8, stream: PeerStream) {
+        // A copy would give this state a majority, whether it is correct or not.
+        if kind == kinds::COPY_STREAM && self.alarms.is_raised(AlarmKind::Divergence) {
+            return stream.sender.fail("its state differs from that of another member");
+        }
         self.replica.on_stream(from, channel, kind, stream);
     }
 

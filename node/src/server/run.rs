@@ -7,13 +7,13 @@ use banyan_consensus::replica::ReplicaOpenError;
 use banyan_service::components::Components;
 use banyan_settings::{Entry, Settings};
 use banyan_storage::StoreOpenError;
-use banyan_storage::fatal::FatalError;
+use banyan_storage::fatal::{Fatal, FatalError};
 use banyan_storage::log::LogError;
 use banyan_storage::os_error::remedy_in;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{Server, enter, repair};
+use super::{Server, damaged_state, enter, listed};
 
 /// How a node has ended without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,12 +85,19 @@ fn listen_remedy(error: &std::io::Error) -> &'static str {
 }
 
 impl RunError {
+    /// The reason why a replica did not open. Damage that the replay of the log meets ends the start of Raft, with an `error` that does not
+    /// name it.
+    pub(super) fn of_opening(error: ReplicaOpenError, fatal: &Fatal) -> Self {
+        let damage = fatal.error().filter(FatalError::is_damage);
+        damage.map_or_else(|| error.into(), Self::Fatal)
+    }
+
     /// Whether stored bytes are wrong or missing.
     #[must_use]
     pub const fn is_damage(&self) -> bool {
         matches!(
             self,
-            Self::Fatal(FatalError::Damaged(_))
+            Self::Fatal(FatalError::Damaged(_) | FatalError::StateDamaged(_))
                 | Self::Open(
                     ReplicaOpenError::Damaged(_)
                         | ReplicaOpenError::Log(LogError::Damaged { .. })
@@ -116,7 +123,11 @@ impl RunError {
             Self::Open(_)
             | Self::DataDirectory(_)
             | Self::Fatal(
-                FatalError::Storage(_) | FatalError::Damaged(_) | FatalError::Diverged(_) | FatalError::Level(_),
+                FatalError::Storage(_)
+                | FatalError::Damaged(_)
+                | FatalError::StateDamaged(_)
+                | FatalError::Diverged(_)
+                | FatalError::Level(_),
             ) => 3,
         }
     }
@@ -147,6 +158,20 @@ pub async fn run(
         }
         ending => ending,
     }
+}
+
+/// Handles the `error` of a start with the smallest remedy: replaces a damaged state, or else the whole node if it has a list of nodes.
+///
+/// # Errors
+/// `error` is not damage, or neither remedy is possible.
+pub async fn repair(settings: &Settings, components: &Components, mut error: RunError) -> Result<Ending, RunError> {
+    if let RunError::Fatal(FatalError::StateDamaged(reason)) = error {
+        match Box::pin(damaged_state::replace(settings, components, reason)).await {
+            Ok(ending) => return Ok(ending),
+            Err(remaining) => error = remaining,
+        }
+    }
+    listed::repair(settings, components, error).await
 }
 
 async fn serve(

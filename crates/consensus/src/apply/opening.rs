@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use banyan_core::state::{AppliedId, OpenError, State};
 use banyan_storage::StoreOpenError;
+use banyan_storage::fatal::FatalError;
 use banyan_storage::lsm::rewrite_journals;
 
 use super::checkpoint_mark::CheckpointMark;
@@ -31,11 +32,14 @@ pub(crate) fn open_state(
     })?;
     let store_directory = directory.join("state");
     let open = || {
-        let store = components.stores.open(&store_directory, cache_bytes)?;
+        let store = components
+            .stores
+            .open(&store_directory, cache_bytes)
+            .map_err(of_store)?;
         State::open_bounded(store, components.tombstone_bounds).map_err(|error| match error {
             OpenError::Level(unknown) => ReplicaOpenError::Level(unknown),
-            OpenError::Store(error) => ReplicaOpenError::Store(StoreOpenError::of_store(&store_directory, &error)),
-            other => ReplicaOpenError::Damaged(other.to_string()),
+            OpenError::Store(error) => of_store(StoreOpenError::of_store(&store_directory, &error)),
+            other => damaged(other.to_string()),
         })
     };
     let mut state = open()?;
@@ -45,18 +49,18 @@ pub(crate) fn open_state(
         // The sync of this checkpoint may have failed. Its data must be on disk before a later checkpoint allows the
         // log to be purged.
         drop(state);
-        rewrite_journals(&*components.disk, &store_directory)?;
+        rewrite_journals(&*components.disk, &store_directory).map_err(of_store)?;
         state = open()?;
     }
     let applied_index = applied_index(&state);
     if applied_index < log.purged_index() {
-        return Err(ReplicaOpenError::Damaged(format!(
+        return Err(damaged(format!(
             "the state ends at log index {applied_index}, but the log begins after {}",
             log.purged_index()
         )));
     }
     if applied_index < checkpointed {
-        return Err(ReplicaOpenError::Damaged(format!(
+        return Err(damaged(format!(
             "the state ends at log index {applied_index}, but a checkpoint at {checkpointed} was synced"
         )));
     }
@@ -68,6 +72,17 @@ pub(crate) fn open_state(
         )));
     }
     Ok((state, mark))
+}
+
+fn damaged(reason: String) -> ReplicaOpenError {
+    FatalError::StateDamaged(reason).into()
+}
+
+fn of_store(error: StoreOpenError) -> ReplicaOpenError {
+    match error {
+        StoreOpenError::Damaged(reason) => damaged(reason),
+        other => other.into(),
+    }
 }
 
 fn applied_index(state: &State) -> u64 {

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use banyan_core::state::StateSnapshot;
-use banyan_core::store::Scrub;
+use banyan_core::store::{Scrub, StoreError};
 use banyan_runtime::blocking;
 use banyan_runtime::tasks::Tasks;
 use banyan_storage::disk::Disk;
@@ -29,7 +29,7 @@ pub(crate) async fn verify_at_start(
 ) -> Result<(), FatalError> {
     let fatal = shared.fatal.clone();
     shared.store.report_damage_to(Box::new(move |reason| {
-        fatal.stop(FatalError::Damaged(reason.to_owned()));
+        fatal.stop(FatalError::StateDamaged(reason.to_owned()));
     }));
     let fatal = shared.fatal.clone();
     let verdict_path = data_dir.join(DirectoryVerdict::Damaged.file());
@@ -55,14 +55,17 @@ pub(crate) async fn verify_at_start(
     disk.remove(&verdict_path).map_err(unusable)
 }
 
-/// Recomputes the digest, to detect rows that storage has lost or changed without an error. Stops the node if it differs.
+/// Stops the node if the digest of `state` is wrong.
 fn verify_digest(state: &StateSnapshot, fatal: &Fatal) {
-    match state.full_digest() {
-        Ok(found) if found == state.digest() => {}
-        Ok(found) => fatal.stop(FatalError::Damaged(format!(
-            "the stored state has digest {found}, its last checkpoint had {}",
-            state.digest()
-        ))),
+    match digest_difference(state) {
+        Ok(None) => {}
+        Ok(Some(difference)) => fatal.stop(FatalError::StateDamaged(difference)),
         Err(error) => fatal.stop(FatalError::Storage(error.to_string())),
     }
+}
+
+/// Recomputes the digest, to detect rows that storage has lost or changed without an error. Describes the difference, if there is one.
+pub(crate) fn digest_difference(state: &StateSnapshot) -> Result<Option<String>, StoreError> {
+    let (found, expected) = (state.full_digest()?, state.digest());
+    Ok((found != expected).then(|| format!("the stored state has digest {found}, its last checkpoint had {expected}")))
 }

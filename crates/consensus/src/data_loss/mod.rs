@@ -5,6 +5,7 @@
 
 pub mod witness;
 
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use banyan_core::feature::HAS_FOUNDING_IDS;
 use banyan_core::planted::{Bug, planted};
 use banyan_peer::{DataLossCheck, Peers, Progress};
 use banyan_runtime::blocking;
+use banyan_storage::disk::Disk;
 use banyan_storage::fatal::{Fatal, FatalError};
 use bytes::Bytes;
 use openraft::RaftMetrics;
@@ -42,15 +44,37 @@ pub(crate) struct ReplicaDataLossCheck {
 }
 
 impl ReplicaDataLossCheck {
+    /// Reads the witnessed progress in `data_dir`.
+    ///
+    /// # Errors
+    /// It cannot be read, or an earlier start on this data has found it rolled back.
+    pub(crate) fn open(
+        node_id: NodeId,
+        disk: &Arc<dyn Disk>,
+        data_dir: &Path,
+        shared: &Arc<SharedState>,
+        log: &LogHandle,
+    ) -> Result<Arc<Self>, FatalError> {
+        let witness = Witness::open(disk, &data_dir.join("log"))
+            .map_err(|error| FatalError::Storage(format!("log/{}: {error}", witness::FILE)))?;
+        let check = Self {
+            node_id,
+            shared: Arc::clone(shared),
+            log: log.clone(),
+            fatal: shared.fatal.clone(),
+            witness,
+            metrics: OnceLock::new(),
+        };
+        match check.lacks(check.witness.get(node_id)) {
+            true => Err(FatalError::RolledBack(node_id)),
+            false => Ok(Arc::new(check)),
+        }
+    }
+
     /// Whether this node's disk contains more than the initial members. A node opens its origin only then, so a node
     /// with a known origin has had data to lose.
     pub(crate) fn has_data(&self) -> bool {
         self.log.flushed_index() > 0 || self.shared.snapshot.lock().is_some()
-    }
-
-    /// Whether an earlier start on this data has found it rolled back.
-    pub(crate) fn is_rolled_back(&self) -> bool {
-        self.lacks(self.witness.get(self.node_id))
     }
 
     /// An empty disk has its own check.

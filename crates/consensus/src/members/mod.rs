@@ -4,8 +4,10 @@
 //! |---|---|
 //! | [`plan`] | which requests are refused, and which step is next: rules without side effects |
 //! | [`request`] | requests to the leader, and its reasons to refuse them |
+//! | `file` | the members, stored for a start without a state |
 //! | this one | the leader's view of the members, its response to a request, and its steps |
 
+pub(crate) mod file;
 pub mod plan;
 pub mod request;
 

@@ -13,7 +13,7 @@ mod contact;
 mod leadership;
 mod progress;
 mod resignation;
-mod start;
+pub(crate) mod start;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

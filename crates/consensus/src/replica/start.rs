@@ -31,12 +31,12 @@ use crate::apply::topic_cache::load_topic_cache;
 use crate::apply::verification::verify_at_start;
 use crate::changes::ChangeRing;
 use crate::data_loss::ReplicaDataLossCheck;
-use crate::data_loss::witness::{self, Witness};
 use crate::founding::members_of_state;
 use crate::leader::housekeeping::Housekeeper;
 use crate::leader::proposal_queue::Reject;
 use crate::leader::{proposal_queue, submissions};
 use crate::log_store::{LogHandle, LogStore};
+use crate::members::file::MembersFile;
 use crate::network::NetworkFactory;
 use crate::read_index::ReadIndex;
 use crate::snapshot::SnapshotIntake;
@@ -123,17 +123,7 @@ impl Replica {
         reject: Reject,
         fatal: Fatal,
     ) -> Result<Arc<Self>, ReplicaOpenError> {
-        let log_settings = LogSettings {
-            // If it cannot be read, the state does not open either.
-            checkpoint_index: CheckpointMark::new(Arc::clone(&components.disk), directory)
-                .read()
-                .unwrap_or(0),
-            ..settings.log.clone()
-        };
-        let log_store = LogStore::open(Arc::clone(&components.disk), &directory.join("log"), &log_settings, {
-            let fatal = fatal.clone();
-            Arc::new(move |error: &LogError| fatal.stop(error.into()))
-        })?;
+        let log_store = open_log(&settings, directory, components, &fatal)?;
         let log = log_store.handle();
         let (mut state, mark) = open_state(directory, components, settings.cache_bytes, &log)?;
         state.feature_level().check(settings.feature_level_max)?;
@@ -153,19 +143,7 @@ impl Replica {
         );
         verify_at_start(directory, &components.disk, &log, &shared, opened_state, &tasks).await?;
         load_topic_cache(&shared);
-        let witness = Witness::open(&components.disk, &directory.join("log"))
-            .map_err(|error| FatalError::Storage(format!("log/{}: {error}", witness::FILE)))?;
-        let data_loss_check = Arc::new(ReplicaDataLossCheck {
-            node_id: settings.node_id,
-            shared: Arc::clone(&shared),
-            log: log.clone(),
-            fatal: fatal.clone(),
-            witness,
-            metrics: OnceLock::new(),
-        });
-        if data_loss_check.is_rolled_back() {
-            return Err(FatalError::RolledBack(settings.node_id).into());
-        }
+        let data_loss_check = ReplicaDataLossCheck::open(settings.node_id, &components.disk, directory, &shared, &log)?;
         // Before Raft starts, since it connects to other nodes.
         peers.set_data_loss_check(Arc::clone(&data_loss_check) as _);
         // Before Raft starts, since it applies committed entries again during the start.
@@ -207,6 +185,9 @@ impl Replica {
             log_repair::run(Arc::clone(&shared), raft.clone(), log.clone()),
         );
         let (members_sender, members) = watch::channel(members_of(&raft));
+        let members_file = MembersFile::new(Arc::clone(&components.disk), directory);
+        members_file.save(&members_of(&raft))?;
+        tasks.spawn_finite(members_file.follow(members.clone(), fatal.clone()));
         let _ = data_loss_check.metrics.set(raft.metrics());
         tasks.spawn(
             "witness",
@@ -321,6 +302,27 @@ impl Replica {
     }
 }
 
+/// Opens the log in the data directory `directory`. A later failure of it stops the node.
+pub(crate) fn open_log(
+    settings: &ReplicaSettings,
+    directory: &Path,
+    components: &ReplicaComponents,
+    fatal: &Fatal,
+) -> Result<LogStore, ReplicaOpenError> {
+    let log_settings = LogSettings {
+        // If it cannot be read, the state does not open either.
+        checkpoint_index: CheckpointMark::new(Arc::clone(&components.disk), directory)
+            .read()
+            .unwrap_or(0),
+        ..settings.log.clone()
+    };
+    let log_store = LogStore::open(Arc::clone(&components.disk), &directory.join("log"), &log_settings, {
+        let fatal = fatal.clone();
+        Arc::new(move |error: &LogError| fatal.stop(error.into()))
+    })?;
+    Ok(log_store)
+}
+
 /// The members of a state that was restored or recovered, if no log entry follows it yet.
 fn restored_members(snapshot: &StateSnapshot, log: &LogHandle) -> Result<Option<Vec<ClusterMember>>, ReplicaOpenError> {
     let (purged, last) = log.ends();
@@ -338,7 +340,7 @@ async fn elect_once_founded(raft: Raft<TypeConfig, StateMachine>, identity: Clus
     raft.runtime_config().elect(true);
 }
 
-fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigError> {
+pub(crate) fn raft_config(timings: &Timings) -> Result<openraft::Config, openraft::ConfigError> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     openraft::Config {
         cluster_name: "banyan".to_owned(),

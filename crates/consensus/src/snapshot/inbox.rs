@@ -16,7 +16,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::chunk::push_chunk;
-use super::{CHUNK_TIMEOUT, SnapshotData, SnapshotIntake, TransferError, receive, sum_of, tag, tagged, tagged_sum};
+use super::{
+    CHUNK_TIMEOUT, Offer, SnapshotData, SnapshotIntake, TransferError, receive, sum_of, tag, tagged, tagged_sum,
+};
 use crate::format;
 use crate::network::speaks_for_itself;
 use crate::types::{NodeId, SnapshotMeta, TypeConfig, Vote};
@@ -78,6 +80,27 @@ impl SnapshotInbox {
         }
     }
 
+    /// Receives an offered copy, and passes it to `install`, which may block. A snapshot of the leader has priority.
+    pub(crate) async fn fetch(
+        &self,
+        offer: Offer,
+        install: impl FnOnce(Box<dyn Replacement>) -> Result<(), String> + Send + 'static,
+    ) -> Result<(), TransferError> {
+        let Offer { from, mut stream, meta } = offer;
+        self.wait_for_room(from).await?;
+        let mut loading = self.loading.try_lock().map_err(|_| TransferError::Replaced)?;
+        tracing::info!(from, %meta, "receiving a copy of the state");
+        let newer = self.replace();
+        let replacement = match self.load(&mut stream, &newer, from, &meta, &mut loading).await {
+            Err(error) if is_lack_of_room(&error) => return Err(self.give_up(&mut loading).await),
+            loaded => loaded?,
+        };
+        let response = SnapshotResponse::<TypeConfig>::new(Vote::new(0, 0));
+        drop(stream.sender.send(tagged(tag::DONE, &format::encode(&response))));
+        let installed = blocking::run(move || install(replacement)).await;
+        installed.map_err(TransferError::Refused)
+    }
+
     /// Discards the loaded part unless a new attempt cancels `newer` in time.
     async fn discard_unless(&self, newer: CancellationToken) {
         if tokio::time::timeout(UNFINISHED_TIMEOUT, newer.cancelled())
@@ -119,13 +142,6 @@ impl SnapshotInbox {
             () = newer.cancelled() => return Err(TransferError::Replaced),
             loading = self.loading.lock() => loading,
         };
-        let held = loading.take_if(|loaded| loaded.from != from || loaded.meta != meta);
-        drop(held);
-        let taken = match &*loading {
-            Some(loaded) => tagged_sum(tag::TAKEN, loaded.sum),
-            None => tagged(tag::TAKEN, &[]),
-        };
-        stream.sender.send(taken)?;
         let replacement = match self.load(stream, newer, from, &meta, &mut loading).await {
             Err(error) if is_lack_of_room(&error) => return Err(self.give_up(&mut loading).await),
             loaded => loaded?,
@@ -182,7 +198,7 @@ impl SnapshotInbox {
         token
     }
 
-    /// Loads the chunks up to the end, and verifies the whole. If the transfer ends between two chunks, the loaded part
+    /// Answers the begin, loads the chunks up to the end, and verifies the whole. If the transfer ends between two chunks, the loaded part
     /// stays in `loading`.
     async fn load(
         &self,
@@ -192,6 +208,13 @@ impl SnapshotInbox {
         meta: &SnapshotMeta,
         loading: &mut Option<Loaded>,
     ) -> Result<Box<dyn Replacement>, TransferError> {
+        let held = loading.take_if(|loaded| loaded.from != from || loaded.meta != *meta);
+        drop(held);
+        let taken = match &*loading {
+            Some(loaded) => tagged_sum(tag::TAKEN, loaded.sum),
+            None => tagged(tag::TAKEN, &[]),
+        };
+        stream.sender.send(taken)?;
         let mut is_first = true;
         // Time at which the loaded data matches the allowed rate: disk and CPU are also needed by clients.
         let mut due = Instant::now();

@@ -15,6 +15,7 @@
 //! |---|---|
 //! | 0 taken | empty: the begin, or the next chunk, was received. After a begin: as 2, if it has part of this snapshot |
 //! | 1 done | openraft's answer ([`format`](mod@crate::format)): installed, or a higher vote |
+//! | 2 want | only as the first message of a requested copy (`copy`): the log index that it must reach, u64 (big-endian) |
 //!
 //! An interrupted transfer resumes: the receiver keeps the loaded part for some time, and reports it at the next begin
 //! of the same snapshot. A sender that does not answer with *resume* starts again.
@@ -22,6 +23,7 @@
 //! A receiver whose disk was too small for a snapshot refuses the begin until it has more room ([`SnapshotIntake`]).
 
 mod chunk;
+mod copy;
 mod inbox;
 mod intake;
 mod outbox;
@@ -34,6 +36,7 @@ use banyan_peer::wire::WireError;
 use banyan_peer::{PeerError, PeerStream};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+pub(crate) use self::copy::{Offer, send_copy};
 pub(crate) use self::inbox::SnapshotInbox;
 pub use self::intake::{SnapshotIntake, SnapshotNeed};
 pub(crate) use self::outbox::SnapshotOutbox;
@@ -57,10 +60,11 @@ mod tag {
     pub(crate) const RESUME: u8 = 3;
     pub(crate) const TAKEN: u8 = 0;
     pub(crate) const DONE: u8 = 1;
+    pub(crate) const WANT: u8 = 2;
 }
 
 #[derive(Debug, thiserror::Error)]
-enum TransferError {
+pub(crate) enum TransferError {
     #[error(transparent)]
     Peer(#[from] PeerError),
     #[error(transparent)]

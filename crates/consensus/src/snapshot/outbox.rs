@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_peer::{PeerError, PeerStream};
+use banyan_storage::lsm::is_damage;
 use bytes::Bytes;
 use openraft::StorageError;
 use openraft::errors::{ErrorSource, NetworkError, StreamingError, Unreachable};
@@ -70,12 +71,20 @@ impl<'a> SnapshotOutbox<'a> {
             self.unfinished.remove(self.to);
         }
         sent.map_err(|error| match error {
-            TransferError::Store(error) => {
+            // Damage stops the node anyway, and Raft must still hand over the leadership.
+            TransferError::Store(error) if !is_damage(&error) => {
                 StorageError::read_snapshot(None, ErrorSourceOf::<TypeConfig>::from_string(error)).into()
             }
             TransferError::Peer(PeerError::Disconnected) => NetworkError::from_string(error).into(),
             error => Unreachable::from_string(error).into(),
         })
+    }
+
+    /// Sends `snapshot` to a member that has requested it. Raft takes no part, so the votes in the messages are ignored.
+    pub(super) async fn send_copy(mut self, snapshot: &CurrentSnapshot) -> Result<(), TransferError> {
+        self.transfer(Vote::new(0, 0), snapshot).await?;
+        self.unfinished.remove(self.to);
+        Ok(())
     }
 
     async fn transfer(

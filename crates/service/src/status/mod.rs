@@ -30,7 +30,7 @@ use crate::readiness::Readiness;
 const STATUS_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Unknown fields are ignored, and missing ones have their default values. Fields are only added, and never change their meaning.
-pub(crate) const STATUS: Request<(), NodeStatus> = Request::new(kinds::STATUS, Codec::EMPTY, Codec::JSON);
+pub const STATUS: Request<(), NodeStatus> = Request::new(kinds::STATUS, Codec::EMPTY, Codec::JSON);
 
 /// The same for nodes of version 0.1.
 pub(crate) const FIRST_STATUS: Request<(), FirstStatus> =

@@ -37,6 +37,12 @@ pub(super) fn damage(reason: impl Display) -> StoreError {
     StoreError(format!("{DAMAGE}{reason}"))
 }
 
+/// Whether `error` is caused by stored bytes. The store has then reported it.
+#[must_use]
+pub fn is_damage(error: &StoreError) -> bool {
+    error.0.starts_with(DAMAGE)
+}
+
 /// Converts the error of a read.
 pub(super) fn read_error(error: lsm_tree::Error) -> StoreError {
     match error {

@@ -32,56 +32,18 @@ fn wait_for_line(cluster: &Cluster, index: usize, line: &str) {
 }
 
 #[test]
-fn without_a_list_damage_is_named_and_a_passing_one_is_forgiven() {
+fn a_damaged_journal_is_repaired_without_a_list() {
     let cluster = Cluster::start(3, SCRUBBING);
     banyanctl::ok(&cluster, &[0], "put kept value");
     assert!(cluster.stop(0).success());
     cluster.start_node(0);
-    let journal = cluster.data_dir(0).join("state/0.jnl");
-    flip(&journal, 40);
-    assert_eq!(cluster.wait_for_end(0).code(), Some(3));
-    assert!(cluster.log(0).contains("member add --replace"));
-    let health = || banyanctl::run_quietly(&cluster, &[1], "health").stdout;
-    wait::until("alarm", READY_TIMEOUT, || {
-        health().lines().next()?.find("damaged at node 1")
-    });
-
-    flip(&journal, 40);
-    cluster.start_node(0);
-    assert!(!cluster.data_dir(0).join("damaged").exists());
+    flip(&cluster.data_dir(0).join("state/0.jnl"), 40);
+    wait_for_line(&cluster, 0, "damaged state replaced");
+    cluster.wait_until_ready(0);
+    assert_eq!(cluster.get(0, "/v1/topics/kept"), Some((200, "value".to_owned())));
     wait::until("health", READY_TIMEOUT, || {
-        health().starts_with("healthy").then_some(())
+        (banyanctl::run_quietly(&cluster, &[1], "health").code == 0).then_some(())
     });
-}
-
-#[test]
-fn a_read_of_a_damaged_table_stops_the_node_for_good() {
-    let cluster = Cluster::start(1, &[("scrub_s", "0"), ("block_cache_bytes", "1048576")]);
-    for number in 0..8_u64 {
-        let words = (0..250_000_u64).map(|at| {
-            (at + (number << 32))
-                .wrapping_mul(0x9E37_79B9_7F4A_7C15)
-                .rotate_left(at as u32)
-        });
-        let value = Vec::from_iter(words.flat_map(u64::to_le_bytes));
-        ureq::put(cluster.url(0, &format!("/v1/topics/v/{number}")))
-            .send(value)
-            .unwrap();
-    }
-    assert!(cluster.stop(0).success());
-    cluster.start_node(0);
-    let table = largest_table(&cluster.data_dir(0).join("state")).unwrap();
-    flip(&table, table.metadata().unwrap().len() / 2);
-    assert_ne!(banyanctl::run_quietly(&cluster, &[0], "list v/#").code, 0);
-    assert_eq!(cluster.wait_for_end(0).code(), Some(3));
-
-    cluster.spawn(0);
-    assert_eq!(cluster.wait_for_end(0).code(), Some(3));
-    assert!(
-        cluster
-            .log(0)
-            .contains(&format!("{} has a wrong checksum", table.display()))
-    );
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`copies`] | directories that were rolled back or cloned |
 //! | [`damage`] | flipped bits in the files of running nodes |
+//! | [`damaged_state`] | nodes that replace their state and keep their vote |
 //! | [`data_gone`] | nodes that restart with their old id and no data |
 //! | [`dispensable`] | old segments that are damaged or missing, and files of other programs |
 //! | [`flipped_bits`] | one flipped bit in each kind of file |
@@ -16,6 +17,7 @@
 
 mod copies;
 mod damage;
+mod damaged_state;
 mod data_gone;
 mod dispensable;
 mod flipped_bits;

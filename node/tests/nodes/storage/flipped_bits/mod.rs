@@ -257,7 +257,7 @@ impl Bench {
             (Need::Harmless, Outcome::Unnoticed)
             | (Need::InPlace, Outcome::InPlace)
             | (Need::Needed, Outcome::StateReplaced | Outcome::NodeReplaced) => true,
-            (Need::Needed, Outcome::Waits | Outcome::Exits) => is_alone || self.has_maintenance,
+            (Need::Needed, Outcome::Waits | Outcome::Exits) => is_alone || (self.has_maintenance && kind.is_segment()),
             _ => false,
         }
     }
