@@ -195,6 +195,16 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: |plan| plan.classes = [Class::Rollback, Class::Clone, Class::Crash, Class::Partition].into(),
     },
     Scenario {
+        name: "rot",
+        about: "nodes replace their damaged states, with crashes at any step, partitions and changes of the members",
+        turn: |plan| {
+            plan.classes
+                .retain(|class| !class.is_permanent() || *class == Class::Churn);
+            plan.classes
+                .extend([Class::Rot, Class::Crash, Class::Failpoint, Class::Partition]);
+        },
+    },
+    Scenario {
         name: "disks",
         about: "disks fail, are slow, and lose bits",
         turn: |plan| {

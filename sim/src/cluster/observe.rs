@@ -17,7 +17,7 @@ use crate::components::clock::EPOCH_US;
 use crate::history::{
     DurableLog, FinalState, LogIdSeen, NodeObservation, ObservedValue, RulesSeen, Serial, SnapshotSeen, Time, TimesSeen,
 };
-use crate::invariants::SYNC_ERRORS;
+use crate::invariants::{STATES_GIVEN_UP, SYNC_ERRORS};
 
 /// The last entry of an empty log.
 const NO_ENTRY: LogIdSeen = LogIdSeen {
@@ -67,6 +67,7 @@ fn observe(node: &SimNode, at: Time) -> Option<NodeObservation> {
         }),
         gauges: BTreeMap::from([
             ("tasks", node.task_count()),
+            (STATES_GIVEN_UP, node.stores().given_up_count()),
             (SYNC_ERRORS, node.disk().counters().sync_errors),
         ]),
     })

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use banyan_core::keyspace::meta::{POSITION_KEY, StatePosition};
@@ -51,6 +51,8 @@ pub struct SimStores {
     bug: Option<StoreBug>,
     indexes: Mutex<BTreeMap<PathBuf, MemoryStore>>,
     is_rotten: Arc<AtomicBool>,
+    has_rotted: AtomicBool,
+    given_up_count: AtomicU64,
 }
 
 impl SimStores {
@@ -64,12 +66,21 @@ impl SimStores {
             bug,
             indexes: Mutex::default(),
             is_rotten: Arc::default(),
+            has_rotted: AtomicBool::new(false),
+            given_up_count: AtomicU64::new(0),
         }
     }
 
     /// Flips a bit in a part of the state's files that only a scrub reads.
     pub fn rot(&self) {
         self.is_rotten.store(true, Ordering::Relaxed);
+        self.has_rotted.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a state of this node has ever had such a bit.
+    #[must_use]
+    pub fn has_rotted(&self) -> bool {
+        self.has_rotted.load(Ordering::Relaxed)
     }
 
     /// Whether the state has such a bit.
@@ -78,9 +89,19 @@ impl SimStores {
         self.is_rotten.load(Ordering::Relaxed)
     }
 
+    /// The number of damaged states that the node has moved aside.
+    #[must_use]
+    pub fn given_up_count(&self) -> u64 {
+        self.given_up_count.load(Ordering::Relaxed)
+    }
+
     /// Resets the store to its contents before the node's first start.
     pub fn wipe(&self) {
         self.indexes.lock().clear();
+        self.wipe_state();
+    }
+
+    fn wipe_state(&self) {
         self.is_rotten.store(false, Ordering::Relaxed);
         let emptied = self.store.begin_replacement().and_then(Replacement::install);
         let wiped = emptied.and_then(|()| self.store.write(first_rows(self.begins_restored)));
@@ -108,6 +129,14 @@ impl Stores for SimStores {
             is_rotten: Arc::clone(&self.is_rotten),
             on_damage: Arc::default(),
         }))
+    }
+
+    fn move_aside(&self, _directory: &Path, _aside: &Path) -> io::Result<()> {
+        self.disk.step(Point::DirectorySync, || {
+            self.wipe_state();
+            self.given_up_count.fetch_add(1, Ordering::Relaxed);
+            Ok(())
+        })
     }
 }
 
@@ -217,13 +246,13 @@ impl Store for SimStore {
     fn scrub(&self) -> Scrub {
         let this = self.clone();
         Scrub::of_file(0, move || {
-            match this.on_damage.get().filter(|_| this.is_rotten.load(Ordering::Relaxed)) {
-                None => Ok(None),
-                Some(on_damage) => {
-                    on_damage("a bit has flipped");
-                    Err(StoreError("a bit has flipped".to_owned()))
-                }
+            if !this.is_rotten.load(Ordering::Relaxed) {
+                return Ok(None);
             }
+            if let Some(on_damage) = this.on_damage.get() {
+                on_damage("a bit has flipped");
+            }
+            Err(StoreError("a bit has flipped".to_owned()))
         })
     }
 

@@ -17,6 +17,7 @@
 //! | [`failpoint`] P2 | power loss just before or after a named step of a node's storage | the disk and the store |
 //! | [`damage`] D5, D6, D7, D9 | synced data is flipped, truncated, overwritten or lost | while a node is down, within the damage budget |
 //! | [`copies`] D10, P5 | a node returns with an earlier copy of its disk, or a clone starts beside it | within the damage budget; on a host of its own |
+//! | [`rot`] D11 | a bit flips in the state of a running node | the store's scrub reports it; within the damage budget |
 //! | [`clocks`] C1, C2 | wrong, jumping and stopped clocks | the clock component |
 //! | [`churn`] M1 | members are added, promoted, demoted, removed and replaced; leadership is transferred, elections are forced | requests that an operator may send to any node; openraft's own elections |
 //! | B1 | small settings; rare but valid behaviour | knobs of [`plan`], [`banyan_runtime::simulation::enable_fault_points`] |
@@ -39,6 +40,7 @@ pub mod partition;
 pub mod pause;
 pub mod plan;
 pub mod reorder;
+pub mod rot;
 pub mod slow;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,6 +94,7 @@ impl Faults {
                 Class::Misdirected => Episodes::start(*class, random, damage::Damage::Misdirected),
                 Class::Lost => Episodes::start(*class, random, damage::Damage::Lost),
                 Class::Rollback => Episodes::start(*class, random, copies::Rollback),
+                Class::Rot => Episodes::start(*class, random, rot::Rot),
                 Class::Clone => Episodes::start(*class, random, copies::Cloning),
                 Class::Failpoint => Episodes::start(*class, random, failpoint::Failpoint),
                 Class::Churn => Episodes::start(*class, random, churn::Churn::default()),

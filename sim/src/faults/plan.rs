@@ -60,6 +60,8 @@ pub enum Class {
     Lost,
     /// D10.
     Rollback,
+    /// D11.
+    Rot,
     /// P5.
     Clone,
     /// D8.
@@ -76,7 +78,7 @@ pub enum Class {
 
 impl Class {
     /// All classes, with the share of seeds that use them.
-    pub const ALL: [(Self, f64); 28] = [
+    pub const ALL: [(Self, f64); 29] = [
         (Self::Latency, 1.0),
         (Self::Loss, 0.6),
         (Self::Reorder, 0.6),
@@ -106,6 +108,7 @@ impl Class {
         (Self::Churn, 0.5),
         (Self::Rollback, 0.3),
         (Self::Clone, 0.3),
+        (Self::Rot, 0.2),
     ];
 
     /// Whether it may keep a node down for good.
@@ -113,7 +116,14 @@ impl Class {
     pub const fn is_permanent(self) -> bool {
         matches!(
             self,
-            Self::Damage | Self::Cut | Self::Misdirected | Self::Lost | Self::Rollback | Self::Clone | Self::Churn
+            Self::Damage
+                | Self::Cut
+                | Self::Misdirected
+                | Self::Lost
+                | Self::Rollback
+                | Self::Rot
+                | Self::Clone
+                | Self::Churn
         )
     }
 
@@ -143,6 +153,7 @@ impl Class {
             Self::Misdirected => "D7 misdirected",
             Self::Lost => "D9 disk lost",
             Self::Rollback => "D10 rollback",
+            Self::Rot => "D11 damaged state",
             Self::Clone => "P5 clone",
             Self::SlowDisk => "D8 slow disk",
             Self::ClockOffset => "C1 clock offset",
@@ -251,7 +262,9 @@ impl Plan {
         for (class, share) in Class::ALL {
             // A stream of their own also keeps the settings of existing seeds.
             let is_on = match class {
-                Class::Rollback | Class::Clone => stream(seed, &format!("plan of {}", class.name())).random_bool(share),
+                Class::Rollback | Class::Clone | Class::Rot => {
+                    stream(seed, &format!("plan of {}", class.name())).random_bool(share)
+                }
                 _ => random.random_bool(share),
             };
             if is_on {

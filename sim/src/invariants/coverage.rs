@@ -50,6 +50,7 @@ pub const REQUIRED: &[&str] = &[
     ELECTIONS,
     BLANK_RETURNS,
     REFUSED_ROLLBACKS,
+    REPLACED_STATES,
     REFUSED_CLONES,
     MEMBER_ACCEPTANCES,
     MEMBER_REFUSALS,
@@ -302,6 +303,8 @@ pub const ELECTIONS: &str = "elections forced";
 pub const BLANK_RETURNS: &str = "blank returns";
 /// Nodes that found their disk rolled back.
 pub const REFUSED_ROLLBACKS: &str = "refused rollbacks";
+/// Damaged states that were replaced while their nodes voted.
+pub const REPLACED_STATES: &str = "replaced states";
 /// Clones that found their original running.
 pub const REFUSED_CLONES: &str = "refused clones";
 

@@ -2,13 +2,16 @@
 //!
 //! While a node runs, committed, applied, snapshot and purged never decrease. After a restart the state starts from its
 //! checkpoint and the log, so applied and committed may decrease, and an unsynced purge may be undone. The term, the
-//! vote in a term, and the snapshot never decrease.
+//! vote in a term, and the snapshot never decrease, except that a damaged state may be replaced by an earlier checkpoint.
 
 use std::collections::BTreeMap;
 
 use crate::history::{Invariant, LogIdSeen, NodeObservation, Observation, Violation};
 
 const ID: &str = "I-6";
+
+/// The gauge that counts the damaged states which a node has given up.
+pub(crate) const STATES_GIVEN_UP: &str = "states given up";
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -66,7 +69,10 @@ fn went_back(before: &NodeObservation, now: &NodeObservation) -> Option<String> 
             vote(now)
         ));
     }
-    let mut kept = vec![("the snapshot", before.snapshot, now.snapshot)];
+    let mut kept = Vec::new();
+    if before.gauges.get(STATES_GIVEN_UP) == now.gauges.get(STATES_GIVEN_UP) {
+        kept.push(("the snapshot", before.snapshot, now.snapshot));
+    }
     if before.life == now.life {
         kept.push(("the purge point", before.purged, now.purged));
         kept.push(("the commit index", before.committed, now.committed));

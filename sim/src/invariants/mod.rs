@@ -151,6 +151,7 @@ mod sessions;
 #[cfg(test)]
 mod testing;
 
+pub(crate) use i06_order_of_indexes::STATES_GIVEN_UP;
 pub(crate) use i26_wills::SETTLED_US;
 pub(crate) use i46_errors_end::SYNC_ERRORS;
 

@@ -207,6 +207,7 @@ fn coverage(run: &Run<'_>, trace: &[Line]) -> Seen {
         seen::REFUSED_ROLLBACKS,
         count("acknowledged votes or log entries are missing"),
     );
+    coverage.add(seen::REPLACED_STATES, count("damaged state replaced"));
     coverage.add(seen::REFUSED_CLONES, count("already runs at another address"));
     coverage.add(seen::MEMBER_REQUESTS, counters.member_requests);
     coverage.add(seen::MEMBER_ACCEPTANCES, counters.member_acceptances);

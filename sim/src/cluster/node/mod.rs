@@ -368,6 +368,7 @@ impl SimNode {
         let exit = match Server::start(settings.clone(), components.clone()).await {
             Ok(_) if was_removed => panic!("node {} was removed, but starts again", self.id),
             Ok(server) => self.serve(server).await,
+            Err(RunError::Fatal(error)) if self.is_unprovoked(&error) => self.exit_of(Err(error.into())),
             Err(error) => self.exit_of(repair(&settings, &components, error).await),
         };
         if exit.is_refusal {
@@ -393,6 +394,7 @@ impl SimNode {
         };
         let ending = tokio::select! {
             error = server.fatal().wait() => return match error.is_damage() {
+                true if self.is_unprovoked(&error) => self.exit_of(Err(error.into())),
                 true => self.exit_of(server.fail(error).await),
                 false => Exit {
                     is_refusal: matches!(error, FatalError::DataGone(_) | FatalError::Removed(_) | FatalError::RolledBack(_) | FatalError::Duplicate(_)),
@@ -409,6 +411,11 @@ impl SimNode {
             server.stop().await;
         }
         self.exit_of(ending)
+    }
+
+    /// Whether `error` is damage of the state that no fault has caused. A replacement would hide that bug.
+    fn is_unprovoked(&self, error: &FatalError) -> bool {
+        matches!(error, FatalError::StateDamaged(_)) && !self.stores.has_rotted()
     }
 
     fn exit_of(&self, ending: Result<Ending, RunError>) -> Exit {
@@ -442,7 +449,9 @@ fn is_refusal(error: &RunError) -> bool {
         RunError::Open(ReplicaOpenError::Log(error)) => error.is_damage(),
         RunError::Open(ReplicaOpenError::Store(_) | ReplicaOpenError::Damaged(_))
         | RunError::Refused(_)
-        | RunError::Fatal(FatalError::DataGone(_) | FatalError::RolledBack(_) | FatalError::Damaged(_)) => true,
+        | RunError::Fatal(
+            FatalError::DataGone(_) | FatalError::RolledBack(_) | FatalError::Damaged(_) | FatalError::StateDamaged(_),
+        ) => true,
         _ => false,
     }
 }

@@ -124,7 +124,7 @@ impl Platform<'_, '_> {
         Ok(())
     }
 
-    /// The damaged nodes must replace themselves, with no operator.
+    /// The damaged nodes must replace their states, with no operator.
     fn rot_minority(&mut self) -> Result<(), Violation> {
         self.begin(seen::LISTED_REPAIRS);
         let hosts = self.shuffled(self.size);
