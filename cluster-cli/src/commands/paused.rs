@@ -24,7 +24,7 @@ impl Paused {
         Self::new("source", "run", name)
     }
 
-    pub(super) fn sync_job(name: &str) -> Self {
+    fn sync_job(name: &str) -> Self {
         Self::new("sync job", "resume", name)
     }
 

@@ -270,16 +270,15 @@ impl Run<'_> {
         }
     }
 
-    /// Names the jobs that stay paused after a restore, although the files do not pause them.
+    /// Names the links that stay paused after a restore, although the files do not pause them.
     fn report_restored(&self, steps: &Assessed<'_>) {
         for (id, definition) in &self.wanted.definitions {
-            if definition.settings["paused"] == true || !self.stored.get(id).is_some_and(|former| former.is_restored) {
+            if definition.settings["paused"] == true || !self.stored.get(id).is_some_and(|former| former.is_restored_link) {
                 continue;
             }
             let paused = match id.kind {
-                Kind::Sinks => Paused::sink(&id.name),
                 Kind::Sources => Paused::source(&id.name),
-                _ => Paused::sync_job(&id.name),
+                _ => Paused::sink(&id.name),
             };
             let is_sent = steps.iter().any(|(step, _)| step.id == id && !step.secrets.is_empty());
             let secrets = match definition.secrets.is_empty() || is_sent {

@@ -90,8 +90,8 @@ fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinit
             members.entry("meaning").or_insert_with(|| meaning.clone());
         }
     }
-    // The file of the original does not show whether this cluster replaces it, or is a copy that would take its sessions and offsets.
-    if former.is_some_and(|former| former.is_restored) {
+    // The file of the original does not show whether this cluster replaces it, or is a copy that would take its sessions at brokers.
+    if former.is_some_and(|former| former.is_restored_link) {
         after["paused"] = true.into();
     }
     let differs = |pointer: &str| before.is_some_and(|before| before.pointer(pointer) != after.pointer(pointer));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_api::problem::ProblemKind;
 use banyan_core::security::{ADMIN, EVERYONE};
+use banyan_api::url::BrokerUrl;
 use serde_json::{Value, json};
 
 use super::kind::{Id, Kind, Member};
@@ -21,8 +22,8 @@ pub(super) struct StoredDefinition {
     pub(super) secrets: BTreeSet<Member>,
     /// Whether the cluster has lost them, as in a restore.
     pub(super) lacks_secrets: bool,
-    /// Whether it is a job that a restore has paused.
-    pub(super) is_restored: bool,
+    /// Whether it is a source, or a sink to a broker, that a restore has paused.
+    pub(super) is_restored_link: bool,
 }
 
 pub(super) fn read(session: &Session<'_>, kinds: impl Iterator<Item = Kind>) -> Result<Stored, CliError> {
@@ -33,13 +34,14 @@ pub(super) fn read(session: &Session<'_>, kinds: impl Iterator<Item = Kind>) -> 
             let settings = places.iter().find_map(|place| item.pointer(place)).unwrap_or(&item);
             let (settings, secrets) = ((Form::of(kind).stored)(settings)?, secrets_of(kind, &item));
             let lacks_secrets = item["login_secret_missing"] == true;
+            let is_link = kind == Kind::Sources || item["to"].as_str().is_some_and(BrokerUrl::is_meant);
             stored.insert(
                 id,
                 StoredDefinition {
                     settings,
                     secrets,
                     lacks_secrets,
-                    is_restored: item["restored"] == true,
+                    is_restored_link: is_link && item["restored"] == true,
                 },
             );
         }

@@ -1,4 +1,4 @@
-//! A restore or a recovery pauses sinks, sources and sync jobs. It says so, and `apply` leaves them paused.
+//! A restore or a recovery pauses sinks, sources and sync jobs. It says so, and `apply` leaves the links paused.
 
 use std::fs;
 
@@ -145,25 +145,25 @@ fn recover_names_the_paused_jobs() {
 }
 
 #[test]
-fn apply_leaves_restored_jobs_paused_and_production_keeps_its_messages() {
+fn apply_leaves_restored_links_paused_and_production_keeps_its_messages() {
     let production = Production::start();
     let ((copy, _), file) = (production.copy(), &production.file);
     let apply = |options: &str| {
         let ran = banyanctl::run(&copy, &[0], &format!("apply {file} {options}"));
-        assert_eq!((ran.code, commands_in(&ran.stderr)), (0, COMMANDS.to_vec()));
-        for path in PATHS {
+        assert_eq!((ran.code, commands_in(&ran.stderr)), (0, COMMANDS[1..3].to_vec()));
+        // As in 0.5, the others are resumed.
+        for (path, is_link) in PATHS.into_iter().zip([false, true, true, false]) {
             let job = job(&copy, path);
-            assert!(job["paused"] == true && job["restored"] == true, "{job}");
+            assert_eq!([job["paused"] == true, job["restored"] == true], [is_link; 2], "{job}");
         }
         ran
     };
-    assert!(apply("--yes").stderr.contains("--secrets=sinks.hook"));
-    apply("--dry-run");
     assert!(
         apply("--yes --secrets=jobs,sinks,sources")
             .stdout
             .contains("token: set")
     );
+    apply("--dry-run");
     let changed = fs::read_to_string(file)
         .unwrap()
         .replace(r#"/#"]"#, r#"/#", "more/#"]"#);
@@ -183,9 +183,9 @@ fn apply_leaves_restored_jobs_paused_and_production_keeps_its_messages() {
 
     // The copy replaces the original. Its sink has the secret that `apply` has sent.
     banyanctl::ok(&production.cluster, &[0], "source pause in");
-    COMMANDS
-        .iter()
-        .for_each(|command| drop(banyanctl::ok(&copy, &[0], command)));
+    for command in &COMMANDS[1..3] {
+        banyanctl::ok(&copy, &[0], command);
+    }
     banyanctl::ok(&copy, &[0], "put up/1 x");
     wait::until("a delivery", TIMEOUT, || {
         (job(&copy, "/v1/sinks/hook")["counts"]["delivered"] == 1).then_some(())

@@ -31,7 +31,7 @@ fn widenings(common: &str, before: &str, after: &str) -> Vec<String> {
                 settings,
                 secrets,
                 lacks_secrets: false,
-                is_restored: false,
+                is_restored_link: false,
             },
         )
     }));
