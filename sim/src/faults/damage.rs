@@ -1,8 +1,8 @@
 //! D5, D6, D7 and D9: synced data of a node is damaged while it is down.
 //!
 //! The node must refuse to start, and then stays down. Only a minority of nodes is damaged, and in the log only data
-//! that no crash can have torn or left behind: all segments but the newest. Damage to purged or unused data has no
-//! effect: then the node starts, and the run must continue correctly.
+//! that no crash can have torn or left behind: all segments but the newest. Damage behind the checkpoint only purges the
+//! log: then the node starts, and the run must continue correctly.
 //!
 //! A node that has lost everything must not return under its old id: it could contradict its earlier votes. Sometimes
 //! it stays down, and [`churn`](super::churn) may replace it; sometimes it is restarted nevertheless, once all others

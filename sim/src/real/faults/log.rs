@@ -1,7 +1,10 @@
 //! Modified Raft logs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_consensus::apply::checkpoint_mark::CheckpointMark;
+use banyan_storage::disk::SystemDisk;
 use rand::rngs::StdRng;
 
 use super::log_file::NewestSegment;
@@ -59,7 +62,7 @@ impl Nemesis {
         process.start()
     }
 
-    /// Kills a node and flips one bit of its log before the last append: it must refuse to start, serve no client and
+    /// Kills a node and flips one bit of its log between checkpoint and last append: it must refuse to start, serve no client and
     /// cast no vote. Later the bit is restored.
     pub(super) async fn damage(&self, rng: &mut StdRng) -> Result<(), RealError> {
         let Ok(_damaged) = self.damaged.try_acquire() else {
@@ -70,7 +73,9 @@ impl Nemesis {
         };
         let dir = process.node().raft_log_dir();
         process.kill();
-        let patch = NewestSegment::read(&dir)?.and_then(|segment| segment.flip_in_the_middle(rng));
+        let mark = CheckpointMark::new(Arc::new(SystemDisk), dir.parent().unwrap_or(&dir));
+        let checkpoint_index = mark.read().map_err(RealError::file(&dir))?;
+        let patch = NewestSegment::read(&dir)?.and_then(|segment| segment.flip_in_the_middle(checkpoint_index, rng));
         let Some(patch) = patch else { return process.start() };
         let id = process.node().id;
         self.scene.begin(Kind::Damage, format!("node {id}: {patch}"));

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use banyan_storage::log::is_record;
 use rand::Rng;
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
 
 use crate::real::error::RealError;
 
@@ -23,7 +24,7 @@ const BATCH_AT: usize = 12;
 const INDEX_AT: usize = 32;
 const BODY_AT: usize = 40;
 const ALIGNMENT: usize = 8;
-/// Record kinds that are entries.
+/// Record kinds that are entries. Higher ones are truncations.
 const ENTRY_KINDS: std::ops::RangeInclusive<u8> = 2..=4;
 /// Maximum number of random bytes after the end.
 const GARBAGE_BYTES_MAX: usize = 8192;
@@ -83,6 +84,7 @@ struct RecordSeen {
     batch: u32,
     /// `None`: not an entry.
     index: Option<u64>,
+    is_truncation: bool,
 }
 
 /// The newest segment, with its valid records.
@@ -160,14 +162,14 @@ impl NewestSegment {
         Some(self.patch(self.end, garbage, "torn append"))
     }
 
-    /// Flips one bit of a record before the last append. `None` if there is only one.
-    pub(super) fn flip_in_the_middle(&self, rng: &mut StdRng) -> Option<Patch> {
+    /// Flips one bit of an entry after `checkpoint_index` and before the last append. `None` if there is none.
+    pub(super) fn flip_in_the_middle(&self, checkpoint_index: u64, rng: &mut StdRng) -> Option<Patch> {
         let last = self.records.last()?.batch;
-        let count = self.records.iter().take_while(|record| record.batch != last).count();
-        if count == 0 {
-            return None;
-        }
-        let record = self.records[rng.random_range(0..count)];
+        // A truncation may have removed earlier entries.
+        let kept = self.records.iter().rev().take_while(|record| !record.is_truncation);
+        let needed =
+            Vec::from_iter(kept.filter(|record| record.batch != last && record.index > Some(checkpoint_index)));
+        let record = needed.choose(rng)?;
         let offset = record.offset + rng.random_range(0..record.bytes);
         let flipped = self.bytes[offset] ^ (1 << rng.random_range(0..8));
         Some(self.patch(offset, vec![flipped], "bit flipped"))
@@ -191,6 +193,7 @@ impl RecordSeen {
             bytes: BODY_AT + u32_at(bytes, 0)? as usize,
             batch: u32_at(bytes, BATCH_AT)?,
             index: ENTRY_KINDS.contains(bytes.get(KIND_AT)?).then_some(index),
+            is_truncation: bytes.get(KIND_AT)? > ENTRY_KINDS.end(),
         })
     }
 }
@@ -251,7 +254,7 @@ mod tests {
         for _ in 0..200 {
             copy_files(dir.path(), copy.path());
             let segment = NewestSegment::read(copy.path()).unwrap().unwrap();
-            let undo = segment.flip_in_the_middle(&mut rng).unwrap().apply().unwrap();
+            let undo = segment.flip_in_the_middle(0, &mut rng).unwrap().apply().unwrap();
             assert!(open(copy.path()).is_err_and(|error| error.is_damage()), "{undo}");
             undo.apply().unwrap();
             assert_eq!(last_index(&open(copy.path()).unwrap()), Some(9));
