@@ -155,7 +155,11 @@ impl Kind {
         }
     }
 
-    /// Whether its repair uses up files of the log.
+    /// Whether its repair removes files that later flips need.
+    pub(super) fn is_dropped(&self) -> bool {
+        self.is_segment() || self.paths.starts_with("views/")
+    }
+
     pub(super) fn is_segment(&self) -> bool {
         self.paths == "log/*.log"
     }

@@ -96,7 +96,7 @@ pub(super) fn fill(cluster: &Cluster, start: impl Fn()) {
     let stop = || {
         cluster
             .indexes()
-            .for_each(|index| assert!(cluster.stop(index).success()))
+            .for_each(|index| assert!(cluster.stop(index).success()));
     };
     stop();
     // A small checkpoint goes to the journal.
@@ -192,7 +192,7 @@ impl Bench {
         if !matches!(outcome, Outcome::Waits | Outcome::Exits) {
             self.assert_serves(kind);
         }
-        self.is_intact = matches!(outcome, Outcome::InPlace | Outcome::NoSuchFile) && !kind.is_segment();
+        self.is_intact = matches!(outcome, Outcome::InPlace | Outcome::NoSuchFile) && !kind.is_dropped();
         if outcome == Outcome::InPlace && kind.is_segment() {
             self.assert_starts_cleanly(kind);
         }
@@ -236,7 +236,10 @@ impl Bench {
             "{}",
             kind.name
         );
-        self.cluster.wait_until_equal();
+        // The comparison finds each node by its first id.
+        if !self.cluster.data_dir(VICTIM).join("removed-1").exists() {
+            self.cluster.wait_until_equal();
+        }
     }
 
     /// The repairs have left nothing for a start after a crash.
