@@ -250,7 +250,7 @@ fn a_damaged_node_behind_the_purged_log_takes_the_snapshot_of_the_leader() {
 
 #[test]
 fn a_single_node_derives_its_state_from_a_complete_log() {
-    let cluster = Cluster::start(1, &[SCRUB, ("log_keep_bytes", "1 GiB")]);
+    let cluster = Cluster::start(1, &[SETTINGS, &[SCRUB, ("log_keep_bytes", "1 GiB")]].concat());
     wait::until("a table", READY_TIMEOUT, || {
         (0..VALUE_COUNT).for_each(|number| put_large(&cluster, 0, number));
         large_tables(&cluster.data_dir(0).join("state")).pop()
