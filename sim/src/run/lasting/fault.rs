@@ -77,11 +77,6 @@ impl Kind {
     pub(super) const fn can_be_bypassed(self) -> bool {
         self.is_of_link() || matches!(self, Self::Thin)
     }
-
-    /// Whether a victim still hears from the others, and so can name the fault.
-    pub(super) const fn is_visible_to_victims(self) -> bool {
-        !matches!(self, Self::LossBySize | Self::Isolated | Self::BitRot)
-    }
 }
 
 /// The fault of a run.
@@ -159,6 +154,15 @@ impl Fault {
         match self.kind == Kind::NoEntries && self.victims.contains(&self.leader) {
             true => self.victims.len() - 1,
             false => 0,
+        }
+    }
+
+    /// Whether a victim still hears from all others, and so can name the fault.
+    pub(super) const fn is_visible_to_victims(&self) -> bool {
+        match self.kind {
+            Kind::LossBySize | Kind::Isolated | Kind::BitRot => false,
+            Kind::NoWayOut => self.victims.len() == 1,
+            _ => true,
         }
     }
 

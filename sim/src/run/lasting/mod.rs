@@ -99,7 +99,7 @@ fn require_true_health(run: &Run<'_>, clients: &Clients, fault: &Fault) -> Resul
         let is_true = match line.as_deref() {
             _ if fault.is_over(&run.cluster) => clients.is_healthy(),
             _ if is_victim && fault.kind == Kind::Thin => true,
-            _ if is_victim && !fault.kind.is_visible_to_victims() => !clients.is_healthy(),
+            _ if is_victim && !fault.is_visible_to_victims() => !clients.is_healthy(),
             Some(line) => fault.is_named_by(line) && (is_victim || !line.starts_with("unavailable: ")),
             None => false,
         };
