@@ -51,7 +51,7 @@ pub const LEVELS: [LevelInfo; 7] = [
     LevelInfo {
         level: FeatureLevel(7),
         version: "0.6",
-        what: "sinks count their messages exactly; a deny rule stops a keep rule; generated passwords have a fast hash, and users have their former passwords; a default login service; tenants can be suspended and removed; a user that leaves its tenant loses its tokens; earlier values can be erased any number of times; presence follows the attributes of a user, and can begin with the tenant",
+        what: "sinks count their messages exactly; a deny rule stops a keep rule; generated passwords have a fast hash, and users have their former passwords; a default login service; tenants can be suspended and removed; a user that leaves its tenant loses its tokens; earlier values can be erased any number of times; presence follows the attributes of a user, and can begin with the tenant; sinks, policies and sync jobs are marked with their meaning",
     },
 ];
 
