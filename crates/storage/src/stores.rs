@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 use banyan_core::store::{Scrub, Store};
 
 use crate::StoreOpenError;
+use crate::lsm::is_of_store;
 
 /// Opens the store of a node's state.
 pub trait Stores: Send + Sync {
@@ -15,12 +17,28 @@ pub trait Stores: Send + Sync {
     /// It is in use, or damaged.
     fn open(&self, directory: &Path, cache_bytes: u64) -> Result<Arc<dyn Store>, StoreOpenError>;
 
-    /// Moves the closed store in `directory` to `aside`, which does not exist. Durable once their parent is synced.
+    /// Moves the closed store in `directory` to `aside`, which does not exist. Durable once their parent is synced. If
+    /// `directory` is a mount point or a symbolic link, it must stay, and the store is deleted instead.
     ///
     /// # Errors
     /// The operating system's.
-    fn move_aside(&self, directory: &Path, aside: &Path) -> std::io::Result<()> {
-        std::fs::rename(directory, aside)
+    fn move_aside(&self, directory: &Path, aside: &Path) -> io::Result<()> {
+        if !directory.is_symlink() {
+            match fs::rename(directory, aside) {
+                Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {}
+                moved => return moved,
+            }
+        }
+        tracing::warn!(directory = %directory.display(), "deleting the damaged store, since its directory cannot be moved");
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            match entry.file_type()?.is_dir() {
+                _ if !is_of_store(&entry) => {}
+                true => fs::remove_dir_all(entry.path())?,
+                false => fs::remove_file(entry.path())?,
+            }
+        }
+        fs::File::open(directory)?.sync_all()
     }
 }
 
@@ -47,5 +65,5 @@ pub trait IndexStores: Send + Sync {
     ///
     /// # Errors
     /// The store or a view of it is still in use, or its files cannot be removed.
-    fn remove(&self, directory: &Path) -> std::io::Result<()>;
+    fn remove(&self, directory: &Path) -> io::Result<()>;
 }

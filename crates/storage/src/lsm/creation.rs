@@ -71,6 +71,15 @@ fn is_blank(entry: &fs::DirEntry) -> io::Result<bool> {
     }
 }
 
+/// Whether `entry` of a store's directory is a part of that store.
+pub(crate) fn is_of_store(entry: &fs::DirEntry) -> bool {
+    is_journal(entry)
+        || matches!(
+            entry.file_name().to_str(),
+            Some(LOCK | VERSION | KEYSPACES | partitions::FOLDERS)
+        )
+}
+
 fn is_file_of_zeros(path: &Path) -> io::Result<bool> {
     let mut file = File::open(path)?;
     let mut piece = vec![0; PIECE_BYTES];

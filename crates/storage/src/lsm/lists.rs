@@ -1,7 +1,7 @@
 //! The small files that describe a store: the marker of its format, the list of tables of each lsm, and the catalog of the lsms.
 //!
 //! The folder of an lsm has its list in `vN`. The file `current` there contains N (u64), the XXH3 of the list (u128), and a zero. fjall checks
-//! neither, and deletes each table that a damaged list does not name.
+//! neither. It deletes each table that a damaged list does not name, each lsm without that pointer, and all lsms if the catalog is lost.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -16,7 +16,7 @@ use super::creation::{KEYSPACES, VERSION};
 use super::error::damage;
 use super::foreign::entries;
 use super::scrub::unreadable;
-use crate::disk::SystemDisk;
+use crate::disk::{Disk, SystemDisk};
 use crate::in_place::{self, is_within_one_bit};
 use crate::os_error::is_unreadable;
 
@@ -29,32 +29,61 @@ const CATALOG: &str = "0";
 /// Files with their contents.
 type Files = Vec<(PathBuf, Vec<u8>)>;
 
-/// Checks the closed store in `directory`, which may not exist. A single wrong bit in a marker or a pointer is corrected, since the right
-/// contents are known.
+/// Checks the closed store in `directory`, which may not exist. A single wrong bit in a marker or a pointer is corrected, and a lost
+/// pointer is written again, since the right contents are known.
 ///
 /// # Errors
-/// A list is damaged, or an I/O call failed.
+/// A list is damaged, the catalog is lost, or an I/O call failed.
 pub(super) fn check_at_start(directory: &Path) -> io::Result<()> {
     let marker = directory.join(VERSION);
     if fs::read(&marker).is_ok_and(|found| found != FORMAT && is_within_one_bit(&found, FORMAT)) {
         in_place::restore(&SystemDisk, &marker, FORMAT)?;
     }
-    for lsm in entries(&directory.join(KEYSPACES))? {
+    let lsms = entries(&directory.join(KEYSPACES))?;
+    for lsm in &lsms {
         let (folder, path) = (lsm.path(), lsm.path().join(POINTER));
-        // Its creation or removal was interrupted.
         if !path.exists() {
+            restore_pointer(&folder)?;
             continue;
         }
         let Err(error) = read_list(&folder) else { continue };
         let found = fs::read(&path)?;
-        let mut pointers = entries(&folder)?.into_iter().filter_map(|list| {
-            let number = list.file_name().to_str()?.strip_prefix('v')?.parse().ok()?;
-            Some(pointer_to(number, &fs::read(list.path()).ok()?))
-        });
+        let mut pointers = lists_in(&folder)?.map(|(number, list)| pointer_to(number, &list));
         let nearest = pointers.find(|pointer| is_within_one_bit(pointer, &found));
         in_place::restore(&SystemDisk, &path, &nearest.ok_or(error)?)?;
     }
+    let catalog = directory.join(KEYSPACES).join(CATALOG).join(POINTER);
+    let has_tables = |lsm: &fs::DirEntry| entries(&lsm.path().join(TABLES_FOLDER)).is_ok_and(|all| !all.is_empty());
+    match !catalog.exists() && lsms.iter().any(has_tables) {
+        true => Err(io::Error::other(format!("{} is missing", catalog.display()))),
+        false => Ok(()),
+    }
+}
+
+/// Points to the newest list in `folder`, if that has tables and all exist. Otherwise the creation or the removal of this lsm was
+/// interrupted, and fjall ends it.
+fn restore_pointer(folder: &Path) -> io::Result<()> {
+    let Some((number, list)) = lists_in(folder)?.max() else {
+        return Ok(());
+    };
+    let exists = |(table, _): &(u64, u128)| folder.join(TABLES_FOLDER).join(table.to_string()).exists();
+    if tables_of(&list).is_some_and(|tables| !tables.is_empty() && tables.iter().all(exists)) {
+        let (path, temporary) = (folder.join(POINTER), folder.join("current.new"));
+        fs::write(&temporary, pointer_to(number, &list))?;
+        fs::File::open(&temporary)?.sync_all()?;
+        fs::rename(&temporary, &path)?;
+        SystemDisk.sync_dir(folder)?;
+        in_place::report(&path, &"it was missing, and was written again");
+    }
     Ok(())
+}
+
+/// The number and the contents of each readable list in `folder`.
+fn lists_in(folder: &Path) -> io::Result<impl Iterator<Item = (u64, Vec<u8>)>> {
+    Ok(entries(folder)?.into_iter().filter_map(|list| {
+        let number = list.file_name().to_str()?.strip_prefix('v')?.parse().ok()?;
+        Some((number, fs::read(list.path()).ok()?))
+    }))
 }
 
 fn pointer_to(number: u64, list: &[u8]) -> Vec<u8> {

@@ -46,6 +46,7 @@ use rustix::process::{Resource, getrlimit};
 use tokio::time::Instant;
 
 use self::compaction::Compaction;
+pub(crate) use self::creation::is_of_store;
 pub use self::error::is_damage;
 use self::error::{DamageReport, opening_error, store_error};
 pub use self::indexes::LsmIndexStores;

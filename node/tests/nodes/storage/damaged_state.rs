@@ -139,6 +139,42 @@ fn a_leader_meets_its_damage_while_it_sends_a_snapshot_to_a_new_disk() {
 }
 
 #[test]
+fn a_start_deletes_no_table_for_a_missing_file() {
+    let cluster = filled(1, &[]);
+    let (state, away) = (cluster.data_dir(0).join("state"), cluster.data_dir(0).join("away"));
+    for lsm in ["0", "2"] {
+        assert!(cluster.stop(0).success());
+        fs::remove_file(state.join("keyspaces").join(lsm).join("current")).unwrap();
+        cluster.start_node(0);
+        assert_has_first_value(&cluster, 0);
+    }
+    assert!(cluster.stop(0).success());
+    fs::rename(state.join("keyspaces/0"), &away).unwrap();
+    cluster.spawn(0);
+    assert_eq!(cluster.wait_for_end(0).code(), Some(3));
+    fs::rename(&away, state.join("keyspaces/0")).unwrap();
+    cluster.start_node(0);
+    assert_has_first_value(&cluster, 0);
+}
+
+#[test]
+fn a_state_behind_a_link_is_replaced_at_its_place() {
+    let cluster = filled(2, &[]);
+    assert!(cluster.stop(0).success());
+    let (state, place) = (
+        cluster.data_dir(0).join("state"),
+        cluster.data_dir(0).with_extension("other-disk"),
+    );
+    fs::rename(&state, &place).unwrap();
+    std::os::unix::fs::symlink(&place, &state).unwrap();
+    fs::create_dir(place.join("lost+found")).unwrap();
+    flip_in_table(&cluster, 0);
+    cluster.spawn_with(0, &[SCRUB]);
+    wait_until_replaced(&cluster, 0);
+    assert!(state.is_symlink() && place.join("lost+found").exists());
+}
+
+#[test]
 fn writes_continue_while_one_node_is_stopped_and_another_copies_the_state() {
     let cluster = filled(3, &[SCRUB, SLOW_COPY]);
     let [leader, stopped, sound] = roles(&cluster);
