@@ -324,8 +324,9 @@ impl AlarmKind {
                  by itself. To allow less free space, lower disk_free_min_bytes or disk_free_min_percent."
             }
             Divergence => {
-                "Replace the node: with a list of nodes, start it on an empty data directory; otherwise use banyanctl member \
-                 add --replace ID. Keep the old directory for analysis; the node refuses to start on it."
+                "Replace the node if it has stopped, and otherwise stop the writers and compare the nodes first. With a list of nodes, \
+                 start it on an empty data directory; otherwise use banyanctl member add --replace ID. Keep the old directory for \
+                 analysis; a node that has stopped refuses to start on it."
             }
             Damaged => {
                 "Check its disk. A node with a list of at least three nodes takes a fresh copy by itself, up to three times. Without a \

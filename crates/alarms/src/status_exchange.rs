@@ -175,14 +175,16 @@ impl StatusExchange {
         true
     }
 
-    /// Another voter that does not find `node_id` unreachable. A learner may not have the members yet.
+    /// Another voter that does not find `node_id` unreachable. A learner may not have the members yet, and a damaged node polls none.
     fn reaching(&self, node_id: u64, members: &[ClusterMember]) -> Option<u64> {
         let is_voter = |id: u64| members.iter().any(|member| member.node_id == id && member.voter);
         let received = self.alarms.0.received.lock();
         let mut fresh = received
             .iter()
             .filter(|(id, received)| is_voter(**id) && received.at.elapsed() < FRESH_MAX);
-        let (id, _) = fresh.find(|(_, received)| !reports(&received.vitals, AlarmKind::Unreachable, node_id))?;
+        let (id, _) = fresh.find(|(id, ReceivedStatus { vitals, .. })| {
+            !reports(vitals, AlarmKind::Unreachable, node_id) && !reports(vitals, AlarmKind::Damaged, **id)
+        })?;
         Some(*id)
     }
 
