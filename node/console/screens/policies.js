@@ -7,6 +7,7 @@ import * as format from '../ui/format.js'
 import { section, table, tenantOf } from '../ui/page.js'
 import { button, notify, WRITES } from '../ui/widgets.js'
 import { LETTERS_FIELD, lettersLink } from './counts.js'
+import { meaningField } from './meaning.js'
 
 /** @typedef {Api['ScopedPolicy']} Scoped */
 
@@ -88,13 +89,14 @@ function edit(former) {
     }),
     field('Topic of dead letters', 'dead_letters', policy?.dead_letters, LETTERS_FIELD),
     checkbox('Meant for several users, who may read each other’s dead letters', 'shared', policy?.shared),
+    former && meaningField(former.meaning),
   ]
   const title = former ? `Edit the policy of ${former.group}` : 'New policy'
   ask(
     title,
     fields,
     'Save',
-    async ({ name, tenant, filter, dead_letters, shared, ...texts }) => {
+    async ({ name, tenant, filter, dead_letters, shared, meaning, ...texts }) => {
       const scope = scopeOf({ group: name, tenant, filter })
       /** @param {Scoped} other */
       const isSame = (other) => JSON.stringify(scopeOf(other)) === JSON.stringify(scope)
@@ -107,6 +109,7 @@ function edit(former) {
         ...Object.fromEntries(numbers),
         dead_letters: dead_letters || undefined,
         shared: shared ? true : undefined,
+        meaning: /** @type {Api['Meaning']} */ (meaning) || undefined,
       }
       const { warnings = [] } = await send('put', '/v1/groups/{name}/policy', scope, { body })
       notify('good', `Saved the policy of ${name}.`)

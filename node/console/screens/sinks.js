@@ -10,6 +10,7 @@ import { warningsOf } from '../ui/warnings.js'
 import { badge, button, empty, facts, notify, WRITES } from '../ui/widgets.js'
 import { countFacts, LETTERS_FIELD } from './counts.js'
 import { describeLink, linkFields, linkOf } from './links.js'
+import { meaningField } from './meaning.js'
 
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
 const TONES = /** @type {const} */ ({ running: 'good', waiting: 'warn', paused: 'plain', done: 'plain' })
@@ -72,6 +73,9 @@ function describe(sink, now) {
 }
 
 /** @param {Api['Sink']} sink */
+const dropsSkipped = (sink) => sink.meaning === '0.4' && !sink.dead_letters
+
+/** @param {Api['Sink']} sink */
 const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters, mqtt, meaning }) =>
   [
     describeLink(mqtt),
@@ -104,7 +108,7 @@ function actions(sink) {
   const effect = [
     h('span', 'mono', failing?.topic ?? failing?.cursor),
     h('br', ''),
-    sink.meaning === '0.4' && !sink.dead_letters ? 'It is dropped' : 'It becomes a dead letter',
+    dropsSkipped(sink) ? 'It is dropped' : 'It becomes a dead letter',
     ', and the target gets a gap instead.',
     !sink.refused && ' If the target is down, the next item fails too.',
   ]
@@ -189,7 +193,12 @@ function edit(sink) {
         hint: sink?.credential ? 'The stored one stays, unless you change the URL.' : undefined,
       }),
     ),
-    checkbox('Make a dead letter of an item that the target refuses', 'skip_refused', sink?.skip_refused),
+    checkbox(
+      `${sink && dropsSkipped(sink) ? 'Drop' : 'Make a dead letter of'} an item that the target refuses`,
+      'skip_refused',
+      sink?.skip_refused,
+    ),
+    sink && meaningField(sink.meaning),
     h('details', { open: Boolean(hasMore) }, h('summary', '', 'Batches, headers and more'), h('div', 'stack', more)),
     h(
       'details',
@@ -226,8 +235,7 @@ function edit(sink) {
       headers: headersOf(values.headers),
       ca: values.ca.trim() ? values.ca : undefined,
       mqtt: linkOf(values),
-      // The sink keeps its own.
-      meaning: undefined,
+      meaning: /** @type {Api['Meaning']} */ (values.meaning) || undefined,
     })
     // Whatever the list shows, PostgreSQL and brokers take only a password.
     const body = { ...settings, [/^(postgres|mqtt)/.test(to) ? 'password' : kind]: credential || undefined }
