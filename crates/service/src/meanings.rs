@@ -3,7 +3,7 @@
 use banyan_api::meaning::Meaning;
 use banyan_api::sink::{Route, SinkSettings};
 use banyan_core::command::{GroupPolicy, PolicyScope};
-use banyan_core::feature::FeatureLevel;
+use banyan_core::feature::{FeatureLevel, RETRIES_LETTERS};
 use banyan_core::meaning::Meaning as Mark;
 use banyan_core::tenant::Qualified;
 
@@ -35,11 +35,18 @@ pub fn of_policy(policy: &GroupPolicy, level: FeatureLevel) -> Option<Meaning> {
 }
 
 /// The settings of a sink that do something else in version 0.4 than now. `settings` are those that the API shows.
-pub(crate) fn sink_warnings(settings: &SinkSettings, route: Option<Route>) -> Vec<String> {
+pub(crate) fn sink_warnings(settings: &SinkSettings, route: Option<Route>, level: FeatureLevel) -> Vec<String> {
     let query = settings.to.split_once('?').filter(|_| !settings.is_webhook());
     let mut parameters = query.unwrap_or_default().1.split('&');
     let ssl_mode = parameters.find(|parameter| ["sslmode=require", "sslmode=verify-ca"].contains(parameter));
     let skips = settings.skip_refused && settings.dead_letters.is_none();
+    let lacks_letters = (skips && level < RETRIES_LETTERS).then(|| {
+        format!(
+            "skip_refused: at feature level {level}, a refused message is dropped. Dead letters need an upgrade of all nodes, and \
+             the `meaning` 0.5."
+        )
+    });
+    let skips = skips && lacks_letters.is_none();
     let texts = match settings.meaning {
         Some(Meaning::V0_4) => [
             ssl_mode.map(|mode| {
@@ -74,9 +81,9 @@ pub(crate) fn sink_warnings(settings: &SinkSettings, route: Option<Route>) -> Ve
                 )
             }),
         ],
-        _ => return Vec::new(),
+        _ => [None, None, None],
     };
-    texts.into_iter().flatten().collect()
+    texts.into_iter().chain([lacks_letters]).flatten().collect()
 }
 
 /// The same for a policy. `is_enforced`: whether access rules apply, without which no dead letter is private.

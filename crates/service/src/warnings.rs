@@ -143,7 +143,7 @@ fn judge(state: &StateSnapshot, accounts: &Accounts<'_>, defined: Defined<'_>) -
                 .ok()?
                 .effective(Some(row), state.feature_level);
             let sink = definition.settings;
-            found.0 = meanings::sink_warnings(&sink, definition.route);
+            found.0 = meanings::sink_warnings(&sink, definition.route, state.feature_level);
             found.filters("filters", sink.filters.iter().map(String::as_str));
             found.subtree("dead_letters", sink.dead_letters.as_deref());
             sink.mqtt.iter().for_each(|link| found.link(link));

@@ -273,7 +273,9 @@ impl Run<'_> {
     /// Names the links that stay paused after a restore, although the files do not pause them.
     fn report_restored(&self, steps: &Assessed<'_>) {
         for (id, definition) in &self.wanted.definitions {
-            if definition.settings["paused"] == true || !self.stored.get(id).is_some_and(|former| former.is_restored_link) {
+            if definition.settings["paused"] == true
+                || !self.stored.get(id).is_some_and(|former| former.is_restored_link)
+            {
                 continue;
             }
             let paused = match id.kind {
@@ -283,7 +285,7 @@ impl Run<'_> {
             let is_sent = steps.iter().any(|(step, _)| step.id == id && !step.secrets.is_empty());
             let secrets = match definition.secrets.is_empty() || is_sent {
                 true => String::new(),
-                false => format!(". It needs its secrets first; --secrets={id} sends them"),
+                false => format!(". Unless you have sent its secrets again, do that first with --secrets={id}"),
             };
             complain(&format_args!(
                 "warning: {id} stays paused, because a restore or recovery has paused it. If this cluster replaces the original, \

@@ -44,15 +44,19 @@ mod widening;
 
 use std::path::PathBuf;
 
+use banyan_api::cluster::ClusterStatus;
+use banyan_core::feature::CHANGES_MEANINGS;
 use clap::{Args, ValueEnum};
 
 use self::execute::{LeftOut, RunOptions};
 use self::kind::Kind;
 use self::session::Session;
+use self::stored::Stored;
 use self::users::TableFormat;
-use crate::client::Client;
+use crate::client::{Call, Client};
+use crate::complain;
 use crate::error::CliError;
-use crate::output::Output;
+use crate::output::{Output, printable};
 
 /// The definitions that a command covers.
 #[derive(Debug, Args)]
@@ -89,7 +93,32 @@ impl Dump {
         let imported = self.kinds.format.users_in(&self.kinds.imported)?;
         let mut stored = stored::read(&Session::new(client), kinds.filter(|kind| self.kinds.has(*kind)))?;
         stored.retain(|id, _| !imported.contains(id));
+        warn_of_lost_meanings(client, &stored);
         output.bytes(render::file(&stored).as_bytes())
+    }
+}
+
+/// A node before version 0.6 names no meanings, and refuses a file that has them.
+fn warn_of_lost_meanings(client: &Client, stored: &Stored) {
+    let unnamed = stored.iter().filter(|(id, definition)| {
+        matches!(id.kind, Kind::Sinks | Kind::Policies) && definition.settings["meaning"].is_null()
+    });
+    let unnamed = Vec::from_iter(unnamed.map(|(id, _)| id.to_string()));
+    let may_be_of_0_4 = || {
+        let status = client.fetch::<ClusterStatus>(&Call {
+            path: "/v1/cluster",
+            ..Call::default()
+        });
+        let members = status.into_iter().flat_map(|status| status.members);
+        let level = members.filter_map(|member| member.feature_level).max();
+        level.is_some_and(|level| level < CHANGES_MEANINGS.number())
+    };
+    if !unnamed.is_empty() && may_be_of_0_4() {
+        complain(&printable(&format!(
+            "warning: version 0.4 may have stored {}. A new cluster gives them another meaning, in which sslmode=require verifies \
+             nothing. To prevent that, add meaning = \"0.4\" to each before you apply the file there",
+            unnamed.join(", ")
+        )));
     }
 }
 

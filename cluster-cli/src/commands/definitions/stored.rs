@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_api::problem::ProblemKind;
-use banyan_core::security::{ADMIN, EVERYONE};
 use banyan_api::url::BrokerUrl;
+use banyan_core::security::{ADMIN, EVERYONE};
 use serde_json::{Value, json};
 
 use super::kind::{Id, Kind, Member};

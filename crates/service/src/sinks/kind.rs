@@ -7,6 +7,7 @@ use banyan_core::state::{Definitions, Sinks, StateSnapshot};
 use banyan_runtime::metrics::Families;
 
 use super::observe::describe_in;
+use super::stored::is_since_0_5;
 use super::{SinkDefinition, SinkReport};
 use crate::Service;
 use crate::jobs::{JobKind, JobStatus};
@@ -56,6 +57,7 @@ impl JobKind for SinkKind {
     }
 
     fn refresh(report: &mut SinkReport, sink: &Sink, definition: &SinkDefinition, is_former: bool) {
+        report.was_run_by_0_5.get_or_insert_with(|| is_since_0_5(&sink.report));
         let progress = &mut report.progress;
         if is_former {
             (progress.refused, progress.displaced, progress.route) = (None, None, definition.route);

@@ -7,6 +7,7 @@ use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
 use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::meaning::Meaning as Mark;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::batch_size::BatchSize;
@@ -36,6 +37,9 @@ pub struct SinkDefinition {
     /// The route of a webhook, if it was known when this definition was stored. Otherwise the report gets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route: Option<Route>,
+    /// [`SinkReport::was_run_by_0_5`] when this definition was stored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_run_by_0_5: bool,
 }
 
 /// [`Sink::report`].
@@ -76,6 +80,19 @@ pub struct SinkReport {
     /// For another Banyan: the last item of the last batch in which it has refused one. Up to there, messages have no number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused_through: Option<ItemKey>,
+    /// Whether version 0.5 has run the sink. Below feature level 6 it may also have stored it, with the same bytes as 0.4. The
+    /// reports of both versions lack this member.
+    #[serde(default)]
+    pub(super) was_run_by_0_5: Option<bool>,
+}
+
+/// Whether `report` has a member that version 0.4 lacks.
+pub(super) fn is_since_0_5(report: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Members {
+        passed: Option<IgnoredAny>,
+    }
+    serde_json::from_slice(report).is_ok_and(|members: Members| members.passed.is_some())
 }
 
 /// The facts about a table by which a sink detects that others have emptied or replaced it.
@@ -105,11 +122,14 @@ impl SinkDefinition {
     /// Adds the meaning and the route that apply in a state of `level`, where the sink has `row`. The result is not for storing.
     #[must_use]
     pub fn effective(mut self, row: Option<&Sink>, level: FeatureLevel) -> Self {
+        let report = row.map(|row| SinkKind::shown(row).1).unwrap_or_default();
         let mark = row.map_or(Some(Mark::of_new(level)), |row| row.meaning(level));
+        self.was_run_by_0_5 |= mark == Some(Mark::V0_4) && report.was_run_by_0_5 == Some(true);
+        let mark = mark.filter(|_| !self.was_run_by_0_5);
         self.settings.meaning = self.meaning.or(mark.map(meanings::shown));
         let has_same_target =
-            |row: &&Sink| SinkKind::definition(row).is_ok_and(|own| own.settings.to == self.settings.to);
-        let reported = || SinkKind::shown(row.filter(has_same_target)?).1.progress.route;
+            |row: &Sink| SinkKind::definition(row).is_ok_and(|own| own.settings.to == self.settings.to);
+        let reported = || report.progress.route.filter(|_| row.is_some_and(has_same_target));
         let is_direct = self.settings.meaning == Some(Meaning::V0_4) && self.settings.is_webhook();
         self.route = self.route.or(is_direct.then_some(Route::Direct)).or_else(reported);
         self

@@ -15,7 +15,7 @@ use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::packets::event;
 use banyan_testing::ports::ReservedPort;
-use banyan_testing::{programs, wait};
+use banyan_testing::{banyanctl, programs, wait};
 use bytes::Bytes;
 use serde_json::{Value, json};
 use ureq::http::StatusCode;
@@ -31,6 +31,8 @@ pub(super) struct Upgrade {
     /// The level of the earlier version.
     level: u16,
     is_released: bool,
+    /// Whether the earlier version is 0.4 or an older one.
+    is_of_0_4: bool,
     proxy: Hook,
     /// The authority of the setting `sync_ca`.
     authority: Authority,
@@ -47,6 +49,7 @@ impl Upgrade {
             cluster: Cluster::new(1, &[("sync_ca", ca.to_str().unwrap())]),
             level: level.number(),
             is_released: program.is_some(),
+            is_of_0_4: level < CHANGES_MEANINGS,
             proxy: Hook::start(),
             authority,
             has_administrator: false,
@@ -81,11 +84,6 @@ impl Upgrade {
     pub(super) fn finish(&self) {
         self.restart(FeatureLevel::KNOWN.number());
         self.await_level(FeatureLevel::KNOWN.number());
-    }
-
-    /// Whether the earlier version is 0.4 or an older one.
-    const fn is_of_0_4(&self) -> bool {
-        self.level < CHANGES_MEANINGS.number()
     }
 
     /// Runs `check` with the number of each step. The last step is to `define` again, with a `true` that asks for an unrelated change.
@@ -149,9 +147,9 @@ impl Upgrade {
             .find(|text| text.starts_with(member))
             .unwrap_or_default();
         match shown["meaning"].as_str() {
-            Some("0.4") => assert!(self.is_of_0_4() && warning.contains("as in version 0.4"), "{shown}"),
-            Some(_) => assert!(!self.is_of_0_4() && !self.is_released && warning.is_empty(), "{shown}"),
-            None => assert!(!self.is_of_0_4() && warning.contains("If version 0.4"), "{shown}"),
+            Some("0.4") => assert!(self.is_of_0_4 && warning.contains("as in version 0.4"), "{shown}"),
+            Some(_) => assert!(!self.is_of_0_4 && !self.is_released && warning.is_empty(), "{shown}"),
+            None => assert!(!self.is_of_0_4 && warning.contains("If version 0.4"), "{shown}"),
         }
     }
 }
@@ -179,7 +177,7 @@ pub(super) fn check_ssl_modes(upgrade: &Upgrade) {
     upgrade.run(define, |step| {
         for (mode, database) in sinks {
             let logins = database.logins(|| upgrade.try_again(&format!("sinks/{mode}")));
-            let password = (!upgrade.is_of_0_4()).then(|| "secret".to_owned());
+            let password = (!upgrade.is_of_0_4).then(|| "secret".to_owned());
             assert_eq!(logins, [password], "{mode} at step {step}");
         }
     });
@@ -206,7 +204,7 @@ pub(super) fn check_skip_refused(upgrade: &Upgrade) {
             (upgrade.get("sinks/s")["waiting"] == 0).then_some(())
         });
         let letters = upgrade.get("changes?filter=dead-letters/%23&since=0");
-        let letter_count = if upgrade.is_of_0_4() { 0 } else { step as usize };
+        let letter_count = if upgrade.is_of_0_4 { 0 } else { step as usize };
         assert_eq!(letters["items"].as_array().unwrap().len(), letter_count, "step {step}");
     });
     upgrade.assert_warns("sinks/s", "skip_refused:");
@@ -226,7 +224,7 @@ pub(super) fn check_webhook_routes(upgrade: &Upgrade) {
     upgrade.run(define, |step| {
         upgrade.connect("device").put(event("a/1", step.to_string()));
         hook.take_through("payload", &step.to_string());
-        if upgrade.is_of_0_4() {
+        if upgrade.is_of_0_4 {
             upgrade.try_again("sinks/far");
             wait::until("an attempt", READY_TIMEOUT, || {
                 assert_eq!(upgrade.proxy.request_count(), 0, "step {step}");
@@ -237,7 +235,7 @@ pub(super) fn check_webhook_routes(upgrade: &Upgrade) {
             assert!(items.iter().all(|item| item["sink"] == "far"), "step {step}");
         }
     });
-    let far_route = if upgrade.is_of_0_4() { "direct" } else { "proxy" };
+    let far_route = if upgrade.is_of_0_4 { "direct" } else { "proxy" };
     for (name, route) in [("near", "direct"), ("far", far_route)] {
         wait::until("the route", READY_TIMEOUT, || {
             (upgrade.get(&format!("sinks/{name}"))["route"] == route).then_some(())
@@ -259,7 +257,7 @@ pub(super) fn check_sync_job_route(upgrade: &Upgrade) {
         let error = upgrade.await_error("sync/jobs/j");
         assert_eq!(
             error.contains("Connection refused"),
-            upgrade.is_of_0_4(),
+            upgrade.is_of_0_4,
             "step {step}: {error}"
         );
     });
@@ -285,7 +283,7 @@ pub(super) fn check_end_of_group(upgrade: &Upgrade) {
         sender.put(event("commands", "last night"));
         worker.follow("$share/g/commands");
         sender.put(event("commands", "today"));
-        if !upgrade.is_of_0_4() {
+        if !upgrade.is_of_0_4 {
             worker.expect("commands", "last night");
         }
         worker.expect("commands", "today");
@@ -336,7 +334,7 @@ pub(super) fn check_topic_of_letters(mut upgrade: Upgrade) {
         let groups = upgrade.get("groups/g");
         let cursor = groups["items"][1]["oldest"]["cursor"].as_str().unwrap();
         let skipped = upgrade.call("POST", &format!("groups/g/skip?cursor={cursor}"), &Value::Null);
-        let root = if upgrade.is_of_0_4() {
+        let root = if upgrade.is_of_0_4 {
             "a/failed"
         } else {
             "dead-letters/private"
@@ -376,6 +374,28 @@ fn skip_refused_stores_what_it_has_stored() {
 #[ignore = "needs a released program"]
 fn webhooks_keep_their_routes() {
     released(HAS_SINKS).inspect(check_webhook_routes);
+}
+
+#[test]
+#[ignore = "needs a released program"]
+fn sinks_keep_their_meaning_if_0_5_was_held_at_the_level_of_0_4() {
+    if released(CHANGES_MEANINGS).is_some_and(|upgrade| upgrade.level == CHANGES_MEANINGS.number()) {
+        for check in [check_ssl_modes, check_webhook_routes] {
+            let mut held = Upgrade::from(std::env::var_os("BANYAN_PROGRAM").map(PathBuf::from), HAS_SINKS);
+            held.is_of_0_4 = false;
+            check(&held);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs a released program"]
+fn a_dump_of_0_4_warns_that_it_lacks_the_meaning() {
+    let Some(upgrade) = released(HAS_SINKS) else { return };
+    upgrade.call("PUT", "groups/g/policy", &json!({"max_deliveries": 5}));
+    let dumped = banyanctl::run(&upgrade.cluster, &[0], "dump");
+    let warns = dumped.stderr.contains("version 0.4 may have stored policies.g");
+    assert_eq!((dumped.code, warns), (0, upgrade.is_of_0_4), "{}", dumped.stderr);
 }
 
 #[test]

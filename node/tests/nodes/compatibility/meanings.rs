@@ -52,6 +52,20 @@ fn only_a_policy_of_0_5_has_private_letters() {
     both().for_each(check_topic_of_letters);
 }
 
+#[test]
+fn a_sink_warns_of_dropped_messages_until_the_level_has_dead_letters() {
+    let upgrade = Upgrade::from(None, HAS_SINKS);
+    let to = "http://127.0.0.1:9/hook";
+    let sink = json!({"filters": ["a/#"], "to": to, "skip_refused": true, "paused": true, "meaning": "0.5"});
+    let warnings = upgrade.call("PUT", "sinks/s", &sink)["warnings"].to_string();
+    assert!(
+        warnings.contains("at feature level 5, a refused message is dropped"),
+        "{warnings}"
+    );
+    upgrade.finish();
+    assert!(upgrade.get("sinks/s")["warnings"][0].is_null());
+}
+
 /// A file of definitions without `meaning`, and its folder.
 struct File {
     folder: tempfile::TempDir,

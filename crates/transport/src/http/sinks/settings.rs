@@ -96,6 +96,7 @@ impl Proposal {
             settings,
             meaning: given.or(former.meaning),
             route,
+            was_run_by_0_5: known.was_run_by_0_5,
             credential,
             skip: None,
             ..former
