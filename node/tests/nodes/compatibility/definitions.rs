@@ -90,6 +90,14 @@ impl Upgrade {
     fn run(&self, define: impl Fn(bool), check: impl Fn(u64)) {
         define(false);
         check(1);
+        if self.level == HAS_SINKS.number() && !self.is_of_0_4 {
+            // Only its reports show that 0.5 has run the sinks.
+            wait::until("stored reports", READY_TIMEOUT, || {
+                let sinks = self.get("sinks");
+                let has_report = |sink: &Value| sink["error"].is_string() || sink["sent"] != 0;
+                sinks["items"].as_array()?.iter().all(has_report).then_some(())
+            });
+        }
         if self.is_released {
             self.restart(self.level);
         }

@@ -159,7 +159,7 @@ fn a_start_deletes_no_table_for_a_missing_file() {
 
 #[test]
 fn a_state_behind_a_link_is_replaced_at_its_place() {
-    let cluster = filled(2, &[]);
+    let cluster = filled(2, &[SCRUB]);
     assert!(cluster.stop(0).success());
     let (state, place) = (
         cluster.data_dir(0).join("state"),
@@ -169,7 +169,7 @@ fn a_state_behind_a_link_is_replaced_at_its_place() {
     std::os::unix::fs::symlink(&place, &state).unwrap();
     fs::create_dir(place.join("lost+found")).unwrap();
     flip_in_table(&cluster, 0);
-    cluster.spawn_with(0, &[SCRUB]);
+    cluster.spawn(0);
     wait_until_replaced(&cluster, 0);
     assert!(state.is_symlink() && place.join("lost+found").exists());
 }
