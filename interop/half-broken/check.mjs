@@ -139,11 +139,9 @@ await check('a bit flips in the log of the leader', async (leader, ...followers)
   const path = join(leader.dataDir, 'log/0000000000000001.log')
   const start = readFileSync(path).subarray(0, 4200)
   start[4150] ^= 1
-  leader.process?.removeAllListeners('exit')
   writeFileSync(path, start, { flag: 'r+' })
-  const figures = await keepWriting(followers, 15)
-  assert.equal(leader.process?.exitCode, 3)
-  assert.equal((await statusAt(followers[0])).alarms[0].kind, 'damaged')
+  const figures = await keepWriting([leader, ...followers], 15)
+  assert.equal((await statusAt(followers[0])).notices?.[0].kind, 'repaired')
   return figures
 })
 
