@@ -207,7 +207,9 @@ fn health_is_true_while_a_node_takes_a_fresh_copy() {
     damage(&cluster, 0);
     cluster.spawn_listed(0, SECRET);
     let lines = lines_until_healthy(&cluster, "damaged at node 1");
-    assert!(lines.iter().any(|line| line.contains("node 4 replaces it")));
+    // The leader may remove node 1 before the first phase is seen.
+    let phases = ["node 4 replaces it", "node 4 is not ready"];
+    assert!(lines.iter().any(|line| phases.iter().any(|phase| line.contains(phase))));
     let is_true = |line: &String| {
         !["network", "link", "Start the node"]
             .iter()

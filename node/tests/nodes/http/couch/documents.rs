@@ -1,6 +1,7 @@
 //! Documents, one by one and in bulk.
 
 use banyan_testing::client::{Client, ConnectOptions};
+use banyan_testing::wait;
 
 use super::*;
 
@@ -91,7 +92,10 @@ fn successors_of_the_highest_generation_replicate() {
     assert!(is_accepted("lamp", highest) && !is_accepted("fan", (1 << 53) - 1_000_000));
     a.put("home/lamp", "1");
     let value = a.couch("home/lamp?revs=true");
-    assert_eq!(b.push(&json!([value])), json!([]));
+    // The bound grows with the log time, and the two clusters estimate that some milliseconds apart.
+    wait::until("the other cluster's time", Duration::from_secs(5), || {
+        (b.push(&json!([value])) == json!([])).then_some(())
+    });
     b.edit("home/lamp", &b.couch("home/lamp"));
     assert_eq!(a.push(&json!([b.couch("home/lamp?revs=true")])), json!([]));
 }
