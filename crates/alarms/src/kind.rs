@@ -18,7 +18,7 @@ pub enum AlarmKind {
     WritesRefused,
     /// A node's state differs from that of the others at the same log index.
     Divergence,
-    /// A node has stopped, because bytes on its disk are wrong or unreadable.
+    /// A node serves no clients, because bytes on its disk are wrong or unreadable.
     Damaged,
     /// A node's disk is nearly full.
     DiskSpace,
@@ -190,7 +190,7 @@ impl AlarmKind {
                  corrupted data, or there is a bug."
             }
             Damaged => {
-                "The node has stopped, because bytes on its disk are wrong or unreadable. The other members have their own \
+                "The node serves no clients, because bytes on its disk are wrong or unreadable. The other members have their own \
                  copies."
             }
             DiskSpace => {
@@ -329,8 +329,9 @@ impl AlarmKind {
                  analysis; a node that has stopped refuses to start on it."
             }
             Damaged => {
-                "Check its disk. A node with a list of at least three nodes takes a fresh copy by itself, up to three times. Without a \
-                 list, move its data directory aside, and replace it: banyanctl member add --replace ID."
+                "Check its disk. A node replaces a damaged state by itself. After damage to its log, a node with a list of at least three \
+                 nodes takes a fresh copy by itself, up to three times. If a node without a list has stopped for good, move its data \
+                 directory aside, and replace it: banyanctl member add --replace ID."
             }
             DiskSpace => {
                 "Free disk space or enlarge the file system; the alarm then clears by itself. Deleting topics frees \
