@@ -53,6 +53,13 @@ fn large_tables(directory: &Path) -> Vec<PathBuf> {
     tables
 }
 
+/// Whether the flush of `table` has ended. Until then, a start deletes the table.
+fn is_listed(table: &Path) -> bool {
+    let modified = |path: &Path| path.metadata().and_then(|file| file.modified()).ok();
+    let list = table.parent().unwrap().with_file_name("current");
+    modified(table).is_some_and(|written| modified(&list) >= Some(written))
+}
+
 /// Writes large values, until each running node has them in a table and has purged the log that was there before.
 fn fill(cluster: &Cluster) {
     let running = Vec::from_iter(cluster.indexes().filter(|index| cluster.pid(*index).is_some()));
@@ -65,7 +72,9 @@ fn fill(cluster: &Cluster) {
             cluster
                 .member(*index)
                 .is_some_and(|member| member.purged_index > before)
-                && !large_tables(&cluster.data_dir(*index).join("state")).is_empty()
+                && large_tables(&cluster.data_dir(*index).join("state"))
+                    .first()
+                    .is_some_and(|table| is_listed(table))
         };
         (number >= VALUE_COUNT && running.iter().all(is_done)).then_some(())
     });
