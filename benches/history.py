@@ -1,15 +1,18 @@
 #!/usr/bin/env python3
 """The costs of histories and of presence.
 
-Each run starts three new nodes. All experiments together take about 50 minutes on two cores. `reads` stores ten million
+Each run starts new nodes, usually three. All experiments together take about 50 minutes on two cores. `reads` stores ten million
 changes at each node.
 """
 
 import math
+import shutil
 import statistics
+import tempfile
 import time
 import urllib.request
 from contextlib import ExitStack
+from pathlib import Path
 from typing import Any
 
 from cluster import DIVIDED_CORES, HTTP, OFFSET, URL, addresses, call, cpu_s, metric, rate, started
@@ -141,6 +144,43 @@ def compare_last_values() -> None:
     report(f"the same among {status()['changes']:,} / among few", many / few)
 
 
+def many(_: int) -> None:
+    """one node with 10 and with 1,000 full histories that all get writes; syncs are counted if strace is installed"""
+    for count in 10, 1_000:
+        with tempfile.NamedTemporaryFile() as trace:
+            strace = f"strace -D -f -y --seccomp-bpf -e trace=fsync,fdatasync -o {trace.name}".split()
+            count_costs(count, strace if shutil.which("strace") else [], Path(trace.name))
+
+
+def count_costs(count: int, strace: list[str], trace: Path) -> None:
+    kept, measured = sized(100_000, 2_000), sized(500_000, 6_000)
+    load = f"--topics {count} --rate {sized(10_000, 1_000)} --warmup 0"
+    with started(sized({}, {"BANYAN_CHECKPOINT_BYTES": "1 MiB"}), size=1, wrapper=strace) as cluster:
+        process = Path(f"/proc/{cluster.nodes[0].pid}")
+
+        def counts() -> dict[str, float]:
+            syncs = trace.read_text()
+            return {
+                "rows read": metric("banyan_state_rows_read_total"),
+                "bytes written": int((process / "io").read_text().split("\nwrite_bytes:")[1].split()[0]),
+                "checkpoints": metric("banyan_checkpoint_seconds_count"),
+            } | ({"syncs": syncs.count("sync("), "syncs of the state": syncs.count("/state")} if strace else {})
+
+        for number in range(count):
+            definition = {"filter": f"bench/{number:07}/#", "keep_changes": kept // count}
+            call(f"/v1/histories/h{number}?force=true", "PUT", definition)
+        write(f"{load} --count {2 * kept}", nodes=[0])
+        before = counts()
+        write(f"{load} --count {measured}", nodes=[0])
+        grown = {name: value - before[name] for name, value in counts().items()}
+        if not all(history["changes"] >= kept // count for history in call("/v1/histories")["items"]):
+            raise SystemExit("a history is not full")
+        for name, value in grown.items():
+            report(f"{count:,} histories: {name} / 1,000 writes", 1_000 * value / measured)
+        report(f"{count:,} histories: files", sum(file.is_file() for file in (cluster.directory / "0").rglob("*")))
+        report(f"{count:,} histories: resident MiB", metric("process_resident_memory_bytes") / MIB)
+
+
 def presence(rounds: int) -> None:
     """devices per second that connect, subscribe and leave, as a ratio to those without presence"""
 
@@ -183,4 +223,6 @@ def seconds(path: str, url: str = URL) -> float:
 
 
 if __name__ == "__main__":
-    run_experiments(new_parser(__doc__), elsewhere, writes, scattered, latency, bounds, small_bounds, reads, presence)
+    run_experiments(
+        new_parser(__doc__), elsewhere, writes, scattered, latency, bounds, small_bounds, reads, many, presence
+    )

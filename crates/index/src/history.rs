@@ -8,9 +8,6 @@ use imbl::Vector;
 
 use crate::format::Emitted;
 
-/// Memory of the differences of one index, bytes.
-const HISTORY_BYTES_MAX: usize = 4 * 1024 * 1024;
-
 /// The rows of a topic before and after a step.
 #[derive(Debug)]
 pub(crate) struct Difference {
@@ -28,22 +25,25 @@ pub(crate) struct StepDifferences {
     /// Incomplete if `bytes` exceeds the limit; no history keeps such a step.
     differences: Vec<Difference>,
     bytes: usize,
+    /// The limit for all differences of the index.
+    bytes_max: usize,
 }
 
 impl StepDifferences {
-    pub(crate) const fn after(from_revision: u64) -> Self {
+    pub(crate) const fn after(from_revision: u64, bytes_max: usize) -> Self {
         // Vector and allocator reserve room for several differences.
         Self {
             from_revision,
             differences: Vec::new(),
             bytes: 4 * size_of::<Difference>(),
+            bytes_max,
         }
     }
 
     pub(crate) fn push(&mut self, difference: Difference) {
         let rows = difference.old.iter().chain(&difference.new);
         self.bytes += size_of::<Difference>() + difference.topic.len() + rows.map(Emitted::bytes).sum::<usize>();
-        if self.bytes <= HISTORY_BYTES_MAX {
+        if self.bytes <= self.bytes_max {
             self.differences.push(difference);
         }
     }
@@ -70,13 +70,18 @@ impl History {
     pub(crate) fn with(mut self, step: StepDifferences, revision: u64) -> Self {
         self.revision = revision;
         self.bytes += step.bytes;
+        let bytes_max = step.bytes_max;
         self.steps.push_back(Arc::new(step));
-        while self.bytes > HISTORY_BYTES_MAX
+        while self.bytes > bytes_max
             && let Some(oldest) = self.steps.pop_front()
         {
             self.bytes -= oldest.bytes;
         }
         self
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Whether a step began or ended at `revision`. The differences say nothing about the revisions within a step, where a row may have

@@ -3,6 +3,7 @@
 mod copies;
 mod erase;
 mod large_values;
+mod many;
 mod presence;
 mod reads;
 mod revert;

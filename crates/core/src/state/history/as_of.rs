@@ -161,10 +161,8 @@ impl AsOf {
             true => self
                 .versions
                 .range(&past_bound(lower), &past_bound(upper), direction, |bounds| {
-                    self.past
-                        .snapshot
-                        .versions()
-                        .range(&self.past.histories, bounds, direction)
+                    let histories = self.past.histories.iter().map(|stored| &stored.history);
+                    self.past.snapshot.versions().range(histories, bounds, direction)
                 }),
             false => Box::new(std::iter::empty()),
         };
@@ -185,6 +183,7 @@ impl StoreSnapshot for AsOf {
         let mut ranges: Vec<_> = self
             .ranges
             .iter()
+            .filter(|(first, end)| lower < &end[..] && upper.is_none_or(|upper| &first[..] < upper))
             .map(within)
             .filter(|(lower, upper)| lower < upper)
             .collect();

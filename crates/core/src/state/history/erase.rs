@@ -10,7 +10,7 @@ use crate::command::EraseHistory;
 use crate::keyspace::history::{Erasure, History};
 use crate::limits::HISTORY_ERASURES_MAX;
 use crate::state::Outcome;
-use crate::state::rows::Rows;
+use crate::state::rows::{ROW_WORK, Rows};
 use crate::topic::{TopicFilter, TopicName};
 
 impl History {
@@ -35,6 +35,10 @@ impl History {
         !self.is_deleted && self.definition.part_of(filter).is_some()
     }
 
+    fn refuses_erasure(&self, filter: &TopicFilter) -> bool {
+        self.erasures.len() >= HISTORY_ERASURES_MAX && self.meets(filter)
+    }
+
     /// Unless a sweep is running, discards the erasures of the last one, and begins one for the others.
     pub(super) fn advance_erasures(&mut self) {
         if self.is_unswept() {
@@ -53,27 +57,30 @@ impl Histories {
     /// Whether a history has some topics of `filter`.
     #[must_use]
     pub fn meet(&self, filter: &TopicFilter) -> bool {
-        self.0.iter().any(|history| history.meets(filter))
+        self.iter().any(|history| history.meets(filter))
     }
 
     /// Whether each history of `filter` has room for a further erasure. The end of a sweep makes room.
     #[must_use]
     pub fn can_erase(&self, filter: &TopicFilter) -> bool {
-        let is_full = |history: &History| history.erasures.len() >= HISTORY_ERASURES_MAX && history.meets(filter);
-        !self.0.iter().any(is_full)
+        !self.iter().any(|history| history.refuses_erasure(filter))
     }
 }
 
 impl HistoryState {
     pub(in crate::state) fn erase(&mut self, rows: &mut Rows, EraseHistory(filter): &EraseHistory) -> Outcome {
-        if !self.current.meet(filter) {
+        self.count_comparisons(rows);
+        let met = Vec::from_iter((0..self.table.len()).filter(|at| self.table[*at].meets(filter)));
+        if met.is_empty() {
             return Outcome::NotFound;
         }
-        if !self.current.can_erase(filter) {
+        if met.iter().any(|at| self.table[*at].refuses_erasure(filter)) {
             return Outcome::HistoryRefused(HistoryRefusal::Erasing);
         }
         let revision = rows.next_revision();
-        for history in self.current.change().iter_mut().filter(|history| history.meets(filter)) {
+        for at in met {
+            rows.add_work(ROW_WORK);
+            let history = self.table.change(at);
             Arc::make_mut(&mut history.erasures).push(Erasure {
                 filter: filter.detach(),
                 revision,

@@ -12,6 +12,7 @@
 //! | file | concept |
 //! |---|---|
 //! | this one | definitions |
+//! | `table`, `filter_index` | the histories in memory, and the one of a topic |
 //! | `record` | changes and late values |
 //! | `trim` | dropping them |
 //! | `erase` | hiding the earlier values of some topics until they are dropped |
@@ -24,56 +25,76 @@ mod as_of;
 mod erase;
 #[cfg(test)]
 mod erase_test;
+mod filter_index;
 mod gap_memo;
 #[cfg(test)]
 pub(super) mod history_test;
+#[cfg(test)]
+mod many_test;
 mod partition;
 #[cfg(test)]
 mod partition_test;
 mod past;
 mod record;
+mod table;
 mod trim;
 mod versions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use self::partition::Ranking;
 pub use self::partition::force_partitions;
 pub use self::past::{HistoryError, Horizon, JournalEntry, Past};
-use super::rows::{RowSum, Rows};
+pub use self::table::Histories;
+use self::table::Table;
+use super::rows::{RowSum, Rows, SMALL_WORK};
 use super::topics::Topics;
 use super::{ApplyError, OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeHistory, HistoryDefinition};
+use crate::feature::HAS_MANY_HISTORIES;
 use crate::keyspace::group::RevisionGap;
-use crate::keyspace::history::{HISTORIES_RANGE, History, JournalChange, Partitions};
-use crate::limits::{HISTORIES_MAX, HISTORY_SKIPS_MAX};
+use crate::keyspace::history::{History, JournalChange, Partitions};
+use crate::limits::{FEW_HISTORIES_MAX, HISTORIES_MAX, HISTORY_SKIPS_MAX};
 use crate::position::MessagePosition;
 use crate::security::{is_covered, meet};
-use crate::store::{Direction, StoreSnapshot};
+use crate::store::StoreSnapshot;
 use crate::topic::{TopicFilter, TopicName};
 
 /// The histories, as apply changes them.
 pub(super) struct HistoryState {
-    /// The histories, with their sizes and horizons.
-    current: Histories,
-    /// The histories as their rows have them. Those are written at the end of each entry.
-    stored: Histories,
+    /// The histories, with their sizes and horizons. Their rows are written at the end of each entry.
+    table: Table,
+    ranking: Ranking,
     /// The changes of the current entry that are not in a journal yet, by the index of their history.
     unwritten_changes: BTreeMap<usize, Vec<JournalChange>>,
 }
 
 impl HistoryState {
-    pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
-        let current = Histories::read(store)?;
+    /// Reads the histories of a state at `revision`.
+    pub(super) fn open(store: &dyn StoreSnapshot, revision: u64) -> Result<Self, OpenError> {
+        let table = Table::read(store, revision)?;
         Ok(Self {
-            stored: current.clone(),
-            current,
+            ranking: Ranking::of(&table),
+            table,
             unwritten_changes: BTreeMap::new(),
         })
     }
 
-    pub(super) const fn current(&self) -> &Histories {
-        &self.current
+    /// The histories after the last complete entry.
+    pub(super) const fn published(&self) -> &Histories {
+        self.table.published()
+    }
+
+    /// Whether `topic` has a history.
+    #[inline]
+    pub(super) fn covers(&self, topic: &TopicName) -> bool {
+        self.table.covering(topic).is_some()
+    }
+
+    /// Whether any topic has a history.
+    pub(super) fn covers_any(&self) -> bool {
+        self.table.iter().any(|history| !history.is_deleted)
     }
 }
 
@@ -87,7 +108,10 @@ pub enum HistoryRefusal {
     #[error("only the bounds of a history can change, and it can skip more; for other topics, create another history")]
     OtherTopics,
     /// A limit is reached.
-    #[error("a cluster has at most {HISTORIES_MAX} histories, and each skips at most {HISTORY_SKIPS_MAX} filters")]
+    #[error(
+        "a cluster has at most {HISTORIES_MAX} histories, or {FEW_HISTORIES_MAX} below feature level {HAS_MANY_HISTORIES}, and each \
+         skips at most {HISTORY_SKIPS_MAX} filters"
+    )]
     TooMany,
     /// The topics of presence do not show its last change yet.
     #[error("the last change of presence is still being written; try again in a moment")]
@@ -97,44 +121,20 @@ pub enum HistoryRefusal {
     Erasing,
 }
 
-/// All histories, in the order of their creation. Cheap to clone.
-#[derive(Debug, Clone, Default)]
-pub struct Histories(Arc<Vec<History>>);
-
-impl Histories {
-    pub(super) fn read(snapshot: &dyn StoreSnapshot) -> Result<Self, OpenError> {
-        let rows = snapshot.range(&HISTORIES_RANGE.0, Some(&HISTORIES_RANGE.1), Direction::Ascending);
-        let histories: Result<_, OpenError> = rows.map(|row| Ok(History::parse(&row?.1)?)).collect();
-        Ok(Self(Arc::new(histories?)))
+impl HistoryState {
+    /// Counts the work of a command that compares a filter with each history.
+    fn count_comparisons(&self, rows: &mut Rows) {
+        if rows.level() >= HAS_MANY_HISTORIES {
+            rows.add_work(self.table.len() * SMALL_WORK);
+        }
     }
 
-    /// The histories that are not deleted.
-    pub fn iter(&self) -> impl Iterator<Item = &History> {
-        self.0.iter().filter(|history| !history.is_deleted)
-    }
-
-    /// The history `name`.
-    #[must_use]
-    pub fn named(&self, name: &str) -> Option<&History> {
-        self.iter().find(|history| *history.name == *name)
-    }
-
-    pub(super) fn have_no_rows(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// The index of the history that covers `topic`.
-    pub(super) fn covering(&self, topic: &TopicName) -> Option<usize> {
-        self.0
-            .iter()
-            .position(|history| !history.is_deleted && history.definition.covers(topic))
-    }
-
-    fn change(&mut self) -> &mut Vec<History> {
-        Arc::make_mut(&mut self.0)
-    }
-
-    fn check(&self, former: Option<&History>, new: &HistoryDefinition) -> Result<(), HistoryRefusal> {
+    fn check(&self, rows: &Rows, former: Option<&History>, new: &HistoryDefinition) -> Result<(), HistoryRefusal> {
+        let others = || self.table.iter().filter(|other| !other.is_deleted);
+        let count_max = match rows.level() >= HAS_MANY_HISTORIES {
+            true => HISTORIES_MAX,
+            false => FEW_HISTORIES_MAX,
+        };
         let overlaps = |other: &History| {
             other
                 .definition
@@ -147,8 +147,8 @@ impl Histories {
         Err(match former {
             _ if new.skip.len() > HISTORY_SKIPS_MAX => HistoryRefusal::TooMany,
             Some(former) if !is_within(&former.definition) => HistoryRefusal::OtherTopics,
-            None if self.iter().count() >= HISTORIES_MAX => HistoryRefusal::TooMany,
-            None if self.iter().any(overlaps) => HistoryRefusal::Overlaps,
+            None if others().count() >= count_max => HistoryRefusal::TooMany,
+            None if others().any(overlaps) => HistoryRefusal::Overlaps,
             _ => return Ok(()),
         })
     }
@@ -157,6 +157,12 @@ impl Histories {
 impl HistoryDefinition {
     /// The topics of `filter` that match its own, unless one skipped filter has all of them.
     fn part_of(&self, filter: &TopicFilter) -> Option<TopicFilter> {
+        // Most filters differ before any wildcard, which is much faster to find.
+        let pairs = self.filter.as_bytes().iter().zip(filter.as_bytes());
+        let mut literal = pairs.take_while(|(one, other)| !matches!(one, b'+' | b'#') && !matches!(other, b'+' | b'#'));
+        if literal.any(|(one, other)| one != other) {
+            return None;
+        }
         meet(&self.filter, filter).filter(|common| !is_covered(common, &self.skip))
     }
 }
@@ -172,7 +178,10 @@ impl HistoryState {
             definition,
         }: ChangeHistory,
     ) -> Outcome {
-        let former = self.current.named(&name);
+        self.count_comparisons(rows);
+        let is_named = |history: &History| !history.is_deleted && *history.name == *name;
+        let at = self.table.iter().position(is_named);
+        let former = at.map(|at| &self.table[at]);
         let current = former.map(|former| former.revision);
         match (former, &definition) {
             _ if !condition.is_met(current) => {
@@ -188,14 +197,13 @@ impl HistoryState {
             }
             _ => {}
         }
-        if let Some(Err(refusal)) = definition.as_ref().map(|new| self.current.check(former, new)) {
+        if let Some(Err(refusal)) = definition.as_ref().map(|new| self.check(rows, former, new)) {
             return Outcome::HistoryRefused(refusal);
         }
-        let (id, now_us) = (former.map(|former| former.id), rows.log_time_us());
-        let revision = rows.next_revision();
-        let histories = self.current.change();
-        match (histories.iter_mut().find(|history| Some(history.id) == id), definition) {
-            (None, definition) => histories.extend(definition.map(|new| new_history(&name, *new, revision, now_us))),
+        let (now_us, revision) = (rows.log_time_us(), rows.next_revision());
+        match (at.map(|at| self.table.change(at)), definition) {
+            (None, None) => {}
+            (None, Some(new)) => self.table.push(new_history(&name, *new, revision, now_us)),
             (Some(history), Some(new)) => {
                 if new.skip != history.definition.skip {
                     history.begin_sweep(revision);
@@ -210,13 +218,14 @@ impl HistoryState {
         }
         Outcome::Applied {
             revision,
-            created: id.is_none(),
+            created: at.is_none(),
         }
     }
 
     /// Records that the state was restored, which has left out the unfinished copies of partitions.
     pub(super) fn skip_revisions(&mut self, gap: RevisionGap) {
-        for history in self.current.change() {
+        for at in 0..self.table.len() {
+            let history = self.table.change(at);
             history.gaps.push(gap);
             history.partitions.copy = None;
         }
@@ -224,7 +233,8 @@ impl HistoryState {
 
     /// Records that log time was set back to `time_us` after `revision`.
     pub(super) fn reset_time(&mut self, revision: u64, time_us: u64) {
-        for history in self.current.change() {
+        for at in 0..self.table.len() {
+            let history = self.table.change(at);
             history.horizon_us = history.horizon_us.min(time_us);
             history.oldest_us = history.oldest_us.min(time_us);
             history.unordered_through = revision;
@@ -238,24 +248,23 @@ impl HistoryState {
     /// Ends an entry: writes the rows of the histories that it has changed.
     pub(super) fn end_entry(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         self.write_journals(rows);
-        if Arc::ptr_eq(&self.current.0, &self.stored.0) {
+        if self.table.changed().is_empty() {
             return Ok(());
         }
-        self.trim_overflows(rows)?;
-        (0..self.current.0.len()).for_each(|at| self.drop_partitions(rows, at));
-        let (before, after) = (std::mem::take(&mut self.stored), self.current.clone());
-        let is_needed = |history: &History| !history.is_deleted || history.changes > 0;
-        // An entry only appends to the list.
-        for (at, new) in after.0.iter().enumerate() {
-            let (old, key, new) = (before.0.get(at), new.key(), is_needed(new).then_some(new));
-            if old != new {
-                rows.replace_row(key, old.map(History::encode), new.map(History::encode));
-            }
+        let count = self.table.changed().len();
+        for number in 0..count {
+            let at = self.table.changed()[number];
+            self.trim_overflow(rows, at, count)?;
+            self.drop_partitions(rows, at);
         }
-        drop(after);
-        self.current.change().retain(is_needed);
-        self.stored = self.current.clone();
+        self.write_rows(rows);
         Ok(())
+    }
+
+    /// Writes and publishes the changed histories.
+    pub(super) fn write_rows(&mut self, rows: &mut Rows) {
+        self.ranking.follow(&self.table);
+        self.table.write_rows(rows);
     }
 }
 
@@ -287,8 +296,8 @@ impl StateSnapshot {
     #[must_use]
     pub fn without_histories(mut self) -> Self {
         let sum = &mut self.position.session_digest;
-        for history in std::mem::take(&mut self.definitions.histories).0.iter() {
-            sum.replace_row(&history.key(), Some(&history.encode()), None);
+        for history in std::mem::take(&mut self.definitions.histories).rows() {
+            sum.replace_row(&history.key(), Some(&history.row), None);
             sum.replace_hash(Some(history.digest), None);
         }
         self

@@ -1,7 +1,13 @@
 //! Reads the versions and journals of a snapshot.
 
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::iter::Peekable;
 use std::ops::Range;
+use std::sync::Arc;
 
+use super::filter_index::FilterIndex;
+use super::table::StoredHistory;
 use crate::keyspace::TopicRecord;
 use crate::keyspace::history::{History, JournalChange, Stamp, Version, journal_range, parse_page};
 use crate::position::MessagePosition;
@@ -16,7 +22,8 @@ use crate::topic::{TopicFilter, TopicName};
 pub struct Past {
     pub(super) snapshot: StateSnapshot,
     /// At least one.
-    pub(super) histories: Vec<History>,
+    pub(super) histories: Vec<Arc<StoredHistory>>,
+    filters: Arc<FilterIndex>,
     is_partial: bool,
 }
 
@@ -70,25 +77,27 @@ impl StateSnapshot {
     pub fn past(&self, filters: Option<&[TopicFilter]>) -> Result<Past, HistoryError> {
         let all = TopicFilter::parse("#").ok();
         let filters = filters.unwrap_or(all.as_slice());
-        let is_met = |history: &&History| {
-            filters
-                .iter()
-                .any(|filter| history.definition.part_of(filter).is_some())
+        let is_met = |history: &&Arc<StoredHistory>| {
+            !history.is_deleted
+                && filters
+                    .iter()
+                    .any(|filter| history.definition.part_of(filter).is_some())
         };
-        let histories: Vec<_> = self.definitions.histories.iter().filter(is_met).cloned().collect();
+        let histories: Vec<_> = self.definitions.histories.rows().filter(is_met).cloned().collect();
         match histories.is_empty() {
             true => Err(HistoryError::NoHistory),
             false => Ok(Past {
                 snapshot: self.clone(),
                 is_partial: !filters.iter().all(|filter| have_all(&histories, filter)),
                 histories,
+                filters: Arc::default(),
             }),
         }
     }
 }
 
 /// Whether one history has all topics of `filter`, except skipped ones for which the same holds. Each step narrows the filter.
-fn have_all(histories: &[History], filter: &TopicFilter) -> bool {
+fn have_all(histories: &[Arc<StoredHistory>], filter: &TopicFilter) -> bool {
     let mut definitions = histories.iter().map(|history| &history.definition);
     let widest = definitions.find(|definition| {
         is_covered(filter, std::slice::from_ref(&definition.filter)) && !is_covered(filter, &definition.skip)
@@ -100,6 +109,15 @@ fn have_all(histories: &[History], filter: &TopicFilter) -> bool {
             .filter_map(|skipped| meet(skipped, filter))
             .all(|part| have_all(histories, &part))
     })
+}
+
+/// The place of the next change of `journal` in a heap, with its index `at`. An error comes first.
+fn front_of(
+    journal: &mut Peekable<impl Iterator<Item = Result<JournalChange, StoreError>>>,
+    at: usize,
+) -> Option<Reverse<(Option<MessagePosition>, usize)>> {
+    let position = journal.peek()?.as_ref().ok().map(|change| change.stamp.position);
+    Some(Reverse((position, at)))
 }
 
 impl Past {
@@ -128,7 +146,8 @@ impl Past {
     /// The history of `topic`.
     #[must_use]
     pub fn history_of(&self, topic: &TopicName) -> Option<&History> {
-        self.histories.iter().find(|history| history.definition.covers(topic))
+        let at = self.filters.find(&self.histories, |stored| &stored.history, topic)?;
+        Some(&self.histories[at].history)
     }
 
     /// Checks that all changes after `position` are kept.
@@ -181,12 +200,18 @@ impl Past {
 
     pub(super) fn journal(
         &self,
-        history: &History,
+        history: &StoredHistory,
         after: MessagePosition,
     ) -> impl Iterator<Item = Result<JournalChange, StoreError>> {
-        let (lower, upper) = journal_range(history.id, after);
-        let rows = self.snapshot.store.range(&lower, Some(&upper), Direction::Ascending);
-        let pages = rows.map(|row| row.and_then(|(key, value)| parse_page(&key, &value).map_err(damaged)));
+        // Most of many histories have no new change for a feed, and need no search.
+        let rows = (after < MessagePosition::end_of(history.changed_through)).then(|| {
+            let (lower, upper) = journal_range(history.id, after);
+            self.snapshot.store.range(&lower, Some(&upper), Direction::Ascending)
+        });
+        let pages = rows
+            .into_iter()
+            .flatten()
+            .map(|row| row.and_then(|(key, value)| parse_page(&key, &value).map_err(damaged)));
         pages.flat_map(move |page| {
             let error = page.as_ref().err().cloned();
             let later = page
@@ -218,20 +243,16 @@ impl Past {
             .iter()
             .map(|history| (history, self.journal(history, position).peekable()))
             .collect();
+        let fronts = journals.iter_mut().enumerate();
+        let mut fronts = BinaryHeap::from_iter(fronts.filter_map(|(at, (_, journal))| front_of(journal, at)));
         let (mut entries, mut bytes) = (Vec::new(), 0);
-        while entries.len() < rows_max && bytes < bytes_max {
-            // An error comes first.
-            let fronts = journals.iter_mut().filter_map(|journal| {
-                Some((
-                    journal.1.peek()?.as_ref().ok().map(|change| change.stamp.position),
-                    journal,
-                ))
-            });
-            let first = fronts.min_by_key(|(position, _)| *position);
-            let Some((history, change)) = first.and_then(|(_, (history, rows))| Some((history, rows.next()?))) else {
-                break;
-            };
-            let change = change?;
+        while entries.len() < rows_max
+            && bytes < bytes_max
+            && let Some(Reverse((_, at))) = fronts.pop()
+            && let (history, journal) = &mut journals[at]
+            && let Some(change) = journal.next().transpose()?
+        {
+            fronts.extend(front_of(journal, at));
             let version = (history.keeps(&change.topic, change.stamp.position.revision) && is_wanted(&change.topic))
                 .then(|| self.version_of(history, &change))
                 .transpose()?;

@@ -27,12 +27,12 @@ impl HistoryState {
         current: &Current,
         version: impl FnOnce() -> Version,
     ) -> Result<bool, ApplyError> {
-        let Some(at) = self.current.covering(topic) else {
+        let Some(at) = self.table.covering(topic) else {
             return Ok(false);
         };
         let version = version();
         if current.timestamp_us() != rows.plausible_timestamp_us(current) {
-            self.current.change()[at].unordered_through = version.revision();
+            self.table.change(at).unordered_through = version.revision();
         }
         let old = current.value_revision().map(|_| topics.record(rows, key)).transpose()?;
         let replaced = old.map(|record| Version {
@@ -53,7 +53,7 @@ impl HistoryState {
         version: impl FnOnce(MessagePosition) -> Version,
     ) -> Result<Outcome, ApplyError> {
         // It has the revision for itself: the steps of a transaction have no timestamps.
-        if let (Outcome::Superseded { .. }, Some(at)) = (&outcome, self.current.covering(topic)) {
+        if let (Outcome::Superseded { .. }, Some(at)) = (&outcome, self.table.covering(topic)) {
             let version = Version {
                 is_late: true,
                 ..version(MessagePosition::first_of(revision))
@@ -70,7 +70,7 @@ impl HistoryState {
     fn has_twin(&self, rows: &mut Rows, at: usize, topic: &TopicName, version: &Version) -> Result<bool, ApplyError> {
         let (store, time_us) = (rows.appended_snapshot(), version.stamp.timestamp_us);
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
-        let (store, revision, history) = (&store, rows.revision(), &self.current.0[at]);
+        let (store, revision, history) = (&store, rows.revision(), &self.table[at]);
         let others = Versions { store, revision }.of_topic(history, topic, stamps, Direction::Descending);
         for other in others.take(TWINS_MAX) {
             let other = other?;
@@ -130,7 +130,7 @@ impl HistoryState {
     pub(super) fn write_journals(&mut self, rows: &mut Rows) {
         for (at, changes) in std::mem::take(&mut self.unwritten_changes) {
             debug_assert!(changes.is_sorted_by_key(|change| change.stamp.position));
-            let history = &mut self.current.change()[at];
+            let history = self.table.change(at);
             if history.changes == 0 {
                 history.oldest_us = rows.log_time_us();
             }
@@ -144,14 +144,14 @@ impl HistoryState {
 
     /// Stores a page, unless it is empty, and adds it to the digests with its versions.
     pub(super) fn put_page(&mut self, rows: &mut Rows, at: usize, changes: &[JournalChange]) {
-        if let Some((key, value)) = encode_page(self.current.0[at].id, changes) {
+        if let Some((key, value)) = encode_page(self.table[at].id, changes) {
             self.replace_history_hash(rows, at, None, Some(page_hash(&key, &value, changes)));
             rows.put_new_undigested(&key, value);
         }
     }
 
     pub(super) fn replace_history_hash(&mut self, rows: &mut Rows, at: usize, old: Option<u128>, new: Option<u128>) {
-        self.current.change()[at].digest.replace_hash(old, new);
+        self.table.change(at).digest.replace_hash(old, new);
         rows.replace_hash(old, new);
     }
 }

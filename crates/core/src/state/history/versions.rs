@@ -25,9 +25,14 @@ pub(super) struct Versions<'a> {
 
 impl<'a> Versions<'a> {
     /// The rows within `bounds` that may belong to one of `histories`, visible or not.
-    pub(super) fn range(self, histories: &[History], bounds: Bounds<'_>, direction: Direction) -> RangeIter<'a> {
+    pub(super) fn range<'h>(
+        self,
+        histories: impl Iterator<Item = &'h History>,
+        bounds: Bounds<'_>,
+        direction: Direction,
+    ) -> RangeIter<'a> {
         let own = self.store.range(bounds.0, Some(bounds.1), direction);
-        let partitions = histories.iter().flat_map(History::partition_ids);
+        let partitions = histories.flat_map(History::partition_ids);
         let partitions = partitions.map(|partition| self.of_partition(partition, bounds, direction));
         let mut ranges = Vec::from_iter(std::iter::once(own).chain(partitions).map(Iterator::peekable));
         Box::new(std::iter::from_fn(move || {
@@ -77,7 +82,7 @@ impl<'a> Versions<'a> {
         direction: Direction,
     ) -> impl Iterator<Item = Result<Version, StoreError>> + use<'a> {
         let [lower, upper] = [stamps.start, stamps.end].map(|stamp| past_key(topic, stamp));
-        let rows = (!stamps.is_empty()).then(|| self.range(std::slice::from_ref(history), (&lower, &upper), direction));
+        let rows = (!stamps.is_empty()).then(|| self.range(std::iter::once(history), (&lower, &upper), direction));
         rows.into_iter()
             .flatten()
             .map(|row| row.and_then(|(key, value)| Version::parse(&key, &value).map_err(damaged)))

@@ -75,7 +75,7 @@ impl Folder {
         }
         // The name of the last one may not be durable yet, and the next list has it.
         if !tables.is_empty() {
-            SystemDisk.sync_dir(&folder.path)?;
+            folder.sync()?;
         }
         Ok((folder, tables))
     }
@@ -84,11 +84,21 @@ impl Folder {
         &self.path
     }
 
+    pub(super) fn cache_bytes(&self) -> u64 {
+        self.cache.capacity()
+    }
+
+    /// Makes the names of all finished tables durable.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        SystemDisk.sync_dir(&self.path)
+    }
+
     pub(super) fn begin_table(self: &Arc<Self>) -> lsm_tree::Result<NewTable> {
         SystemDisk.create_dir_all(&self.path)?;
         self.smoothing.get_or_init(|| smoothing_of(&self.path, FILES_SHARE));
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        // Index and filter are read in pieces, through the cache, so that the memory does not grow with a history.
+        // Index and filter are read in pieces, through the cache. Only their top levels stay in memory, which is about 0.1 % of the
+        // data. But the writer buffers both in full: see `buffered_bytes`.
         let writer = Writer::new(self.path.join(number.to_string()), number, 0)?
             .use_data_block_compression(CompressionType::Lz4)
             .use_partitioned_index()
@@ -144,13 +154,12 @@ impl NewTable {
         self.writer.write(row)
     }
 
-    /// Makes the table durable. It must have a row.
+    /// Syncs the table, which must have a row. It must not be listed before the folder is [synced](Folder::sync) too.
     pub(super) fn finish(self, since: Instant) -> lsm_tree::Result<Arc<PartitionTable>> {
         let Self { writer, folder } = self;
         let (number, checksum) = writer.finish()?.ok_or(lsm_tree::Error::Unrecoverable)?;
         let path = folder.path.join(format!("{number}-{:032x}", checksum.into_u128()));
         fs::rename(folder.path.join(number.to_string()), &path)?;
-        SystemDisk.sync_dir(&folder.path)?;
         folder.open_table(path, checksum, since)
     }
 }
@@ -163,6 +172,18 @@ impl PartitionTable {
 
     pub(super) fn bytes(&self) -> u64 {
         self.table.metadata.file_size
+    }
+
+    /// The memory that a writer needs for its rows: their index and filter, in buffers that grow by doubling. The index has a key for each
+    /// data block, so with long keys and values that compress well, this can exceed [`bytes`](Self::bytes).
+    pub(super) fn buffered_bytes(&self) -> u64 {
+        let regions = &self.table.regions;
+        let buffered = [Some(regions.tli), regions.index, regions.filter_tli, regions.filter];
+        2 * buffered
+            .iter()
+            .flatten()
+            .map(|region| u64::from(region.size()))
+            .sum::<u64>()
     }
 
     /// Lets its last reader delete the file.

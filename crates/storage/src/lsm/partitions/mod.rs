@@ -16,6 +16,7 @@ mod list;
 mod merge;
 mod snapshot;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -93,12 +94,14 @@ impl Partitions {
         PartitionWriter {
             partitions: self,
             open: None,
+            complete: Vec::new(),
             previous: Vec::new(),
         }
     }
 
     /// Drops all but those in `kept`, and returns whether there were any. Their files are deleted with their last snapshot.
     pub(super) fn retain(&self, kept: &[PartitionId]) -> Result<bool, StoreError> {
+        let kept = BTreeSet::from_iter(kept);
         let must_go = |table: &PartitionTable| !kept.contains(&table.partition);
         if !self.tables().iter().any(|table| must_go(table)) {
             return Ok(false);
@@ -147,6 +150,8 @@ impl Partitions {
 pub(super) struct PartitionWriter<'a> {
     partitions: &'a Partitions,
     open: Option<(PartitionId, NewTable)>,
+    /// Not listed yet.
+    complete: Vec<Arc<PartitionTable>>,
     previous: Vec<u8>,
 }
 
@@ -155,7 +160,7 @@ impl PartitionWriter<'_> {
     pub(super) fn write(&mut self, partition: PartitionId, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         ingest::advance(&mut self.previous, key)?;
         if self.open.as_ref().is_some_and(|(open, _)| *open != partition) {
-            self.finish()?;
+            self.complete_table()?;
         }
         let (_, table) = match &mut self.open {
             Some(open) => open,
@@ -165,13 +170,22 @@ impl PartitionWriter<'_> {
         table.write(row).map_err(table_error)
     }
 
-    /// Makes all rows so far durable. Later snapshots have them.
-    pub(super) fn finish(&mut self) -> Result<(), StoreError> {
+    fn complete_table(&mut self) -> Result<(), StoreError> {
         if let Some((_, table)) = self.open.take() {
-            let table = table.finish(Instant::now()).map_err(table_error)?;
-            self.partitions.change(|all| all.push(table))?;
+            self.complete.push(table.finish(Instant::now()).map_err(table_error)?);
         }
         Ok(())
+    }
+
+    /// Makes all rows durable, and lists their tables in one step. Later snapshots have them.
+    pub(super) fn finish(mut self) -> Result<(), StoreError> {
+        self.complete_table()?;
+        if self.complete.is_empty() {
+            return Ok(());
+        }
+        let partitions = self.partitions;
+        partitions.folder.sync().map_err(|error| table_error(error.into()))?;
+        partitions.change(|all| all.extend(self.complete))
     }
 }
 

@@ -180,6 +180,44 @@ fn a_merge_leaves_most_of_the_free_space() {
 }
 
 #[test]
+fn a_merge_buffers_in_proportion_to_the_cache() {
+    // Long keys and values that compress well: the index is larger than the data.
+    let tables_after_merge = |cache_bytes| {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, value) = (LsmStore::open(directory.path(), cache_bytes).unwrap(), vec![0; 4_096]);
+        for table in 0..8 {
+            let keys = (0..200).map(|row| key(0, &format!("{row:x<1000}{table}")));
+            let rows = keys.map(|key| (key, Some(value.clone().into())));
+            store.write(rows.collect()).unwrap();
+        }
+        while store.compact_at(Instant::now() + Duration::from_secs(600)).unwrap() {
+            store.refresh();
+        }
+        let snapshot = store.snapshot();
+        assert_eq!(snapshot.range(b"", None, Direction::Ascending).count(), 8 * 200);
+        let tables = store.current.read().partitions.tables();
+        tables.len()
+    };
+    // The index of each table has a little more than 200 kB.
+    assert_eq!([1 << 20, 8 << 20, 64 << 20].map(tables_after_merge), [4, 2, 1]);
+}
+
+#[test]
+fn the_tables_of_one_write_are_listed_together() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let partitions = Arc::clone(&store.current.read().partitions);
+    let listed = || fs::read_to_string(store.lsm().path().join("partition-tables")).map(|list| list.lines().count());
+    let mut writer = partitions.writer();
+    for (at, partition) in IDS.into_iter().enumerate() {
+        writer.write(partition, &key(at, "a"), b"1").unwrap();
+    }
+    assert_eq!((listed().ok(), partitions.tables().len()), (None, 0));
+    writer.finish().unwrap();
+    assert_eq!((listed().ok(), partitions.tables().len()), (Some(3), 3));
+}
+
+#[test]
 fn a_store_that_has_lost_a_table_does_not_open() {
     let fills: [fn(&LsmStore); 3] = [
         |_| (),

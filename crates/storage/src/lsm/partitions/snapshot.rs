@@ -8,7 +8,7 @@ use bytes::Bytes;
 use lsm_tree::merge::Merger;
 use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder as Filter;
-use lsm_tree::{SeqNo, Slice};
+use lsm_tree::{SeqNo, Slice, Table};
 
 use super::folder::PartitionTable;
 use super::{Partitions, Tables};
@@ -24,6 +24,11 @@ impl ContentsSnapshot {
     pub(in crate::lsm) fn new(main: LsmSnapshot, partitions: &Partitions) -> Self {
         let tables = partitions.tables();
         Self { main, tables }
+    }
+
+    /// The tables of all partitions.
+    pub(in crate::lsm) fn partition_tables(&self) -> impl Iterator<Item = &Table> {
+        self.tables.iter().map(|one| &one.table)
     }
 
     /// Whether the main lsm or its `partitions` have other tables now. May wait for compaction.
