@@ -135,6 +135,11 @@ impl LogHandle {
         receiver.await.unwrap_or(Err(LogError::Closed))
     }
 
+    /// Memory of the newest entries, bytes.
+    pub fn cached_bytes(&self) -> usize {
+        self.log.cached_bytes()
+    }
+
     /// Size of the log's records, bytes.
     pub fn bytes(&self) -> u64 {
         self.log.bytes()

@@ -5,7 +5,9 @@
 use std::sync::Arc;
 
 use banyan_core::counter;
-use banyan_core::store::{FrozenLayer, Layered, LayeredSnapshot, Notes, RowState, Store, StoreError, hash_of_key};
+use banyan_core::store::{
+    FrozenLayer, LayerMemory, Layered, LayeredSnapshot, Notes, RowState, Store, StoreError, hash_of_key,
+};
 use banyan_core::topic::TopicName;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -41,6 +43,10 @@ pub(crate) struct Index {
     saved: Position,
 }
 
+fn entry_cache(bytes_max: usize) -> Notes<Box<[u8]>> {
+    Notes::weighing(bytes_max, |entry| entry.len() + ENTRY_OVERHEAD_BYTES)
+}
+
 impl Index {
     pub(crate) fn open(store: Arc<dyn Store>, cache_bytes: usize) -> Result<Self, StoreError> {
         let stored = store.get(&Kind::Position.key(&[]))?;
@@ -49,7 +55,7 @@ impl Index {
         // No client waits for this thread.
         layer.merge_runs_up_to(u32::MAX as usize);
         Ok(Self {
-            entries: Notes::weighing(cache_bytes, |entry| entry.len() + ENTRY_OVERHEAD_BYTES),
+            entries: entry_cache(cache_bytes),
             runs,
             layer,
             position: saved.clone(),
@@ -125,6 +131,18 @@ impl Index {
         let snapshot = self.layer.snapshot();
         let runs = self.runs.settle(&snapshot)?.clone();
         Ok((snapshot, runs))
+    }
+
+    /// Begins a new cache if the size of the present one differs much from `bytes_max`.
+    pub(crate) fn resize_cache(&mut self, bytes_max: usize) {
+        if bytes_max.abs_diff(self.entries.bytes_max()) > bytes_max / 3 {
+            self.entries = entry_cache(bytes_max);
+        }
+    }
+
+    /// The account of the layers, and the memory of the cache.
+    pub(crate) fn memory(&self) -> (LayerMemory, usize) {
+        (self.layer.memory().clone(), self.entries.bytes())
     }
 
     /// Memory of the changes since the last checkpoint, bytes.

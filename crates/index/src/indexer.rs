@@ -13,7 +13,7 @@ use banyan_core::planted::{Bug, planted};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::Direction::Ascending;
-use banyan_core::store::{Store, StoreError};
+use banyan_core::store::{LayerMemory, Store, StoreError};
 use banyan_core::topic::TopicName;
 use banyan_function::EngineError;
 use bytes::Bytes;
@@ -54,6 +54,26 @@ pub struct Statistics {
     pub unsaved_bytes: usize,
 }
 
+/// The memory that an index may use, bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct IndexLimits {
+    /// For the cache of entries.
+    pub cache_bytes: usize,
+    /// The changes at which a checkpoint is due.
+    pub unsaved_bytes: usize,
+    /// For the differences of the last steps.
+    pub history_bytes: usize,
+}
+
+/// The memory of an index outside its store.
+#[derive(Debug, Clone, Default)]
+pub struct IndexMemory {
+    /// The account of its changes and snapshots.
+    pub layers: LayerMemory,
+    /// Its cache and its differences.
+    pub cached_bytes: usize,
+}
+
 /// The writer of one index.
 pub struct Indexer {
     index: Index,
@@ -61,6 +81,7 @@ pub struct Indexer {
     step: Option<Step>,
     /// `None` before the first snapshot.
     history: Option<History>,
+    history_bytes: usize,
 }
 
 struct Step {
@@ -73,17 +94,34 @@ struct Step {
 }
 
 impl Indexer {
-    /// Opens the index in `store`, which is empty or was written for the same definition. It caches entries in about `cache_bytes`.
+    /// Opens the index in `store`, which is empty or was written for the same definition.
     ///
     /// # Errors
     /// The store cannot be read or is damaged.
-    pub fn open(store: Arc<dyn Store>, mapper: Mapper, cache_bytes: usize) -> Result<Self, StoreError> {
+    pub fn open(store: Arc<dyn Store>, mapper: Mapper, limits: IndexLimits) -> Result<Self, StoreError> {
         Ok(Self {
-            index: Index::open(store, cache_bytes)?,
+            index: Index::open(store, limits.cache_bytes)?,
             mapper,
             step: None,
             history: None,
+            history_bytes: limits.history_bytes,
         })
+    }
+
+    /// Changes its limits, as the number of indexes changes.
+    pub fn set_limits(&mut self, limits: IndexLimits) {
+        self.index.resize_cache(limits.cache_bytes);
+        self.history_bytes = limits.history_bytes;
+    }
+
+    /// Its present memory.
+    #[must_use]
+    pub fn memory(&self) -> IndexMemory {
+        let (layers, cache_bytes) = self.index.memory();
+        IndexMemory {
+            layers,
+            cached_bytes: cache_bytes + self.history.as_ref().map_or(0, History::bytes),
+        }
     }
 
     /// The oldest revision of a state that the index can continue with. After a restart, the state may be older for a while.
@@ -189,7 +227,7 @@ impl Indexer {
             state,
             unswept,
             after: MessagePosition::end_of(from),
-            differences: StepDifferences::after(from),
+            differences: StepDifferences::after(from, self.history_bytes),
         });
     }
 

@@ -41,7 +41,7 @@ pub use definition::{Definition, InvalidDefinition};
 pub use follow::{Change, FOLLOWED_GROUPS_MAX, FeedCursor, FeedItem, FollowError, Followed, Follower};
 pub use format::{Emitted, VERSION};
 pub use index::Checkpoint;
-pub use indexer::{IndexError, Indexer, Statistics};
+pub use indexer::{IndexError, IndexLimits, IndexMemory, Indexer, Statistics};
 pub use mapper::{Mapper, fields, meets};
 pub use query::{Chunk, Content, Item, Query, Subject};
 pub use range::KeyRange;

@@ -28,6 +28,12 @@ impl IndexSnapshot {
         self.state.position().revision
     }
 
+    /// The memory that it keeps alive, and that state and index no longer need.
+    #[must_use]
+    pub fn outdated_bytes(&self) -> usize {
+        self.state.outdated_bytes() + self.index.outdated_bytes()
+    }
+
     /// Whether it is known that the index had the same rows at `revision`.
     pub(crate) fn is_unchanged_since(&self, revision: u64) -> bool {
         let differences = self.history.after(MessagePosition::end_of(revision));

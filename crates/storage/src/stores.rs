@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use banyan_core::store::{Scrub, Store};
+use banyan_core::store::{Scrub, Store, StoreMemory};
 
 use crate::StoreOpenError;
 use crate::lsm::is_of_store;
@@ -55,6 +55,11 @@ pub trait IndexStores: Send + Sync {
 
     /// The size of an open store, bytes.
     fn bytes(&self, directory: &Path) -> u64;
+
+    /// The memory of all open stores together. Does not block.
+    fn memory(&self) -> StoreMemory {
+        StoreMemory::default()
+    }
 
     /// Begins a pass over the files of an open store.
     fn scrub(&self, _directory: &Path) -> Scrub {

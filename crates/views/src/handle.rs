@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicBool;
 
 use banyan_api::view::{IndexStatus, ViewState};
 use banyan_core::keyspace::catalog::StoredDefinition;
-use banyan_core::store::StoreError;
-use banyan_index::{Definition, IndexSnapshot, InvalidDefinition};
+use banyan_core::store::{LayerUsage, StoreError};
+use banyan_index::{Definition, IndexMemory, IndexSnapshot, InvalidDefinition};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -28,6 +28,10 @@ pub(crate) struct IndexHandle {
     /// An error that a reader has met.
     pub(crate) damage: watch::Sender<Option<StoreError>>,
     pub(crate) status: Mutex<IndexStatus>,
+    /// As of the worker's last report.
+    pub(crate) memory: Mutex<IndexMemory>,
+    /// The revision of the state that the worker is reading.
+    pub(crate) reading: Mutex<Option<u64>>,
     /// Whether the worker has found a complete index on the disk.
     pub(crate) was_built: AtomicBool,
     /// No write that the index lacks is older; `None` while it lacks none.
@@ -47,6 +51,8 @@ impl IndexHandle {
             wanted: watch::Sender::new(0),
             damage: watch::Sender::new(None),
             status: Mutex::default(),
+            memory: Mutex::default(),
+            reading: Mutex::default(),
             was_built: AtomicBool::new(false),
             behind_since: Mutex::default(),
             retired,
@@ -56,6 +62,19 @@ impl IndexHandle {
     /// The revision of the snapshot, if there is one.
     pub(crate) fn revision(&self) -> Option<u64> {
         self.snapshot.borrow().as_ref().map(|snapshot| snapshot.revision())
+    }
+
+    /// The revisions of the states that the index keeps.
+    pub(crate) fn held_revisions(&self) -> impl Iterator<Item = u64> + use<> {
+        self.revision().into_iter().chain(*self.reading.lock())
+    }
+
+    /// The memory of the index outside its store. Its caches count as changes.
+    pub(crate) fn memory_usage(&self) -> LayerUsage {
+        let memory = self.memory.lock();
+        let mut usage = memory.layers.usage();
+        usage.change_bytes += memory.cached_bytes;
+        usage
     }
 
     /// Resolves when a query waits for a newer snapshot; never during a build, which stays in the background.
@@ -83,6 +102,7 @@ impl IndexHandle {
     /// Withdraws the snapshot, so that queries go to other members.
     pub(crate) fn pause(&self, reason: &str) {
         self.snapshot.send_replace(None);
+        (*self.memory.lock(), *self.reading.lock()) = Default::default();
         self.behind_since.lock().get_or_insert_with(Instant::now);
         let paused = IndexStatus {
             state: ViewState::Paused,

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `supervisor` | starts and stops workers; removes files; disk space and the alarm |
 //! | `worker`, `pace` | builds one index and keeps it current, at a pace that spares writers |
+//! | `memory` | the share of each index, and the states that workers may hold |
 //! | `handle` | the data that a worker shares with readers |
 //! | `start` | the indexes that readiness waits for |
 //! | `fresh` | waits for a snapshot that is new enough |
@@ -24,6 +25,7 @@ mod feed;
 mod fresh;
 mod handle;
 mod members;
+mod memory;
 mod metrics;
 mod opaque;
 mod pace;
@@ -42,8 +44,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::Alarms;
-use banyan_budget::Leases;
-use banyan_budget::{FairSemaphore, PermitPool};
+use banyan_budget::{FairSemaphore, Leases, Memory, PermitPool};
 use banyan_consensus::Replica;
 use banyan_core::command::{ChangeView, Condition, Operation, ViewChange};
 use banyan_core::state::StateSnapshot;
@@ -81,6 +82,8 @@ pub struct ViewParts {
     pub directory: PathBuf,
     /// How long the snapshot of a cursor is kept after its last use.
     pub lease: Duration,
+    /// The memory of the node.
+    pub memory: Memory,
     /// The stores of the indexes.
     pub indexes: Arc<dyn IndexStores>,
     /// Runs the functions.
@@ -121,7 +124,7 @@ impl Views {
     pub fn new(parts: ViewParts) -> Arc<Self> {
         let cores = processors::count();
         Arc::new(Self {
-            leases: Leases::new(parts.lease, LEASES_MAX),
+            leases: Leases::new(parts.lease, LEASES_MAX, |snapshot| snapshot.outdated_bytes()),
             start: Mutex::new(Some(Start::new(parts.indexes.list(&parts.directory)))),
             parts,
             handles: Mutex::default(),

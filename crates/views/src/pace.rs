@@ -7,10 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_runtime::simulation;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// Longest wait for an ordinary turn, which a function that does not return may hold.
 const TURN_TIMEOUT: Duration = Duration::from_secs(15);
+/// The same for an index that somebody waits for, while there is memory for further threads.
+const WANTED_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pause after an ordinary turn, as a multiple of the time for which its work has waited for a processor.
 const CONTENTION_FACTOR: u32 = 39;
@@ -29,6 +31,8 @@ pub(crate) struct IndexPace {
     ordinary: Arc<Semaphore>,
     /// The turn of indexes whose latest records were mostly faulty. They delay only each other.
     faulty: Arc<Semaphore>,
+    /// Limits the threads of the indexes that somebody waits for.
+    wanted: Semaphore,
 }
 
 /// The permission to do one chunk of work.
@@ -42,7 +46,18 @@ impl IndexPace {
         Self {
             ordinary: Arc::new(Semaphore::new(cores.div_ceil(2))),
             faulty: Arc::new(Semaphore::new(1)),
+            wanted: Semaphore::new(2 * cores),
         }
+    }
+
+    /// Waits until an index that somebody waits for may work; `None` if the others take too long.
+    pub(crate) async fn wanted_turn(&self, is_short_of_memory: bool) -> Option<SemaphorePermit<'_>> {
+        let time = if is_short_of_memory {
+            TURN_TIMEOUT
+        } else {
+            WANTED_TIMEOUT
+        };
+        tokio::time::timeout(time, self.wanted.acquire()).await.ok()?.ok()
     }
 
     /// Waits until an index may work; `None` if it need not hold a turn.

@@ -62,6 +62,8 @@ pub struct Reading {
     snapshot: Option<Arc<IndexSnapshot>>,
     cursor: Cursor,
     has_more: bool,
+    /// The items that it has returned.
+    returned_count: usize,
     /// Items that were read and that the client may not see; `None` once it has proved to have too many topics to read by topic.
     hidden_count: Option<usize>,
 }
@@ -105,6 +107,7 @@ impl Views {
             snapshot: self.leases.get(cursor.id.key()),
             cursor,
             has_more: false,
+            returned_count: 0,
             hidden_count: Some(0),
         }
     }
@@ -155,8 +158,13 @@ impl Views {
     }
 }
 
-fn fingerprint(query: &Query) -> u64 {
+pub(crate) fn fingerprint(query: &Query) -> u64 {
     xxh3_64(&wire::encode(query))
+}
+
+/// The same for each request of a query with this `fingerprint` and page size.
+pub(crate) const fn page_of(fingerprint: u64, items_max: usize) -> u64 {
+    fingerprint.wrapping_add(items_max as u64)
 }
 
 impl Reading {
@@ -188,9 +196,12 @@ impl Reading {
     #[must_use]
     pub fn cursor(&self) -> Option<String> {
         if let Some(snapshot) = self.snapshot.as_ref().filter(|_| self.has_more) {
-            self.views
-                .leases
-                .keep(self.cursor.id.key(), Arc::clone(snapshot), self.access.party());
+            self.views.leases.keep(
+                self.cursor.id.key(),
+                Arc::clone(snapshot),
+                self.access.party(),
+                page_of(self.cursor.fingerprint, self.returned_count),
+            );
         }
         self.has_more.then(|| opaque::encode(&self.name, &self.cursor))
     }
@@ -251,6 +262,7 @@ impl Reading {
             chunk_max = chunk_max.saturating_mul(2);
         };
         items.last().inspect(|last| self.cursor.query.skip_through(last));
+        self.returned_count += items.len();
         Ok(items)
     }
 

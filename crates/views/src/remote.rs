@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::fresh::BEHIND_TIMEOUT;
-use crate::query::SnapshotId;
+use crate::query::{SnapshotId, fingerprint, page_of};
 use crate::{ViewError, Views};
 
 const CHUNK: Request<ChunkRequest, ChunkAnswer> = Request::new(kinds::CHUNK, Codec::BINCODE, Codec::BINCODE);
@@ -93,7 +93,12 @@ impl Views {
             SnapshotChoice::Fresh(name, revision) => self.choose(&Access::free(), &name, revision).await?,
         };
         // The member may end its page anywhere in the chunk. The clients of other members count as one party.
-        self.leases.keep(id.key(), Arc::clone(&snapshot), Party::Anonymous(0));
+        self.leases.keep(
+            id.key(),
+            Arc::clone(&snapshot),
+            Party::Anonymous(0),
+            page_of(fingerprint(&query), items_max),
+        );
         Ok(ChunkAnswer {
             id,
             filter: snapshot.filter.to_string(),

@@ -111,10 +111,11 @@ impl Views {
 
     /// Removes the indexes that are not in use at `revision`. Returns whether there were any indexes.
     fn tidy(&self, revision: u64) -> bool {
+        let is_shared = self.must_share_states();
         let outdated = self
             .recent_state
             .lock()
-            .take_if(|(taken, _)| taken.elapsed() > INTERVAL);
+            .take_if(|(taken, _)| taken.elapsed() > INTERVAL && !is_shared);
         drop(outdated);
         let stores = &self.parts.indexes;
         let directories = stores.list(&self.parts.directory);

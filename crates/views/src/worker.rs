@@ -36,8 +36,6 @@ const REST_MIN: Duration = Duration::from_millis(10);
 const REST_MAX: Duration = Duration::from_secs(1);
 const FOLLOWED_REST_MAX: Duration = Duration::from_millis(100);
 
-/// The least amount of changes in memory at which a checkpoint is written, bytes.
-const CHECKPOINT_BYTES_MIN: usize = 8 * 1024 * 1024;
 /// Longest time between checkpoints of a small index: the work that a crash can cost.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(20);
 /// An index waits one more interval for every so many rows, up to a limit. A dozen checkpoints, however small, start a compaction that
@@ -121,11 +119,11 @@ async fn maintain(views: &Views, handle: &IndexHandle) -> Result<Infallible, Int
         handle.directory.clone(),
         definition.filter.clone(),
     );
-    let cache_bytes = memory_share(views);
+    let limits = views.limits();
     let opened = blocking::run(move || {
         let mapper = Mapper::start(definition, &*functions, Purpose::Index)?;
         match indexes.open(&directory) {
-            Ok(store) => Ok(Indexer::open(store, mapper, cache_bytes)?),
+            Ok(store) => Ok(Indexer::open(store, mapper, limits)?),
             Err(StoreOpenError::Damaged(reason)) => Err(Interruption::Discard(reason)),
             Err(StoreOpenError::Io { error, .. }) => {
                 Err(Interruption::Pause(format!("cannot open the index: {error}")))
@@ -149,11 +147,6 @@ async fn maintain(views: &Views, handle: &IndexHandle) -> Result<Infallible, Int
         saving.await.unwrap_or(Ok(()))?;
     }
     Err(interruption)
-}
-
-/// The memory of one index for its changes, bytes. Its cache keeps the share that it had when the index was opened.
-fn memory_share(views: &Views) -> usize {
-    views.parts.replica.checkpoint_bytes() / 2 / views.handles.lock().len().max(1)
 }
 
 struct Worker<'a> {
@@ -249,7 +242,10 @@ impl Worker<'_> {
         self.report(None);
         let former = self.handle.snapshot.send_replace(Some(Arc::new(snapshot)));
         // It may hold the last reference to a whole layer of the state.
-        tasks::spawn(blocking::run_in_background(move || drop(former)));
+        match self.views.is_short_of_memory() {
+            true => blocking::run(move || drop(former)).await,
+            false => drop(tasks::spawn(blocking::run_in_background(move || drop(former)))),
+        }
         self.save_if_due().await?;
         Ok(revision)
     }
@@ -272,21 +268,40 @@ impl Worker<'_> {
         let _ = tokio::time::timeout_at(end, self.handle.until_wanted()).await;
     }
 
-    /// A snapshot of the state that has at least `revision` and suits the index, with the time at which it was taken.
+    /// A snapshot of the state that suits the index, with the time at which it was taken. It has at least `revision`, unless memory is
+    /// short: then any that is newer than the index must do, and the worker waits for the others if there is none.
     async fn state(&self, revision: u64) -> (Instant, StateSnapshot) {
-        let revision = revision.max(self.indexer.lock().revision_min()).max(self.handle.id);
+        let revision_min = self.indexer.lock().revision_min().max(self.handle.id);
+        let revision = revision.max(revision_min);
         self.views.applied(revision).await;
-        let mut recent = self.views.recent_state.lock();
-        recent.take_if(|(taken, state)| state.revision < revision || taken.elapsed() > REST_MAX);
-        recent
-            .get_or_insert_with(|| (Instant::now(), self.views.parts.replica.snapshot()))
-            .clone()
+        *self.handle.reading.lock() = None;
+        loop {
+            let must_share = self.views.must_share_states();
+            let found = {
+                let mut recent = self.views.recent_state.lock();
+                if !must_share {
+                    recent.take_if(|(taken, state)| state.revision < revision || taken.elapsed() > REST_MAX);
+                }
+                let (taken, state) =
+                    recent.get_or_insert_with(|| (Instant::now(), self.views.parts.replica.snapshot()));
+                let is_newer = state.revision >= revision_min && Some(state.revision) > self.handle.revision();
+                (is_newer || !must_share).then(|| (*taken, state.clone()))
+            };
+            if let Some((taken, state)) = found {
+                *self.handle.reading.lock() = Some(state.revision);
+                return (taken, state);
+            }
+            sleep(FOLLOWED_REST_MAX).await;
+        }
     }
 
     async fn save_if_due(&mut self) -> Result<(), IndexError> {
-        let statistics = self.indexer.lock().statistics();
+        let (statistics, limits) = (self.indexer.lock().statistics(), self.views.limits());
+        self.indexer.lock().set_limits(limits);
+        let memory = self.indexer.lock().memory();
+        *self.handle.memory.lock() = memory;
         let intervals = INTERVALS_MAX.min(1 + statistics.rows / ROWS_PER_INTERVAL);
-        let is_due = statistics.unsaved_bytes >= memory_share(self.views).max(CHECKPOINT_BYTES_MIN)
+        let is_due = statistics.unsaved_bytes >= limits.unsaved_bytes
             || self.saved_at.elapsed() >= CHECKPOINT_INTERVAL * intervals as u32
             || simulation::is_triggered(FaultPoint::EarlyCheckpoint);
         if is_due && !self.indexer.lock().is_saved() {
@@ -336,8 +351,15 @@ impl Worker<'_> {
         );
         let turn = tokio::select! {
             biased;
-            () = self.handle.until_wanted() => return blocking::run(work).await,
+            () = self.handle.until_wanted() => {
+                let _turn = self.views.pace.wanted_turn(self.views.is_short_of_memory()).await;
+                return blocking::run(work).await;
+            }
             turn = self.views.pace.turn(is_faulty, is_built && self.must_keep_up()) => turn,
+        };
+        let _thread = match turn {
+            Some(_) => None,
+            None => self.views.pace.wanted_turn(self.views.is_short_of_memory()).await,
         };
         let applied = || self.views.parts.replica.applied().revision;
         let (begun, revision) = (Instant::now(), applied());
@@ -348,13 +370,13 @@ impl Worker<'_> {
         result
     }
 
-    /// Whether the index has followers, or is a replacement: that becomes active only once it has caught up.
+    /// Whether the index has followers, others wait for its state, or it is a replacement: that becomes active only once it has caught up.
     fn must_keep_up(&self) -> bool {
         let catalog = self.views.parts.replica.catalog();
         let is_replacement = catalog
             .get(&self.handle.name)
             .is_some_and(|view| view.active.revision < self.handle.id);
-        is_replacement || self.handle.is_followed()
+        is_replacement || self.handle.is_followed() || self.views.must_share_states()
     }
 
     /// Updates the status of the index, which is built unless it has a `progress`.

@@ -3,6 +3,9 @@
 //! That can take half a minute if compaction is behind. If apply stopped, all writes would time out. So it continues into a reserve, more slowly
 //! the longer it lasts, and clients that wait for their acknowledgements slow down with it. Entries that are large compared with the reserve still
 //! stop apply until the checkpoint is written.
+//!
+//! While the node is short of memory, the layer also grows no faster than a fixed rate. Snapshots then come to keep less alive, and
+//! their readers get the processor.
 
 use std::time::Duration;
 
@@ -11,12 +14,19 @@ use tokio::time::Instant;
 /// Time in which half of the reserve may be used. Two thirds take twice as long, three quarters three times.
 const HALF_RESERVE_TIME: Duration = Duration::from_secs(10);
 
+/// While memory is short, a layer takes this long to reach the size of a checkpoint.
+const SLOW_FILL_TIME: Duration = Duration::from_secs(8);
+/// The longest pause for one entry at that rate.
+const SLOW_PAUSE_MAX: Duration = Duration::from_millis(250);
+
 /// Decides how long apply pauses.
 #[derive(Debug, Clone)]
 pub(crate) struct Brake {
     full_bytes: usize,
     reserve_bytes: usize,
     full_since: Option<Instant>,
+    /// The size of the layer at the last pause for memory.
+    paused_bytes: usize,
 }
 
 impl Brake {
@@ -26,7 +36,20 @@ impl Brake {
             full_bytes: checkpoint_bytes.saturating_mul(2),
             reserve_bytes: checkpoint_bytes / 2,
             full_since: None,
+            paused_bytes: 0,
         }
+    }
+
+    /// The pause that the growth of the layer to `layer_bytes` costs while memory is short.
+    pub(crate) fn pause_for_memory(&mut self, layer_bytes: usize) -> Option<Duration> {
+        self.paused_bytes = self.paused_bytes.min(layer_bytes);
+        let checkpoints = 2.0 * (layer_bytes - self.paused_bytes) as f64 / self.full_bytes.max(1) as f64;
+        let pause = SLOW_FILL_TIME.mul_f64(checkpoints).min(SLOW_PAUSE_MAX);
+        // Shorter pauses add up, since a timer would lengthen them.
+        (pause >= Duration::from_millis(2)).then(|| {
+            self.paused_bytes = layer_bytes;
+            pause
+        })
     }
 
     /// The time until an entry may be added to a layer of `layer_bytes`; [`Duration::MAX`] if a large entry has used up the reserve.
@@ -48,6 +71,16 @@ impl Brake {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn small_entries_pause_as_long_together_as_large_ones() {
+        for entry_bytes in [100, 10_000] {
+            let mut brake = Brake::new(1_000_000);
+            let layers = (0..=1_000_000).step_by(entry_bytes);
+            let total: Duration = layers.filter_map(|bytes| brake.pause_for_memory(bytes)).sum();
+            assert_eq!(total.as_secs_f64().round(), 8.0);
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn the_reserve_opens_more_and_more_slowly_and_again_for_each_layer() {

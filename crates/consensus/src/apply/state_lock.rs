@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use banyan_core::keyspace::OriginRow;
-use banyan_core::state::{Definitions, Session, State, StateSnapshot};
+use banyan_core::state::{Definitions, Session, State, StateMemory, StateSnapshot};
 use banyan_core::store::StoreError;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -35,6 +35,7 @@ struct Before {
     snapshot: StateSnapshot,
     holders: Vec<(NodeId, u64)>,
     active_bytes: usize,
+    memory: StateMemory,
 }
 
 impl StateLock {
@@ -92,6 +93,7 @@ impl StateLock {
                 snapshot: state.snapshot(),
                 holders: state.holders(),
                 active_bytes: state.active_bytes(),
+                memory: state.memory(),
             },
             StateSlot::Lent(_) => panic!("the state is lent to another entry"),
         };
@@ -141,6 +143,14 @@ impl StateLock {
         match &*self.slot.lock() {
             StateSlot::Present(state) => state.holders(),
             StateSlot::Lent(before) => before.holders.clone(),
+        }
+    }
+
+    /// The memory of the state after the last complete entry.
+    pub(crate) fn memory(&self) -> StateMemory {
+        match &mut *self.slot.lock() {
+            StateSlot::Present(state) => state.memory(),
+            StateSlot::Lent(before) => before.memory,
         }
     }
 

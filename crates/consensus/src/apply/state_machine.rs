@@ -54,6 +54,8 @@ use crate::unfinished::Unfinished;
 
 /// Reads are noticeably slower until the store has dropped this many deleted topics.
 const MANY_DELETED_TOPICS: u64 = 200;
+/// The fraction of `checkpoint_bytes` at which a small layer is written.
+const SMALL_LAYER_SHARE: usize = 4;
 
 /// The position up to which this node has applied the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,6 +150,10 @@ pub struct SharedState {
     pub(crate) layer_room: Notify,
     /// Size at which the active layer is checkpointed, bytes; see also [`Brake`].
     pub(crate) checkpoint_bytes: usize,
+    /// Whether the node is so short of memory that apply slows down.
+    pub(crate) is_short_of_memory: AtomicBool,
+    /// Whether checkpoints begin at a fraction of their size, so that each snapshot keeps less alive.
+    pub(crate) has_small_layers: AtomicBool,
     pub(crate) feedback: Mutex<Feedback>,
     /// When an entry has last deleted [many topics](MANY_DELETED_TOPICS), unless a checkpoint has followed for that reason.
     pub(crate) many_deleted_at: Mutex<Option<Instant>>,
@@ -207,6 +213,8 @@ impl SharedState {
             checkpoint_due: Notify::new(),
             layer_room: Notify::new(),
             checkpoint_bytes,
+            is_short_of_memory: AtomicBool::new(false),
+            has_small_layers: AtomicBool::new(false),
             fatal,
             counts: Arc::default(),
             feedback: Mutex::default(),
@@ -287,6 +295,11 @@ impl SharedState {
 
     /// Waits until the active layer has room, or `brake` lets an entry pass.
     async fn wait_for_room(&self, brake: &mut Brake) {
+        if self.is_short_of_memory.load(Ordering::Relaxed)
+            && let Some(pause) = brake.pause_for_memory(self.state.active_bytes())
+        {
+            tokio::time::sleep(pause).await;
+        }
         loop {
             let room = self.layer_room.notified();
             let pause = brake.pause(self.state.active_bytes());
@@ -367,7 +380,11 @@ impl SharedState {
         self.record_digest(state, id);
         self.counts.apply.record(begun.elapsed());
         self.publish_hints(state);
-        if state.is_checkpoint_due(self.checkpoint_bytes) || simulation::is_triggered(FaultPoint::EarlyCheckpoint) {
+        let due_bytes = match self.has_small_layers.load(Ordering::Relaxed) {
+            true => self.checkpoint_bytes / SMALL_LAYER_SHARE,
+            false => self.checkpoint_bytes,
+        };
+        if state.is_checkpoint_due(due_bytes) || simulation::is_triggered(FaultPoint::EarlyCheckpoint) {
             self.checkpoint_due.notify_one();
         }
         AppliedCommands {

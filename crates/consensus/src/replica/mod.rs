@@ -24,7 +24,7 @@ use banyan_core::keep::KeepRules;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Directory;
-use banyan_core::state::{Definitions, StateSnapshot};
+use banyan_core::state::{Definitions, StateMemory, StateSnapshot};
 use banyan_core::store::{Scrub, Store};
 use banyan_core::topic::TopicName;
 use banyan_peer::{DataLossCheck, Peers};
@@ -47,6 +47,7 @@ pub use self::start::{ReplicaComponents, ReplicaOpenError, ReplicaSettings};
 use crate::apply::checkpoint;
 use crate::apply::digests::DigestMark;
 use crate::apply::state_machine::{Applied, SharedState, StateMachine};
+use crate::apply::topic_cache::load_topic_cache;
 use crate::changes::ChangeRing;
 use crate::data_loss::ReplicaDataLossCheck;
 use crate::leader::housekeeping::DiscardLimits;
@@ -340,6 +341,32 @@ impl Replica {
     #[must_use]
     pub fn checkpoint_bytes(&self) -> usize {
         self.shared.checkpoint_bytes
+    }
+
+    /// The memory of the state outside its store.
+    #[must_use]
+    pub fn state_memory(&self) -> StateMemory {
+        self.shared.state.memory()
+    }
+
+    /// Slows down apply, or ends that.
+    pub fn set_short_of_memory(&self, is_short: bool) {
+        self.shared.is_short_of_memory.store(is_short, Ordering::Relaxed);
+    }
+
+    /// Lets checkpoints begin earlier, or ends that. Each snapshot then keeps less alive.
+    pub fn set_small_layers(&self, are_small: bool) {
+        self.shared.has_small_layers.store(are_small, Ordering::Relaxed);
+    }
+
+    /// Replaces the topic cache by one of `bytes_max`, unless it has that size, and loads it if all topics fit.
+    pub async fn resize_topic_cache(&self, bytes_max: usize) {
+        let mut state = self.shared.state.lock().await;
+        if state.topic_cache_bytes() != bytes_max {
+            state.set_topic_cache_bytes(bytes_max);
+            drop(state);
+            load_topic_cache(&self.shared);
+        }
     }
 
     /// Whether checkpoints or compactions are behind, so that a large change would slow down all writers.

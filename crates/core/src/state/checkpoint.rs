@@ -128,7 +128,7 @@ impl State {
             rows,
             jobs: JobState::open(&*snapshot)?,
             subtrees: Subtrees::open(&*snapshot)?,
-            histories: HistoryState::open(&*snapshot)?,
+            histories: HistoryState::open(&*snapshot, position.revision)?,
             sync: SyncState::open(&*snapshot)?,
             topics: Topics::open(&*snapshot, &position, tombstone_bounds)?,
             cluster: Cluster::open(&*snapshot)?,
@@ -154,7 +154,7 @@ impl State {
             applied: self.rows.applied(),
             layer,
             stale,
-            partitions: self.histories.current().stored_partitions(),
+            partitions: self.histories.published().stored_partitions(),
         }
     }
 

@@ -39,6 +39,7 @@ use super::counted::ReadCount;
 use super::head::SearchKey;
 use super::hot::{HotRows, SealedRows, hash_of_key};
 use super::layer::{Layer, LayerRow, OrderedRows};
+use super::layer_memory::{LayerMemory, Level, Mark};
 use super::merge::{LayerRows, Merge};
 use super::notes::Notes;
 use super::ordered_row::{OrderedRow, RowState, SEPARATE_OVERHEAD_BYTES};
@@ -96,6 +97,14 @@ pub struct Layered<N = ()> {
     frozen_count: Option<usize>,
     /// Memory of all changes that are not frozen, except those in runs.
     active_bytes: usize,
+    /// See [`attach_bytes`](Self::attach_bytes).
+    attached_bytes: usize,
+    /// Memory of the frozen layers, with what was attached to them.
+    frozen_bytes: usize,
+    /// See [`Level`].
+    freed_bytes: u64,
+    tree_changes: u64,
+    memory: LayerMemory,
     base: Arc<dyn Store>,
     /// A snapshot of the base, created when it was opened or last thawed: creating one can cost more than the rest of a
     /// snapshot.
@@ -121,6 +130,11 @@ impl<N> Layered<N> {
             below: Arc::default(),
             frozen_count: None,
             active_bytes: 0,
+            attached_bytes: 0,
+            frozen_bytes: 0,
+            freed_bytes: 0,
+            tree_changes: 0,
+            memory: LayerMemory::default(),
             base,
             base_snapshot,
             read_count: ReadCount::default(),
@@ -140,6 +154,11 @@ impl<N> Layered<N> {
     /// The limit from [`cache_notes`](Self::cache_notes).
     pub fn notes_bytes_max(&self) -> usize {
         self.notes.bytes_max()
+    }
+
+    /// The memory that the notes take now, bytes.
+    pub fn note_bytes(&self) -> usize {
+        self.notes.bytes()
     }
 
     /// The number of rows that have a note.
@@ -320,13 +339,13 @@ impl<N> Layered<N> {
         if self.open_run.bytes() > 0 {
             // Each run stays more than one and a half times as large as the next, so there are few.
             let may_merge = |later, earlier| 2 * earlier <= 3 * later && later + earlier <= self.merged_bytes_max;
-            self.runs.push(self.open_run.take(), may_merge);
+            self.freed_bytes += self.runs.push(self.open_run.take(), may_merge) as u64;
         }
     }
 
     /// Merges all runs, so that the next checkpoint has no removal of a key that was new since the last.
     pub fn merge_runs(&mut self) {
-        self.runs.push(self.open_run.take(), |_, _| true);
+        self.freed_bytes += self.runs.push(self.open_run.take(), |_, _| true) as u64;
     }
 
     /// Removes `key`, whether it exists or not.
@@ -368,6 +387,7 @@ impl<N> Layered<N> {
     /// Adds `row` to the ordered rows, and returns the state of the one that it replaces.
     fn insert(&mut self, row: OrderedRow) -> Option<RowState> {
         self.active_bytes += row.bytes();
+        self.tree_changes += 1;
         let former = self.ordered.insert(row)?;
         Some(self.release(former))
     }
@@ -379,8 +399,9 @@ impl<N> Layered<N> {
     }
 
     fn release(&mut self, row: OrderedRow) -> RowState {
-        let state = row.state();
-        self.active_bytes -= row.release();
+        let (state, bytes) = (row.state(), row.release());
+        self.active_bytes -= bytes;
+        self.freed_bytes += bytes as u64;
         state
     }
 
@@ -425,7 +446,10 @@ impl<N> Layered<N> {
             true => self.fold(),
             false => self.seal(),
         }
-        self.settled_snapshot()
+        LayeredSnapshot {
+            mark: Some(self.memory.mark(self.level())),
+            ..self.settled_snapshot()
+        }
     }
 
     /// As [`snapshot`](Self::snapshot), for the writer's own ranges: it sorts what is sealed itself, because a reader that has begun to do so
@@ -437,7 +461,7 @@ impl<N> Layered<N> {
     }
 
     /// As [`snapshot`](Self::snapshot), except that rows written by [`put_hot`](Self::put_hot) or [`append`](Self::append) may be
-    /// outdated or missing. O(1).
+    /// outdated or missing. O(1). Its memory is not counted, so it must not be kept.
     pub fn settled_snapshot(&self) -> LayeredSnapshot {
         LayeredSnapshot {
             ordered: Layer::Ordered(self.ordered.clone()),
@@ -446,12 +470,34 @@ impl<N> Layered<N> {
             below: Arc::clone(&self.below),
             base: Arc::clone(&self.base_snapshot),
             read_count: self.read_count.clone(),
+            mark: None,
         }
     }
 
     /// Approximate memory of the changes since the last freeze, bytes: keys, values, and a fixed amount per entry.
     pub fn active_bytes(&self) -> usize {
         self.active_bytes + self.open_run.bytes() + self.runs.bytes()
+    }
+
+    /// Sets the memory of the caller's own data about the changes since the last freeze. It is frozen, thawed and kept by snapshots
+    /// together with them.
+    pub const fn attach_bytes(&mut self, bytes: usize) {
+        self.attached_bytes = bytes;
+    }
+
+    /// Its account of memory, brought up to date.
+    pub fn memory(&self) -> &LayerMemory {
+        self.memory.update(self.level());
+        &self.memory
+    }
+
+    fn level(&self) -> Level {
+        Level {
+            bytes: self.active_bytes() + self.attached_bytes + self.frozen_bytes,
+            tree_rows: self.ordered.len(),
+            freed_bytes: self.freed_bytes,
+            tree_changes: self.tree_changes,
+        }
     }
 
     /// Whether so many layers are sealed that a checkpoint should be written.
@@ -476,6 +522,7 @@ impl<N> Layered<N> {
             self.below = std::iter::once(runs).chain(self.below.iter().cloned()).collect();
         }
         self.frozen_count = Some(self.below.len());
+        self.frozen_bytes = self.active_bytes + std::mem::take(&mut self.attached_bytes);
         FrozenLayer {
             layers: Arc::clone(&self.below),
             bytes: std::mem::take(&mut self.active_bytes),
@@ -497,6 +544,7 @@ impl<N> Layered<N> {
     pub fn thaw(&mut self) {
         let frozen_count = self.frozen_count.take().expect("a layer is frozen");
         self.below = self.below[..self.below.len() - frozen_count].into();
+        self.freed_bytes += std::mem::take(&mut self.frozen_bytes) as u64;
         self.renew_base_snapshot();
     }
 
@@ -571,9 +619,15 @@ pub struct LayeredSnapshot {
     below: Arc<[Layer]>,
     base: Arc<dyn StoreSnapshot>,
     read_count: ReadCount,
+    mark: Option<Arc<Mark>>,
 }
 
 impl LayeredSnapshot {
+    /// The memory that it keeps alive and its map no longer needs, as of the last [`LayerMemory::usage`]. Other snapshots may share it.
+    pub fn outdated_bytes(&self) -> usize {
+        self.mark.as_deref().map_or(0, Mark::outdated_bytes)
+    }
+
     /// Lookups, and rows of ranges that have ended, in the map and all its snapshots.
     pub fn rows_read(&self) -> u64 {
         self.read_count.get()

@@ -10,6 +10,7 @@ mod counted;
 mod head;
 mod hot;
 mod layer;
+mod layer_memory;
 mod layered;
 mod memory;
 mod merge;
@@ -28,6 +29,7 @@ use bytes::Bytes;
 
 pub(crate) use self::head::{SearchKey, TreeKey};
 pub use self::hot::{hash_of_key, seed_key_hashes};
+pub use self::layer_memory::{LayerMemory, LayerUsage};
 pub use self::layered::{FrozenLayer, Layered, LayeredSnapshot};
 pub use self::memory::MemoryStore;
 pub use self::notes::Notes;
@@ -51,6 +53,19 @@ pub struct StoreError(pub String);
 
 /// Receives the description of stored bytes that are wrong or unreadable.
 pub type OnDamage = Box<dyn Fn(&str) + Send + Sync>;
+
+/// The memory of a store, and the disk space of its outdated snapshots.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct StoreMemory {
+    /// The blocks that its cache holds now.
+    pub cache_bytes: u64,
+    /// Memtables, and the filters and indexes that the current tables keep outside the cache.
+    pub table_bytes: u64,
+    /// The same for the memtables and tables that only readers of outdated snapshots keep alive. Each counts once.
+    pub snapshot_bytes: u64,
+    /// The files of those tables.
+    pub snapshot_disk_bytes: u64,
+}
 
 /// The order in which a range is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,6 +176,11 @@ pub trait Store: Send + Sync {
     /// Whether a mass delete should wait for compaction. Does not block.
     fn is_behind(&self) -> bool {
         false
+    }
+
+    /// Its use of memory. Does not block.
+    fn memory(&self) -> StoreMemory {
+        StoreMemory::default()
     }
 
     /// Files that the current contents need.

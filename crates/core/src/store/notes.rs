@@ -76,8 +76,14 @@ impl<N> Notes<N> {
         }
     }
 
-    pub(super) fn bytes_max(&self) -> usize {
+    /// The size to which it grows, bytes.
+    pub const fn bytes_max(&self) -> usize {
         self.bytes_max
+    }
+
+    /// Its present memory, bytes.
+    pub fn bytes(&self) -> usize {
+        self.parts.iter().map(Part::bytes).sum()
     }
 
     pub(crate) fn count(&self) -> usize {

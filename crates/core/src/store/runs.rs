@@ -285,7 +285,9 @@ impl SortedRuns {
     }
 
     /// Closes `open`. Merges it with the latest run for as long as `may_merge` accepts the sizes of both, the later one first.
-    pub(super) fn push(&mut self, open: OpenRun, may_merge: impl Fn(usize, usize) -> bool) {
+    /// Returns the memory of the runs that it has replaced.
+    pub(super) fn push(&mut self, open: OpenRun, may_merge: impl Fn(usize, usize) -> bool) -> usize {
+        let former_bytes = self.bytes;
         self.kinds.0 |= open.kinds.0;
         let (mut run, mut earlier) = (open.close(), &self.runs[..]);
         while let [next, rest @ ..] = earlier
@@ -294,9 +296,11 @@ impl SortedRuns {
             self.bytes -= next.bytes();
             (run, earlier) = (run.merge(next), rest);
         }
+        let replaced_bytes = former_bytes - self.bytes;
         let run = (!run.starts.is_empty()).then(|| Arc::new(run));
         self.bytes += run.as_ref().map_or(0, |run| run.bytes());
         self.runs = run.into_iter().chain(earlier.iter().cloned()).collect();
+        replaced_bytes
     }
 
     pub(super) fn get(&self, key: &[u8], hash: u64) -> Option<(&SortedRun, RunRow<'_>)> {

@@ -14,7 +14,11 @@ use bytes::Bytes;
 use serde_json::json;
 
 /// Room for the entries of a few topics.
-const CACHE_BYTES: usize = 2_000;
+const LIMITS: banyan_index::IndexLimits = banyan_index::IndexLimits {
+    cache_bytes: 2_000,
+    unsaved_bytes: 0,
+    history_bytes: 4 << 20,
+};
 
 /// Each document is its keys, and the value of all its rows.
 pub type Documents = BTreeMap<String, (Vec<[i64; 2]>, i64)>;
@@ -153,7 +157,7 @@ impl Member {
         .unwrap();
         Self {
             definition,
-            indexer: Indexer::open(Arc::new(store.clone()), mapper, CACHE_BYTES).unwrap(),
+            indexer: Indexer::open(Arc::new(store.clone()), mapper, LIMITS).unwrap(),
             store,
             target: None,
             latest: None,

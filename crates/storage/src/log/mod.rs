@@ -407,6 +407,11 @@ impl Log {
         self.shared.state.lock().index.bytes()
     }
 
+    /// Memory of the newest entries, bytes.
+    pub fn cached_bytes(&self) -> usize {
+        self.shared.state.lock().cache_bytes
+    }
+
     /// The last index that can be purged so that at least `keep_bytes` of records stay; `None` if nothing can.
     pub fn purge_index_keeping(&self, keep_bytes: u64) -> Option<u64> {
         self.shared.state.lock().index.purge_index_keeping(keep_bytes)

@@ -86,7 +86,7 @@ pub(super) struct State {
     pub(super) stopping: bool,
     /// The newest entries, without a gap, including all that are not written yet.
     cache: VecDeque<Cached>,
-    cache_bytes: usize,
+    pub(super) cache_bytes: usize,
     cache_bytes_max: usize,
     /// Number of entries appended since the log was opened.
     appended: u64,

@@ -4,8 +4,26 @@
 //! table is one block of up to some megabytes. With 32 processors a shard has 512 KiB, so each lookup would read and verify the whole filter.
 //! fjall has no setting for the number of shards, so its caches are created while the thread may use only one processor.
 
+use std::sync::Arc;
+
+use lsm_tree::Cache;
 #[cfg(target_os = "linux")]
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+
+/// A block takes this fraction more than the cache counts, for its entry and the rounding of the allocator.
+const OVERHEAD_SHARE: u64 = 6;
+
+/// Creates a cache for `bytes` of blocks. Several databases may share it: blocks are stored under a number that each lsm of this
+/// process gets when it is opened.
+pub(super) fn create(bytes: u64) -> Arc<Cache> {
+    with_large_shards(|| Arc::new(Cache::with_capacity_bytes(bytes)))
+}
+
+/// The memory that the blocks in `cache` take.
+pub(super) fn used_bytes(cache: &Cache) -> u64 {
+    let bytes = cache.size();
+    bytes + bytes / OVERHEAD_SHARE
+}
 
 /// Runs `create`. Its caches get four shards, provided that the process creates all of them this way: processors are counted only once.
 #[cfg(target_os = "linux")]

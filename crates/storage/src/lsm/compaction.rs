@@ -15,10 +15,9 @@ use tokio::time::Instant;
 use super::TABLES_PER_COMPACTION;
 use super::error::store_error;
 use super::garbage::{Garbage, RemovalSampler, Removed};
+use super::layout::Layout;
 use super::snapshot::uncompressed_bytes;
 
-/// The size of the tables that a compaction writes, as in fjall's own.
-const TABLE_BYTES: u64 = 64 * 1024 * 1024;
 /// Writers are slowed down above this many uncompacted tables.
 const UNCOMPACTED_TABLES_MANY: usize = 18;
 /// Their delay for each checkpoint is this, times the square of the surplus: half a minute at ten.
@@ -163,7 +162,8 @@ impl Compaction {
         let (begun, bytes_before) = (Instant::now(), self.lsm.disk_space());
         // Through fjall, whose lock keeps a batch from being split between two memtables.
         self.lsm.rotate_memtable_and_wait()?;
-        self.lsm.tree.major_compact(TABLE_BYTES, seqno)?;
+        let layout = Layout::of_state(self.lsm.tree.tree_config().cache.capacity());
+        self.lsm.tree.major_compact(layout.table_bytes, seqno)?;
         let (bytes, seconds) = (self.lsm.disk_space(), begun.elapsed().as_secs());
         tracing::info!(
             bytes_before,

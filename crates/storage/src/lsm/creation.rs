@@ -16,7 +16,7 @@ use super::partitions;
 use crate::StoreOpenError;
 
 pub(super) const VERSION: &str = "version";
-const LOCK: &str = "lock";
+pub(super) const LOCK: &str = "lock";
 pub(super) const KEYSPACES: &str = "keyspaces";
 const FIRST_JOURNAL: &str = "0.jnl";
 

@@ -9,15 +9,15 @@
 use std::time::Duration;
 
 use banyan_core::store::{SortedChanges, StoreError};
-use fjall::{Database, Keyspace};
+use fjall::Keyspace;
 use lsm_tree::{AbstractTree, SeqNo};
 
 use super::error::store_error;
 
 /// A batch of this [size](SortedChanges::bytes) is worth ingesting, whatever the size of the memtable.
 pub(super) const BATCH_BYTES_MIN: usize = 16 * 1024 * 1024;
-/// The lowest limit of the memtable, and the size at which fjall flushes it by itself.
-const MEMTABLE_BYTES: (u64, u64) = (4 * 1024 * 1024, 64 * 1024 * 1024);
+/// The size at which fjall flushes a memtable by itself.
+const MEMTABLE_BYTES: u64 = 64 * 1024 * 1024;
 /// At this many uncompacted tables a batch waits, since a range reads all of them. At 30, fjall would halt the journal.
 const UNCOMPACTED_TABLES_MAX: usize = 28;
 /// Interval at which a waiting batch checks the compaction.
@@ -25,13 +25,12 @@ const COMPACTION_INTERVAL: Duration = Duration::from_millis(20);
 /// The most intervals that it waits: half a minute, which also delays a shutdown.
 const COMPACTION_INTERVALS_MAX: usize = 1_500;
 
-/// Whether `changes` should be ingested. A small block cache stands for little memory: the memtable then stays about as small, because an
-/// ingestion flushes it. fjall's own limit cannot change once a store exists.
-/// The same holds for any cache unless fjall `can_flush`.
-pub(super) fn is_worthwhile(database: &Database, lsm: &Keyspace, changes: &dyn SortedChanges, can_flush: bool) -> bool {
-    let memtable_bytes_max = database.cache_capacity().clamp(MEMTABLE_BYTES.0, MEMTABLE_BYTES.1);
-    let overflows = lsm.tree.active_memtable().size() + changes.bytes() as u64 >= memtable_bytes_max;
-    changes.bytes() >= BATCH_BYTES_MIN || (overflows && (memtable_bytes_max < MEMTABLE_BYTES.1 || !can_flush))
+/// Whether `changes` should be ingested, which also flushes all memtables. That keeps them within their `room`, the bytes by which they may
+/// still grow, although fjall lets four wait for its thread. Unless fjall `can_flush`, no memtable may become full either.
+pub(super) fn is_worthwhile(lsm: &Keyspace, changes: &dyn SortedChanges, room: u64, can_flush: bool) -> bool {
+    let bytes = changes.bytes() as u64;
+    let fills_memtable = || lsm.tree.active_memtable().size() + bytes >= MEMTABLE_BYTES;
+    bytes >= room.min(BATCH_BYTES_MIN as u64) || !can_flush && fills_memtable()
 }
 
 /// Waits for a limited time while `lsm` has too many uncompacted tables, and returns whether it has room now. This is rare, because the
@@ -97,8 +96,8 @@ mod tests {
 
     use banyan_core::store::{Direction, SortedBatch, Store, StoreSnapshot, WriteBatch};
     use bytes::Bytes;
-    use fjall::KeyspaceCreateOptions;
     use fjall::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
+    use fjall::{Database, KeyspaceCreateOptions};
     use lsm_tree::AbstractTree;
     use tokio::time::Instant;
 
@@ -377,7 +376,7 @@ mod tests {
         for number in 0..12_u8 {
             let row = (Bytes::from(vec![number]), Some(Bytes::from(vec![number; 1 << 20])));
             store.write(vec![row]).unwrap();
-            assert!(store.lsm().tree.active_memtable().size() <= super::MEMTABLE_BYTES.0);
+            assert!(store.lsm().tree.active_memtable().size() <= crate::lsm::MEMTABLES_BYTES_MIN);
         }
     }
 }

@@ -20,11 +20,11 @@ use crate::disk::{Disk, SystemDisk};
 use crate::in_place::{self, is_within_one_bit};
 use crate::os_error::is_unreadable;
 
-const POINTER: &str = "current";
+pub(super) const POINTER: &str = "current";
 /// The contents of [`VERSION`] in every version of Banyan.
 const FORMAT: &[u8] = b"FJL\x03";
 /// The number of the lsm in which fjall stores the names and options of the others.
-const CATALOG: &str = "0";
+pub(super) const CATALOG: &str = "0";
 
 /// Files with their contents.
 type Files = Vec<(PathBuf, Vec<u8>)>;

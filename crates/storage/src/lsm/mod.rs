@@ -9,6 +9,9 @@
 //! of `current`. The former contents are removed when their last snapshot is dropped, or by the first write after a
 //! restart.
 
+mod account;
+#[cfg(all(test, target_os = "linux"))]
+mod alone;
 mod cache;
 mod compaction;
 mod creation;
@@ -19,6 +22,7 @@ mod indexes;
 mod ingest;
 mod journal_format;
 mod journals;
+mod layout;
 mod lists;
 mod partitions;
 mod replacement;
@@ -26,6 +30,7 @@ mod scrub;
 mod smoothing;
 mod snapshot;
 mod torn;
+mod turns;
 mod workers;
 
 use std::path::{Path, PathBuf};
@@ -33,24 +38,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::store::{
-    OnDamage, PartitionId, Replacement, Scrub, SortedBatch, SortedChanges, Store, StoreError, StoreSnapshot, WriteBatch,
+    OnDamage, PartitionId, Replacement, Scrub, SortedBatch, SortedChanges, Store, StoreError, StoreMemory,
+    StoreSnapshot, WriteBatch,
 };
 use banyan_runtime::blocking;
 use bytes::Bytes;
-use fjall::compaction::Leveled;
-use fjall::config::CompressionPolicy;
-use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use lsm_tree::Cache;
 use lsm_tree::file::TABLES_FOLDER;
 use parking_lot::{Mutex, RwLock};
 use rustix::process::{Resource, getrlimit};
 use tokio::time::Instant;
 
+use self::account::{Account, Outdated};
 use self::compaction::Compaction;
 pub(crate) use self::creation::is_of_store;
 pub use self::error::is_damage;
 use self::error::{DamageReport, opening_error, store_error};
 pub use self::indexes::LsmIndexStores;
 pub use self::journals::rewrite_journals;
+use self::layout::Layout;
 use self::lists::Catalog;
 use self::partitions::{ContentsSnapshot, Diverted, Partitions};
 use self::replacement::LsmReplacement;
@@ -66,6 +73,8 @@ const STORE_LSM: &str = "store";
 const TABLES_PER_COMPACTION: u8 = 12;
 /// Tables of up to this size are taken to be in the cache, if they fit. Larger ones take too long to return there after a compaction.
 const CACHED_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// The memtables together may take as much memory as the block cache, and at least this.
+const MEMTABLES_BYTES_MIN: u64 = 4 * 1024 * 1024;
 
 /// A [`Store`] in a directory.
 pub struct LsmStore {
@@ -73,6 +82,8 @@ pub struct LsmStore {
     damage: DamageReport,
     database: Database,
     catalog: Arc<Catalog>,
+    account: Arc<Account>,
+    layout: Layout,
     store: Keyspace,
     current: Arc<RwLock<Current>>,
     /// Contents that were not current when the store was opened. They are kept until the first write: if the store is
@@ -124,10 +135,14 @@ fn snapshot_of(
     Arc::new(ContentsSnapshot::new(main, partitions))
 }
 
+fn count_snapshot(account: &Account, snapshot: &ContentsSnapshot, former: Option<Outdated>) {
+    account.renew(&snapshot.main, snapshot.partition_tables(), former);
+}
+
 impl LsmStore {
     /// Opens the store in `directory`, or creates it. The caller holds the lock of the data directory.
     ///
-    /// `cache_bytes` limits the block cache.
+    /// `cache_bytes` limits the block cache. The memtables may take as much again, and the buffers of tables follow it too.
     ///
     /// # Errors
     /// See [`StoreOpenError`].
@@ -135,7 +150,11 @@ impl LsmStore {
         workers::listen();
         creation::remove_unfinished(directory)?;
         let open_error = |error| opening_error(directory, error);
-        let open = || open_database(directory, cache_bytes, FILES_SHARE);
+        let layout = Layout::of_state(cache_bytes);
+        let open = || {
+            let config = prepare_database(directory, layout, cache::create(cache_bytes), FILES_SHARE, 1)?;
+            blocking::run_where_workers_yield(workers::THREAD_NAME, || Database::open(config))?
+        };
         let mut opened = open();
         if matches!(opened, Err(fjall::Error::JournalRecovery(_)))
             && torn::cut_torn_batch(directory).map_err(|error| StoreOpenError::of_io(directory, error))?
@@ -163,14 +182,17 @@ impl LsmStore {
             .collect::<Result<_, _>>()
             .map_err(open_error)?;
         let lsm = database
-            .keyspace(&state_name(generation), state_options)
+            .keyspace(&state_name(generation), || layout.state_options())
             .map_err(open_error)?;
         let partitions = Partitions::open(directory, generation, &lsm).map_err(open_error)?;
         let damage = DamageReport::default();
+        let current = Current::new(&database, generation, lsm, partitions, &damage);
+        let account = Arc::<Account>::default();
+        count_snapshot(&account, &current.snapshot, None);
         Ok(Self {
-            current: Arc::new(RwLock::new(Current::new(
-                &database, generation, lsm, partitions, &damage,
-            ))),
+            current: Arc::new(RwLock::new(current)),
+            account,
+            layout,
             directory: directory.to_owned(),
             catalog: Arc::new(Catalog::of(directory)),
             damage,
@@ -201,10 +223,15 @@ impl LsmStore {
         let seqno = snapshot.main.seqno();
         let mut current = self.current.write();
         // A write that was given up after a failure may end after a replacement.
-        if current.generation == contents.generation {
-            current.snapshot = snapshot;
+        let is_current = current.generation == contents.generation;
+        if is_current {
+            current.snapshot = Arc::clone(&snapshot);
         }
         drop(current);
+        if is_current {
+            // The one reference is in `retired`.
+            count_snapshot(&self.account, &snapshot, Some(Outdated::new(&contents.snapshot, 1)));
+        }
         self.retired.lock().push(contents.snapshot);
         ingest::delete_replaced_tables(&contents.lsm, seqno);
         self.drop_unread_snapshots();
@@ -233,6 +260,12 @@ impl LsmStore {
         self.current.read().lsm.clone()
     }
 
+    fn is_worth_ingesting(&self, lsm: &Keyspace, changes: &dyn SortedChanges, can_flush: bool) -> bool {
+        let room = self.database.cache_capacity().max(MEMTABLES_BYTES_MIN);
+        let room = room.saturating_sub(self.account.memtable_bytes());
+        ingest::is_worthwhile(lsm, changes, room, can_flush)
+    }
+
     fn write_to_journal(&self, lsm: &Keyspace, changes: &dyn SortedChanges) -> Result<(), StoreError> {
         let mut batch = self.database.batch().durability(Some(PersistMode::SyncAll));
         changes.for_each(&mut |key, value| {
@@ -259,17 +292,25 @@ impl Stores for LsmStores {
     }
 }
 
-/// Opens a database that caches the descriptors of its tables in one `files_share`th of the limit of open files.
-fn open_database(directory: &Path, cache_bytes: u64, files_share: u64) -> fjall::Result<Database> {
+/// Checks the files of a database, and returns what opens it. It will cache the descriptors of its tables in one `files_share`th of the
+/// limit of open files.
+fn prepare_database(
+    directory: &Path,
+    layout: Layout,
+    cache: Arc<Cache>,
+    files_share: u64,
+    worker_count: usize,
+) -> fjall::Result<fjall::Config> {
     foreign::clear(directory)?;
     lists::check_at_start(directory)?;
-    blocking::run_where_workers_yield(workers::THREAD_NAME, || {
-        cache::with_large_shards(|| Database::builder(directory).cache_size(cache_bytes))
-            .max_cached_files(Some(cached_files(files_share)))
-            .worker_threads(1)
-            .manual_journal_persist(true)
-            .open()
-    })?
+    layout.apply_to(directory)?;
+    let mut config = cache::with_large_shards(|| Database::builder(directory))
+        .max_cached_files(Some(cached_files(files_share)))
+        .worker_threads_unchecked(worker_count)
+        .manual_journal_persist(true)
+        .into_config();
+    config.cache = cache;
+    Ok(config)
 }
 
 fn cached_files(files_share: u64) -> usize {
@@ -278,20 +319,9 @@ fn cached_files(files_share: u64) -> usize {
     (files_max / files_share).clamp(10, 900) as usize
 }
 
-/// Starts the thread for the tables in `folder`. It keeps a quarter of [`cached_files`] open, and at most as many deleted tables.
+/// Starts to smooth the work for the tables in `folder`. That keeps a quarter of [`cached_files`] open, and at most as many deleted tables.
 fn smoothing_of(folder: &Path, files_share: u64) -> Smoothing {
     Smoothing::start(folder, cached_files(files_share).div_ceil(4))
-}
-
-/// Options for new contents. Existing contents keep the options that fjall has stored with them.
-fn state_options() -> KeyspaceCreateOptions {
-    // By default, new tables and the first level are not compressed. Under heavy writes they are several times the size of the state.
-    leveled_options().data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
-}
-
-fn leveled_options() -> KeyspaceCreateOptions {
-    let leveled = Leveled::default().with_l0_threshold(TABLES_PER_COMPACTION);
-    KeyspaceCreateOptions::default().compaction_strategy(Arc::new(leveled))
 }
 
 fn state_name(generation: u64) -> String {
@@ -320,8 +350,8 @@ impl Store for LsmStore {
             compaction,
             ..
         } = &contents;
-        let is_ingested = !ingest::wait_for_room(lsm)
-            || ingest::is_worthwhile(&self.database, lsm, changes, !compaction.is_exclusive());
+        let is_ingested =
+            !ingest::wait_for_room(lsm) || self.is_worth_ingesting(lsm, changes, !compaction.is_exclusive());
         let changes = &Diverted { changes, partitions };
         let written = compaction.observe(changes, &*contents.snapshot, |changes| match is_ingested {
             true => ingest::write(lsm, changes),
@@ -370,6 +400,13 @@ impl Store for LsmStore {
         self.current.read().compaction.is_behind()
     }
 
+    fn memory(&self) -> StoreMemory {
+        StoreMemory {
+            cache_bytes: cache::used_bytes(&self.database.config.cache),
+            ..self.account.memory()
+        }
+    }
+
     fn files(&self) -> Vec<PathBuf> {
         let Current { lsm, partitions, .. } = self.current.read().clone();
         [snapshot::files(&lsm), partitions.files()].concat()
@@ -412,7 +449,7 @@ impl Store for LsmStore {
 mod tests {
     use banyan_core::store::Direction;
 
-    use super::replacement::LOAD_FILE_BYTES;
+    use super::replacement::LOAD_FILE_BYTES_MIN;
     use super::*;
 
     fn pairs(snapshot: &dyn StoreSnapshot, direction: Direction) -> Vec<(Bytes, Bytes)> {
@@ -484,7 +521,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let key = |n: u32| Bytes::copy_from_slice(&n.to_be_bytes());
         let value = Bytes::from(vec![7; 64 * 1024]);
-        let count = 5 * (LOAD_FILE_BYTES.0 / value.len()) as u32;
+        let count = 5 * (LOAD_FILE_BYTES_MIN / value.len()) as u32;
         {
             let store = LsmStore::open(directory.path(), 1 << 20).expect("opens");
             let mut replacement = store.begin_replacement().expect("begins");

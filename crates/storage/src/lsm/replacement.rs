@@ -7,19 +7,21 @@ use bytes::Bytes;
 use fjall::{Database, Keyspace, PersistMode};
 use parking_lot::RwLock;
 
+use super::account::{Account, Outdated};
 use super::error::{DamageReport, store_error};
 use super::partitions::{self, Partitions};
-use super::{CURRENT_KEY, Current, LsmStore, state_name, state_options};
+use super::{CURRENT_KEY, Current, LsmStore, count_snapshot, state_name};
 
-/// Smallest and largest size of each file that a replacement is written to, in bytes. The files are small enough that
-/// the log's syncs hardly wait for theirs, and large enough that a large state does not have too many of them.
-pub(super) const LOAD_FILE_BYTES: (usize, usize) = (4 * 1024 * 1024, 64 * 1024 * 1024);
-/// The next file has this fraction of the size loaded so far, within [`LOAD_FILE_BYTES`].
+/// The size of the first files that a replacement is written to. Later ones grow to the size of compacted tables. So the
+/// log's syncs hardly wait for theirs, and a large state does not have too many of them.
+pub(super) const LOAD_FILE_BYTES_MIN: usize = 4 * 1024 * 1024;
+/// The next file has this fraction of the size loaded so far.
 const LOAD_FILE_SHARE: usize = 64;
 
 pub(super) struct LsmReplacement {
     database: Database,
     damage: DamageReport,
+    account: Arc<Account>,
     store: Keyspace,
     current: Arc<RwLock<Current>>,
     generation: u64,
@@ -30,6 +32,7 @@ pub(super) struct LsmReplacement {
     pending: Vec<(Bytes, Bytes)>,
     pending_bytes: usize,
     loaded_bytes: usize,
+    file_bytes_max: usize,
 }
 
 impl LsmReplacement {
@@ -38,13 +41,14 @@ impl LsmReplacement {
         // An interrupted transfer may have left data under this number, so it is cleared first.
         let name = state_name(generation);
         if database.keyspace_exists(&name) {
-            database.delete_keyspace(database.keyspace(&name, state_options)?)?;
+            database.delete_keyspace(database.keyspace(&name, || store.layout.state_options())?)?;
         }
         partitions::remove_generations(&store.directory, |other| other == generation)?;
-        let lsm = database.keyspace(&name, state_options)?;
+        let lsm = database.keyspace(&name, || store.layout.state_options())?;
         Ok(Self {
             database: database.clone(),
             damage: store.damage.clone(),
+            account: Arc::clone(&store.account),
             store: store.store.clone(),
             current: Arc::clone(&store.current),
             generation,
@@ -54,6 +58,7 @@ impl LsmReplacement {
             pending: Vec::new(),
             pending_bytes: 0,
             loaded_bytes: 0,
+            file_bytes_max: store.layout.table_bytes as usize,
         })
     }
 
@@ -93,8 +98,7 @@ impl Replacement for LsmReplacement {
         self.last_key = Some(key.clone());
         self.pending_bytes += key.len() + value.len();
         self.pending.push((key, value));
-        let (fewest, most) = LOAD_FILE_BYTES;
-        if self.pending_bytes >= (self.loaded_bytes / LOAD_FILE_SHARE).clamp(fewest, most) {
+        if self.pending_bytes >= (self.loaded_bytes / LOAD_FILE_SHARE).clamp(LOAD_FILE_BYTES_MIN, self.file_bytes_max) {
             self.flush()?;
         }
         Ok(())
@@ -112,6 +116,7 @@ impl Replacement for LsmReplacement {
             self.partitions,
             &self.damage,
         );
+        let snapshot = Arc::clone(&next.snapshot);
         let former = {
             let mut current = self.current.write();
             assert!(
@@ -120,6 +125,7 @@ impl Replacement for LsmReplacement {
             );
             std::mem::replace(&mut *current, next)
         };
+        count_snapshot(&self.account, &snapshot, Some(Outdated::new(&former.snapshot, 0)));
         // The files are deleted when the last snapshot of them is dropped.
         former.partitions.discard();
         self.database.delete_keyspace(former.lsm).map_err(store_error)

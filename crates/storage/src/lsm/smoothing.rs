@@ -1,7 +1,7 @@
 //! Spreads the disk work for large tables over time, so that syncs of the log do not queue behind it.
 //!
 //! fjall syncs a table of 64 MiB at once, and deletes all inputs of a compaction together. Each can occupy a disk for hundreds of
-//! milliseconds: the deletion if the file system discards freed blocks. So a thread syncs tables while they grow. It also keeps them open,
+//! milliseconds: the deletion if the file system discards freed blocks. So one thread for all folders syncs tables while they grow. It also keeps them open,
 //! which delays freeing them, and shortens deleted ones step by step. RocksDB does the same by `bytes_per_sync` and its delete scheduler.
 //!
 //! Errors are ignored, since all this affects only speed. Linux reports a failed write to fjall's own sync as well.
@@ -10,8 +10,10 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, LazyLock, Weak, mpsc};
 use std::time::Duration;
+
+use tokio::time::Instant;
 
 /// A table is synced whenever it has grown by this much, and a step frees as much. Smaller tables are left alone.
 const STEP_BYTES: u64 = 1024 * 1024;
@@ -20,34 +22,65 @@ const DELETED_BYTES_MAX: u64 = 4096 * STEP_BYTES;
 const FREE_SPACE_SHARE: u64 = 8;
 /// Only this many of the newest tables may still grow.
 const GROWING_MAX: usize = 8;
-/// The time between two steps. It doubles while they find no work.
+/// The time between two steps for a folder. It doubles while they find no work.
 const INTERVAL_MIN: Duration = Duration::from_millis(20);
 const INTERVAL_MAX: Duration = Duration::from_millis(250);
 
-/// The thread for one folder of tables. It ends when this is dropped.
+/// Has one folder of tables served, until it is dropped.
 pub(super) struct Smoothing {
-    _stop: mpsc::Sender<()>,
+    _alive: Arc<()>,
 }
 
 impl Smoothing {
     /// Keeps the `files_max` newest tables in `folder` open. Older ones are freed at once. Each name begins with a number, up to a `-`.
     pub(super) fn start(folder: &Path, files_max: usize) -> Self {
-        let (stop, stopped) = mpsc::channel();
-        let mut tables = Tables::new(folder.to_owned(), files_max);
-        let run = move || {
-            let mut interval = INTERVAL_MAX;
-            while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
-                interval = if tables.step() {
-                    INTERVAL_MIN
-                } else {
-                    INTERVAL_MAX.min(2 * interval)
-                };
+        static THREAD: LazyLock<mpsc::Sender<Folder>> = LazyLock::new(|| {
+            let (sender, added) = mpsc::channel();
+            if cfg!(target_os = "linux") {
+                let _ = std::thread::Builder::new()
+                    .name("banyan-tables".to_owned())
+                    .spawn(move || serve(&added));
             }
-        };
-        if cfg!(target_os = "linux") {
-            let _ = std::thread::Builder::new().name("banyan-tables".to_owned()).spawn(run);
+            sender
+        });
+        let alive = Arc::new(());
+        let _ = THREAD.send(Folder {
+            owner: Arc::downgrade(&alive),
+            tables: Tables::new(folder.to_owned(), files_max),
+            interval: INTERVAL_MAX,
+            due_at: None,
+        });
+        Self { _alive: alive }
+    }
+}
+
+struct Folder {
+    owner: Weak<()>,
+    tables: Tables,
+    interval: Duration,
+    /// `None` before its first step.
+    due_at: Option<Instant>,
+}
+
+fn serve(added: &mpsc::Receiver<Folder>) {
+    let mut folders: Vec<Folder> = Vec::new();
+    loop {
+        let next = folders.iter().filter_map(|folder| folder.due_at).min();
+        folders.extend(match next {
+            Some(next) => added.recv_timeout(next - Instant::now()).ok(),
+            None => added.recv().ok(),
+        });
+        folders.retain(|folder| folder.owner.strong_count() > 0);
+        for folder in folders
+            .iter_mut()
+            .filter(|folder| folder.due_at <= Some(Instant::now()))
+        {
+            folder.interval = match folder.tables.step() {
+                true => INTERVAL_MIN,
+                false => INTERVAL_MAX.min(2 * folder.interval),
+            };
+            folder.due_at = Some(Instant::now() + folder.interval);
         }
-        Self { _stop: stop }
     }
 }
 
@@ -162,6 +195,35 @@ mod tests {
         fs::remove_file(directory.path().join("1-complete")).unwrap();
         let steps = [(); 4].map(|()| (tables.step(), mib_of(&file)));
         assert_eq!(steps, [(true, 2), (true, 1), (true, 1), (false, 1)]);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn each_folder_is_served_until_its_owner_is_dropped() {
+        let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let tables = directories
+            .each_ref()
+            .map(|directory| directory.path().canonicalize().unwrap().join("1"));
+        let wait_until_open = |expected: [bool; 2]| {
+            let is_open = |table: &PathBuf| {
+                let mut descriptors = fs::read_dir("/proc/self/fd").unwrap().flatten();
+                descriptors.any(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|file| file == *table))
+            };
+            let deadline = Instant::now() + Duration::from_secs(60);
+            while tables.each_ref().map(is_open) != expected {
+                assert!(Instant::now() < deadline, "never {expected:?}");
+                std::thread::yield_now();
+            }
+        };
+        let [first, second] = tables.each_ref().map(|table| {
+            File::create(table).unwrap().set_len(MIB).unwrap();
+            Smoothing::start(table.parent().unwrap(), 2)
+        });
+        wait_until_open([true, true]);
+        drop(first);
+        wait_until_open([false, true]);
+        drop(second);
+        wait_until_open([false, false]);
     }
 
     #[test]

@@ -35,7 +35,10 @@ pub(super) struct LsmSnapshot {
     scan: Scan,
     /// `None` if a full memtable was waiting for its flush when this snapshot was created. Only a scan reaches that, and is slower.
     lookup: Option<Lookup>,
-    table_bytes: u64,
+    tables: Vec<Table>,
+    memtable: Arc<Memtable>,
+    /// The number of full memtables that were waiting for their flush.
+    sealed_count: u64,
     /// Identifies its list of tables.
     version_id: u64,
     may_block: bool,
@@ -55,8 +58,8 @@ impl LsmSnapshot {
         let seqno = snapshot.seqno();
         let version = lsm.tree.get_version_history_lock().get_version_for_snapshot(seqno);
         // In this order: what a flush has taken from the memtables is in the tables afterwards.
-        let lookup =
-            (lsm.sealed_memtable_count() == 0).then(|| lookup(Arc::clone(&version.active_memtable), lsm, seqno));
+        let (memtable, sealed_count) = (Arc::clone(&version.active_memtable), lsm.sealed_memtable_count() as u64);
+        let lookup = (sealed_count == 0).then(|| lookup(Arc::clone(&memtable), lsm, seqno));
         let scan: Scan = Box::new(move |lower, upper| {
             let bounds = (lower.map(<[u8]>::to_vec), upper.map(<[u8]>::to_vec));
             Box::new(Tree::create_internal_range(version.clone(), &bounds, seqno, None))
@@ -64,7 +67,9 @@ impl LsmSnapshot {
         Self {
             scan,
             lookup,
-            table_bytes: lsm.disk_space(),
+            tables: lsm.tree.current_version().iter_tables().cloned().collect(),
+            memtable,
+            sealed_count,
             may_block: uncompressed_bytes(lsm) >= cached_bytes,
             damage: DamageReport::default(),
             seqno,
@@ -91,7 +96,21 @@ impl LsmSnapshot {
 
     /// The size of its tables.
     pub(super) fn table_bytes(&self) -> u64 {
-        self.table_bytes
+        self.tables.iter().map(|table| table.metadata.file_size).sum()
+    }
+
+    pub(super) fn tables(&self) -> &[Table] {
+        &self.tables
+    }
+
+    /// The memtable that receives the next rows.
+    pub(super) const fn memtable(&self) -> &Arc<Memtable> {
+        &self.memtable
+    }
+
+    /// Whether it also reads this `earlier` memtable of its lsm. Memtables are numbered, and flushed in that order.
+    pub(super) fn has_sealed(&self, earlier: &Memtable) -> bool {
+        (1..=self.sealed_count).contains(&self.memtable.id().saturating_sub(earlier.id()))
     }
 
     /// Converts the result of a lookup, and reports damage.

@@ -50,7 +50,7 @@ pub(in crate::lsm) fn read_during_compaction(store: &dyn Store, lsm: &Keyspace, 
 fn no_read_waits_for_a_compaction() {
     let directory = tempfile::tempdir().expect("a directory");
     let store = open(&directory);
-    read_during_compaction(&store, &store.lsm(), || {});
+    read_during_compaction(&store, &store.lsm(), || assert!(store.memory().table_bytes > 0));
 }
 
 #[test]

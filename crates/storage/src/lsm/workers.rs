@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn a_full_disk_is_named_when_a_worker_meets_it() {
         let directory = tempfile::tempdir().expect("a directory");
-        let store = LsmStore::open(directory.path(), 64 << 20).expect("opens");
+        let store = LsmStore::open(directory.path(), 256 << 20).expect("opens");
         assert_eq!(store.failure(), None);
         // The worker writes the list of tables to this file after its first flush. The test simulates a full disk
         // there.

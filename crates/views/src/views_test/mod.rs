@@ -55,6 +55,7 @@ impl Node {
         let views = Views::new(ViewParts {
             directory: "/data/views".into(),
             lease: LEASE,
+            memory: banyan_budget::Memory::default(),
             indexes: lone.stores.clone(),
             functions: Arc::new(Functions),
             replica: Arc::clone(&lone.replica),

@@ -152,6 +152,12 @@ const IN_SESSION_DIGEST: [KeyKind; 16] = [
 ];
 
 impl StateSnapshot {
+    /// See [`LayeredSnapshot::outdated_bytes`].
+    #[must_use]
+    pub fn outdated_bytes(&self) -> usize {
+        self.store.outdated_bytes()
+    }
+
     /// Whether all deletions after `position` are still stored. A position within a revision may precede some of its deletions.
     #[must_use]
     pub fn has_deletions_after(&self, position: MessagePosition) -> bool {

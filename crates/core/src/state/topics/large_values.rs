@@ -41,8 +41,7 @@ impl State {
     /// The large values; `None` if there are none, or neither a history nor a session could need a copy of them.
     #[must_use]
     pub fn copied_large_values(&self) -> Option<LargeValues> {
-        let may_copy =
-            || self.histories.current().iter().next().is_some() || self.consumers.low_water(&self.rows).is_some();
+        let may_copy = || self.histories.covers_any() || self.consumers.low_water(&self.rows).is_some();
         (!self.topics.large_values.0.is_empty() && may_copy()).then(|| self.topics.large_values.clone())
     }
 }

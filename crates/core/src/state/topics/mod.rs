@@ -91,7 +91,6 @@ impl Topics {
         &self.unindexed
     }
 
-    #[cfg(test)]
     pub(super) const fn cached_records(&self) -> &Notes<TopicRecord> {
         &self.cached_records
     }
