@@ -12,7 +12,8 @@ pub struct Counts {
     pub delivered: u64,
     /// Number of messages that became dead letters. One that is sent again counts as a new message.
     pub dead_letters: u64,
-    /// Numbers of discarded messages by cause: `retention`, `expired`, `late`, `qos0`, `too-large`, `refused`, `not-authorized`,
+    /// Numbers of discarded messages by cause: `retention`, `expired`, `late`, `qos0`, `not-stored`,
+    /// `too-large`, `refused`, `not-authorized`,
     /// `unsubscribed`, `ended` or `displaced`. Later versions may have more.
     pub dropped: BTreeMap<String, u64>,
 }

@@ -28,6 +28,9 @@ pub struct KeepSettings {
     /// The expiry of a message that has none, seconds.
     #[serde(default)]
     pub expiry_s: Option<NonZeroU32>,
+    /// With `to`: whether the deletion of an original, or an empty retained message, deletes its copy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follow_deletes: bool,
 }
 
 /// A rule, with the messages that it has matched since it was set.
@@ -40,7 +43,8 @@ pub struct Keep {
     pub settings: KeepSettings,
     /// The number of messages that it has kept.
     pub kept: u64,
-    /// The numbers of those that were only delivered, by cause: `empty`, `not-an-object`, `too-large`, `no-topic`, `quota` or `denied`.
+    /// The numbers of those that were only delivered, by cause: `empty`, `not-an-object`, `too-large`, `no-topic`, `quota`, `denied` or
+    /// `not-stored`.
     pub not_kept: BTreeMap<String, u64>,
     /// The topic of the last of those that was not empty.
     pub last_not_kept: Option<String>,
@@ -53,6 +57,68 @@ pub struct KeepList {
     pub revision: u64,
     /// The rules, by name.
     pub items: Vec<Keep>,
+}
+
+/// Answer to `PUT` and `DELETE /v1/keeps/{name}`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct KeepChanged {
+    /// The revision from which it applies.
+    pub revision: u64,
+    /// Settings that are valid but probably do not do what is intended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// The values that the former rule has written and no current rule would write, if there may be any. They stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left: Option<LeftValues>,
+}
+
+/// The values that a former rule has left.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LeftValues {
+    /// Their number.
+    pub count: u64,
+    /// Whether the search has ended early, so that there may be more.
+    pub is_partial: bool,
+    /// The number of those from before feature level 7, which a client may have retained itself.
+    pub uncertain: u64,
+    /// The first 10 topics.
+    pub topics: Vec<String>,
+    /// The body of the `POST /v1/leftovers` that deletes them.
+    pub clean: CleanRequest,
+}
+
+/// Body of `POST /v1/leftovers`: the settings of a former rule.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CleanRequest {
+    /// Its filter.
+    pub filter: String,
+    /// The filters that it has skipped.
+    #[serde(default)]
+    pub skip: Vec<String>,
+    /// The topic of its copies.
+    #[serde(default)]
+    pub to: Option<String>,
+    /// Values of QoS 1 or 2 up to this revision count as written by the rule, although they have no mark.
+    #[serde(default)]
+    pub unmarked_through: u64,
+    /// The `next` of the previous answer.
+    #[serde(default)]
+    pub after: Option<String>,
+    /// Only lists the values.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// Answer to `POST /v1/leftovers`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Cleaned {
+    /// The topics that were found, up to 1,000.
+    pub topics: Vec<String>,
+    /// The number of those that were deleted. A value that was written meanwhile stays.
+    pub deleted: u64,
+    /// If there may be more: repeat the request with this as `after`.
+    pub next: Option<String>,
 }
 
 /// Answer to `GET /v1/unkept`.

@@ -30,12 +30,65 @@ pub struct LinkSettings {
     /// For a sink: the most messages per second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate: Option<NonZeroU32>,
+    /// The seconds without traffic after which the link sends a ping. The default is 60; for a link that 0.5 has added, 30.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_alive_s: Option<u16>,
+    /// The protocol that the link names in the TLS handshake, such as `x-amzn-mqtt-ca`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alpn: Option<String>,
+    /// A value at the other broker that shows whether the link is connected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub will: Option<LinkWill>,
+    /// For a sink in the mode `messages`: whether it also sends the current values after each connect, as in the mode `state`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub resend_values: bool,
     /// The client certificate with its chain, as PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// Its private key, as PEM. It is never shown again. If it is omitted, the former one stays as long as `certificate` does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
+}
+
+impl LinkSettings {
+    /// The first setting of the connection that version 0.5 cannot read.
+    #[must_use]
+    pub fn option_since_0_6(&self) -> Option<&'static str> {
+        let options = [
+            (self.keep_alive_s.is_some(), "a link with `keep_alive_s`"),
+            (self.alpn.is_some(), "a link with `alpn`"),
+            (self.will.is_some(), "a link with a `will`"),
+        ];
+        options.into_iter().find_map(|(is_set, name)| is_set.then_some(name))
+    }
+}
+
+/// The will of a link, and the message that replaces it at each connect. Both are retained, and have QoS 1.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LinkWill {
+    /// The topic at the other broker. `strip` and `prefix` do not apply to it.
+    pub topic: String,
+    /// The payload that the broker publishes when the connection ends.
+    #[serde(default = "LinkWill::default_payload")]
+    pub payload: String,
+    /// The payload that the link publishes when it has connected.
+    #[serde(default = "LinkWill::default_birth_payload")]
+    pub birth_payload: String,
+}
+
+impl LinkWill {
+    /// The default of `payload`.
+    #[must_use]
+    pub fn default_payload() -> String {
+        "offline".to_owned()
+    }
+
+    /// The default of `birth_payload`.
+    #[must_use]
+    pub fn default_birth_payload() -> String {
+        "online".to_owned()
+    }
 }
 
 /// A version of MQTT.

@@ -109,6 +109,9 @@ pub struct Sink {
     /// Whether a restore or a recovery has paused it, and it was not resumed since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restored: bool,
+    /// The other links that use its connection to the broker, such as `source orders`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shares_connection_with: Vec<String>,
     /// The node that runs it.
     pub node: Option<u64>,
     /// Its progress, at most a second old while that node runs.
@@ -163,6 +166,15 @@ pub struct SinkProgress {
     pub gap: Option<SinkGap>,
     /// Number of items that the target has confirmed.
     pub sent: u64,
+    /// Number of values that were sent again to a broker that may have lost them. No other count includes them.
+    #[serde(default)]
+    pub resent: u64,
+    /// For a broker: number of messages that were not sent, because they came from there or would circle.
+    #[serde(default)]
+    pub left_out: u64,
+    /// For a broker: when messages were last seen to circle, microseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loop_at: Option<u64>,
     /// Number of messages that were skipped.
     pub skipped: u64,
     /// Number of the sent items that were published with QoS 0.
@@ -292,6 +304,12 @@ impl SinkGap {
 }
 
 impl SinkProgress {
+    /// Whether messages have circled in the minute before `now`.
+    #[must_use]
+    pub fn has_loop(&self, now: u64) -> bool {
+        self.loop_at.is_some_and(|at| now.abs_diff(at) < 60_000_000)
+    }
+
     /// Seconds at `now` for which the oldest unconfirmed item has waited.
     #[must_use]
     pub fn oldest_s(&self, now: u64) -> u64 {

@@ -43,6 +43,9 @@ pub struct Source {
     /// Whether a restore or a recovery has paused it, and it was not resumed since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restored: bool,
+    /// The other links that use its connection to the broker, such as `sink cloud`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shares_connection_with: Vec<String>,
     /// The node that runs it.
     pub node: Option<u64>,
     /// The number of messages that it has written.
@@ -71,12 +74,56 @@ pub struct SourceProgress {
     /// The recent connections that the broker has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub displaced: Option<Displacement>,
+    /// The limits that the broker set when the source last connected.
+    #[serde(default, skip_serializing_if = "SourceGrant::is_full")]
+    pub granted: SourceGrant,
     /// The messages that were lost since the source was last told to run.
     pub gap: Option<SourceGap>,
     /// The number of messages that it has acknowledged although they could not be written.
     pub dropped: u64,
     /// The number of messages that it has left out because they came from this cluster.
     pub echoes: u64,
+}
+
+/// The respects in which a broker grants less than a source requests.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SourceGrant {
+    /// The filters for which it grants only QoS 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub qos0_filters: Vec<String>,
+    /// The time for which it keeps the session without a connection, seconds, if that is less than 30 days.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_expiry_s: Option<u32>,
+}
+
+impl SourceGrant {
+    /// A session that lasts this long survives common outages, so it matters only during a pause, seconds.
+    const AMPLE_EXPIRY_S: u32 = 86_400;
+
+    const fn is_full(&self) -> bool {
+        self.qos0_filters.is_empty() && self.session_expiry_s.is_none()
+    }
+
+    /// The losses of which an operator is warned.
+    #[must_use]
+    pub fn warnings(&self, is_paused: bool) -> Vec<String> {
+        let qos = self.qos0_filters.iter().map(|filter| {
+            format!("The broker grants only QoS 0 for `{filter}`: these messages are lost while the source is paused or cut off.")
+        });
+        let expiry = self
+            .session_expiry_s
+            .filter(|seconds| is_paused || *seconds < Self::AMPLE_EXPIRY_S);
+        let expiry = expiry.map(|seconds| {
+            let time = match seconds {
+                0 => return "The broker ends the session with the connection: messages are lost while the source is paused or cut off.".to_owned(),
+                1..7_200 => format!("{seconds} s"),
+                7_200..172_800 => format!("{} hours", seconds / 3_600),
+                _ => format!("{} days", seconds / 86_400),
+            };
+            format!("The broker keeps the session for only {time}: messages are lost if the source is paused or cut off for longer.")
+        });
+        qos.chain(expiry).collect()
+    }
 }
 
 /// A time in which messages of the other broker may be missing.

@@ -132,6 +132,14 @@ impl BrokerUrl {
     }
 }
 
+/// The inverse of [`encode`].
+#[must_use]
+pub fn decode(text: &str) -> String {
+    percent_encoding::percent_decode_str(text)
+        .decode_utf8_lossy()
+        .into_owned()
+}
+
 /// `text` as one segment of a path, or as the value of a parameter.
 #[must_use]
 pub fn encode(text: &str) -> String {

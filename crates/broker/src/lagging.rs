@@ -81,6 +81,9 @@ impl Broker {
         turns: &mut CatchUpOrder,
         take_snapshot: impl Fn() -> StateSnapshot,
     ) -> Result<bool, StoreError> {
+        let memory = &self.budgets().memory;
+        let is_recalled = |round: &Round| memory.recalls(round.snapshot.outdated_bytes(), round.began.elapsed());
+        turns.rounds.retain(|_, round| !is_recalled(round));
         let Some((after, id)) = turns.next(&self.index.lock()) else {
             return Ok(false);
         };

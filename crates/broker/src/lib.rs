@@ -383,8 +383,14 @@ impl Broker {
 
     /// As [`dispatch_event`](Self::dispatch_event), once the changes up to the revision `after` are dispatched.
     pub fn dispatch_event_after(&self, after: u64, event: Event, received_at_us: u64) {
-        self.taps.dispatch_event(&event, received_at_us);
+        self.dispatch_unlogged(after, event, received_at_us, true);
+    }
+
+    /// As [`dispatch_event_after`](Self::dispatch_event_after). Sinks and the sources of other clusters get the event only if it `is_for_sinks`.
+    pub fn dispatch_unlogged(&self, after: u64, event: Event, received_at_us: u64, is_for_sinks: bool) {
+        self.taps.dispatch_event(&event, received_at_us, is_for_sinks);
         let message = Message::of_event(event, received_at_us);
+        let message = if is_for_sinks { message } else { message.unstored() };
         let mut index = self.index.lock();
         index.event_roots.note(message.topic());
         let through = index.dispatched_revision;

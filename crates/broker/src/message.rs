@@ -7,7 +7,7 @@ use banyan_core::command::Event;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::Metadata;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{Assignment, Change, ChangeKind};
+use banyan_core::state::{Assignment, Change, ChangeKind, DeleteCause};
 use banyan_core::topic::TopicName;
 use banyan_mqtt::connection::Connection;
 use banyan_mqtt::connection::deliver::{Annotations, Logged, MessageTemplates, OutgoingMessage};
@@ -22,8 +22,13 @@ pub const MARKER_TOPIC: &str = "$SYS/marker";
 enum Kind {
     /// A change of stored state: a record was written or deleted.
     State,
+    /// The deletion of a value that a keep rule has left. Only clients that keep a copy get it: a device may take an empty message
+    /// for a command.
+    Withdrawal,
     /// An event, which is not stored.
     Event,
+    /// An event that needed the log, which could not take it.
+    Unstored,
 }
 
 /// A message for one or more subscribers.
@@ -74,7 +79,10 @@ impl Message {
         match &change.kind {
             ChangeKind::Put { record, .. } => Self::of_record(&change.topic, record, log_time_us),
             ChangeKind::Delete(deletion) => Self {
-                kind: Kind::State,
+                kind: match deletion.cause {
+                    DeleteCause::Withdrawn => Kind::Withdrawal,
+                    DeleteCause::Client | DeleteCause::Expired { .. } => Kind::State,
+                },
                 topic: change.topic.clone(),
                 payload: Bytes::new(),
                 metadata: deletion.metadata.clone(),
@@ -198,7 +206,20 @@ impl Message {
     /// Whether it is a change of stored state, rather than an event.
     #[must_use]
     pub fn is_state(&self) -> bool {
-        self.kind == Kind::State
+        matches!(self.kind, Kind::State | Kind::Withdrawal)
+    }
+
+    /// The same event, which the log could not take.
+    pub(crate) fn unstored(self) -> Self {
+        let kind = Kind::Unstored;
+        Self { kind, ..self }
+    }
+
+    /// Whether `connection` may get it. At the source of another cluster, an unstored event would overtake the stored messages that
+    /// wait. A rule there would keep it as the newest value, and those messages would then be late.
+    #[must_use]
+    pub fn is_for(&self, connection: &Connection) -> bool {
+        self.kind != Kind::Unstored || !connection.is_link()
     }
 
     /// Topic of the message.
@@ -279,7 +300,7 @@ impl Message {
     }
 
     /// Encodes the message for one subscriber. `now_us` returns the log time and is called only if the message can
-    /// expire. Returns `None` if the message has expired and must not be sent any more [MQTT-3.3.2-5].
+    /// expire. Returns `None` if the message has expired and must not be sent any more [MQTT-3.3.2-5]; a withdrawal counts as expired.
     #[must_use]
     pub fn outgoing<'a>(
         &'a self,
@@ -288,6 +309,9 @@ impl Message {
         subscription_ids: &'a [u32],
         now_us: impl FnOnce() -> u64,
     ) -> Option<OutgoingMessage<'a>> {
+        if self.kind == Kind::Withdrawal {
+            return None;
+        }
         let mut message_expiry_s = None;
         let mut is_fresh = true;
         if let Some(expires_at_us) = self.expires_at_us {

@@ -55,6 +55,7 @@ pub struct TapCounts {
 }
 
 impl Inner {
+    /// An event that is not in the log has no `revision`.
     fn offer(&mut self, topic: &TopicName, revision: Option<u64>, make: impl Fn() -> Message) {
         if self.queues.is_empty() {
             return;
@@ -131,9 +132,11 @@ impl Taps {
     }
 
     /// Offers an event that is not in the log.
-    pub(crate) fn dispatch_event(&self, event: &Event, received_at_us: u64) {
+    pub(crate) fn dispatch_event(&self, event: &Event, received_at_us: u64, is_for_sinks: bool) {
         let make = || Message::of_event(event.clone(), received_at_us);
-        self.0.lock().offer(&event.topic, None, make);
+        // Only the taps of sinks exclude the last revision.
+        let revision = (!is_for_sinks).then_some(u64::MAX);
+        self.0.lock().offer(&event.topic, revision, make);
     }
 
     /// Records that the dispatcher has skipped changes.

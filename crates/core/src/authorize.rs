@@ -65,6 +65,8 @@ impl Rights {
             Operation::SetDefaults(_)
             | Operation::SetQuota(_)
             | Operation::SetKeep(_)
+            | Operation::Withdraw(_)
+            | Operation::CountUnstored(_)
             | Operation::ChangeHistory(_)
             | Operation::EraseHistory(_)
             | Operation::SetPresence(_)

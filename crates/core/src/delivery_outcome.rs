@@ -25,11 +25,13 @@ pub enum DropCause {
     Ended = 8,
     /// Another user has connected with the client identifier, which has ended the session.
     Displaced = 9,
+    /// It had QoS 0, and the log could not take it.
+    NotStored = 10,
 }
 
 impl DropCause {
     /// All causes, in the order of their numbers.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Retention,
         Self::Expired,
         Self::Late,
@@ -40,6 +42,7 @@ impl DropCause {
         Self::Unsubscribed,
         Self::Ended,
         Self::Displaced,
+        Self::NotStored,
     ];
 
     /// The name in answers, metrics and log lines.
@@ -56,6 +59,7 @@ impl DropCause {
             Self::Unsubscribed => "unsubscribed",
             Self::Ended => "ended",
             Self::Displaced => "displaced",
+            Self::NotStored => "not-stored",
         }
     }
 

@@ -51,7 +51,7 @@ pub const LEVELS: [LevelInfo; 7] = [
     LevelInfo {
         level: FeatureLevel(7),
         version: "0.6",
-        what: "sinks count their messages exactly; a deny rule stops a keep rule; generated passwords have a fast hash, and users have their former passwords; a default login service; tenants can be suspended and removed; a user that leaves its tenant loses its tokens; earlier values can be erased any number of times; presence follows the attributes of a user, and can begin with the tenant; sinks, policies and sync jobs are marked with their meaning",
+        what: "sinks count their messages exactly; a deny rule stops a keep rule; generated passwords have a fast hash, and users have their former passwords; a default login service; tenants can be suspended and removed; a user that leaves its tenant loses its tokens; earlier values can be erased any number of times; presence follows the attributes of a user, and can begin with the tenant; sinks, policies and sync jobs are marked with their meaning; links tell copies of a data directory apart, converge after an interruption, and can have a will; kept values are marked, and can follow deletions; messages that were not stored are counted; up to 1,000 histories, of which 16 write to partitions",
     },
 ];
 
@@ -258,6 +258,25 @@ pub const ERASES_WITHOUT_LIMIT: FeatureLevel = FeatureLevel(7);
 
 /// Sinks, policies and sync jobs are marked with their [meaning](crate::meaning).
 pub const MARKS_MEANINGS: FeatureLevel = FeatureLevel(7);
+
+/// A link can have a will, a keep-alive and ALPN. Earlier versions cannot read these settings.
+pub const HAS_LINK_WILLS: FeatureLevel = FeatureLevel(7);
+
+/// A value that a keep rule has written is marked, and can be withdrawn. A rule may delete a copy with its original.
+pub const MARKS_KEPT_VALUES: FeatureLevel = FeatureLevel(7);
+
+/// Rules, sinks and groups count the messages of QoS 0 that the log could not take.
+pub const COUNTS_UNSTORED: FeatureLevel = FeatureLevel(7);
+
+/// A source records fingerprints of the retained messages that it has received, and its tombstones name it. A sink may have
+/// `resend_values`.
+pub const CONVERGES_LINKS: FeatureLevel = FeatureLevel(7);
+
+/// Links tell copies of a data directory apart: sinks have epochs, sources have fingerprints of events, and marks name their link.
+pub const TELLS_COPIES_APART: FeatureLevel = FeatureLevel(7);
+
+/// A cluster may have more than 64 histories. A trim changes only some of them, and only some write to partitions.
+pub const HAS_MANY_HISTORIES: FeatureLevel = FeatureLevel(7);
 
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

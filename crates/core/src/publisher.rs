@@ -14,6 +14,9 @@ use bytes::Bytes;
 
 use crate::tenant::Qualified;
 
+/// The publisher of a source's messages is this and its name. No client can have it.
+pub const SOURCE_PREFIX: &str = "$source/";
+
 const SEPARATOR: u8 = 0;
 
 /// The field for the client `client_id` of `user`.

@@ -21,6 +21,7 @@
 //! | `completion`, `answers` | responses to waiting clients |
 //! | [`measure`] | durations and outcomes of commands |
 //! | [`message`] | events between nodes, which bypass the log |
+//! | `postponed` | commands that share the log entry of the next one |
 //! | `queued`, `priority_queue` | commands that wait to be packed, and which of them overtake others |
 //! | `rejection` | rejected batches |
 //! | `stream` | the stream itself, without its task: packing, order, resend, outcomes |
@@ -30,6 +31,7 @@ mod answers;
 mod completion;
 pub mod measure;
 pub mod message;
+mod postponed;
 mod priority_queue;
 #[cfg(test)]
 mod priority_queue_test;
@@ -39,7 +41,7 @@ mod stream;
 #[cfg(test)]
 mod stream_test;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -69,6 +71,7 @@ use tokio::time::Instant;
 pub use self::answers::{Answers, News};
 pub use self::completion::{Completion, ProposeError, Reply, RequestId};
 use self::measure::WriteCounts;
+use self::postponed::Postponed;
 use self::queued::{Queued, Room, ordered_sender};
 use self::stream::Stream;
 
@@ -131,6 +134,7 @@ struct Queue {
     /// Connections with a command that was dropped before a leader had it. Their later commands must not take effect
     /// without it, so only the end of the connection is still accepted.
     cut_off: BTreeSet<u64>,
+    postponed: BTreeMap<String, Postponed>,
     closed: bool,
 }
 
@@ -202,6 +206,7 @@ impl Origin {
             _ if !queue.admits(&command) => stream::FOLLOWS_DROPPED,
             Some(reserved) if too_low.is_none() => {
                 let first = queue.waiting.is_empty();
+                queue.release_postponed(received, deadline);
                 queue.waiting.push(Queued {
                     command,
                     access: access.cloned(),
@@ -292,6 +297,12 @@ impl Origin {
 }
 
 impl Origin {
+    /// The memory of the commands that wait to be packed, bytes.
+    #[must_use]
+    pub fn waiting_bytes(&self) -> usize {
+        self.shared.room.used_bytes()
+    }
+
     /// A batch of any origin was applied.
     pub fn on_batch(&self, outcome: BatchOutcome) {
         if outcome.id.node_id == self.shared.node_id {

@@ -89,6 +89,11 @@ impl Room {
         }
     }
 
+    /// The bytes that are taken within the limit.
+    pub fn used_bytes(&self) -> usize {
+        self.total.load(Ordering::Relaxed)
+    }
+
     /// Takes `bytes` within the limit, or else from the share of `party` in the reserve.
     pub fn try_take(&self, bytes: usize, party: impl FnOnce() -> Party) -> Option<Reserved> {
         let grow = |waiting: usize| waiting.checked_add(bytes).filter(|sum| *sum <= self.bytes_max);

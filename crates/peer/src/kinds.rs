@@ -90,4 +90,6 @@ kinds! {
     /// An event of QoS 0 for one connection of the receiver, selected by a shared subscription: its fence (u64,
     /// big-endian), subscription identifier (u32, big-endian; 0: none), then as `EVENT`.
     SHARED_EVENT = 0x04,
+    /// As `EVENT`, but not for sinks: the sender counts it as not stored. From feature level 7 on.
+    UNSTORED_EVENT = 0x05,
 }

@@ -279,7 +279,19 @@ fn operations() -> Vec<Operation> {
                 to: crate::keep::TopicTemplate::parse("b/%u/%t").ok(),
                 form: crate::keep::KeptAs::Merged,
                 expiry_s: Some(5),
+                follows_deletes: false,
             }),
+        }
+        .into(),
+        super::Withdraw {
+            publisher: put().publisher,
+            values: vec![(put().topic, 7)],
+        }
+        .into(),
+        super::CountUnstored {
+            rules: [(name.clone(), (2, put().topic))].into(),
+            sinks: [(name.clone(), 3)].into(),
+            groups: [("$share/g/a".to_owned(), 4)].into(),
         }
         .into(),
         Attributed {
@@ -314,8 +326,15 @@ fn operations() -> Vec<Operation> {
             peer: 3,
             messages: vec![
                 (put().into(), None),
-                (put().into(), Some(crate::position::MessagePosition::end_of(4))),
+                (
+                    put().into(),
+                    Some(super::PeerPosition {
+                        position: crate::position::MessagePosition::end_of(4),
+                        proof: None,
+                    }),
+                ),
             ],
+            notes: Vec::new(),
         }
         .into(),
         Shed::Session(Bytes::from_static(b"c")).into(),
@@ -891,6 +910,8 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::Shed(_)
             | Operation::SetQuota(_)
             | Operation::SetKeep(_)
+            | Operation::Withdraw(_)
+            | Operation::CountUnstored(_)
             | Operation::ChangeSource(_)
             | Operation::Import(_)
             | Operation::ChangeView(_)

@@ -1,17 +1,21 @@
-//! Sets a keep rule, and gives a message the values that such rules need of its client.
+//! Sets a keep rule, deletes the values that it has left, and gives a message the values that such rules need of its client.
 //!
 //! ```text
 //! SetKeep     name | flag u8 | rule if it is 1, see `crate::keep`
+//! Withdraw    publisher | count u16 | (topic | revision u64)*
 //! Attributed  flag u8 | user if it is 1 | flag u8 | client_id if it is 1 | count u16 | (name | value)* |
 //!             0 u8 if it must stay an event | kind u8 | body of a Put or Event
 //! ```
 
-use super::body::Body;
+use bytes::Bytes;
+
+use super::body::{Body, PART_BYTES};
 use super::{Operation, OperationKind};
-use crate::feature::{DENIES_KEEPING, FeatureLevel};
+use crate::feature::{DENIES_KEEPING, FeatureLevel, MARKS_KEPT_VALUES, Need};
 use crate::keep::KeepRule;
 use crate::limits::JOB_NAME_BYTES_MAX;
 use crate::security::Subject;
+use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_option};
 
 /// Precedes the kind of a message that must stay an event. No operation has this number.
@@ -24,6 +28,15 @@ pub struct SetKeep {
     pub name: String,
     /// `None` removes it.
     pub rule: Option<KeepRule>,
+}
+
+/// Deletes values that a former rule has left, without a message to devices.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Withdraw {
+    /// The user who deletes them.
+    pub publisher: Bytes,
+    /// Their topics and revisions. A topic with another revision stays.
+    pub values: Vec<(TopicName, u64)>,
 }
 
 /// A put or an event with the facts about its client that keep rules need. The state lacks those of HTTP clients, and the claims of
@@ -74,6 +87,32 @@ impl Body for SetKeep {
 
     fn subject(&self) -> String {
         self.name.clone()
+    }
+
+    fn need(&self) -> Option<Need> {
+        let follows = self.rule.as_ref().is_some_and(|rule| rule.follows_deletes);
+        follows.then_some(Need::of(MARKS_KEPT_VALUES, "a keep rule that follows deletes"))
+    }
+}
+
+impl Body for Withdraw {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_field(out, &self.publisher);
+        put_count(out, self.values.len());
+        for (topic, revision) in &self.values {
+            put_field(out, topic.as_bytes());
+            out.extend(revision.to_be_bytes());
+        }
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let publisher = reader.publisher()?;
+        let values = reader.list(|reader| Ok((reader.topic()?, reader.u64()?)))?;
+        reader.finish().map(|()| Self { publisher, values })
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.values.iter().map(|(topic, _)| PART_BYTES + topic.len()).sum()
     }
 }
 

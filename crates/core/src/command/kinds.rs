@@ -3,12 +3,14 @@
 use super::body::Body;
 use super::{
     Attributed, CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSource, ChangeSync, ChangeView,
-    Connect, Delete, DeleteFilter, Disconnect, EraseHistory, Event, Import, Kick, Progress, Put, Redirect, Release,
-    RetryLetters, Revert, SetDefaults, SetKeep, SetPresence, SetQuota, Shed, Subscribe, Transaction, Unsubscribe,
+    Connect, CountUnstored, Delete, DeleteFilter, Disconnect, EraseHistory, Event, Import, Kick, Progress, Put,
+    Redirect, Release, RetryLetters, Revert, SetDefaults, SetKeep, SetPresence, SetQuota, Shed, Subscribe, Transaction,
+    Unsubscribe, Withdraw,
 };
 use crate::feature::{
-    DELAYS_WILLS, ERASES_WITHOUT_LIMIT, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS, HAS_LINKS, HAS_QUOTAS,
-    HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS, Need, RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
+    COUNTS_UNSTORED, DELAYS_WILLS, ERASES_WITHOUT_LIMIT, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS, HAS_LINKS,
+    HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS, MARKS_KEPT_VALUES, Need,
+    RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -193,6 +195,10 @@ operations! {
     36 => Import(Box<Import>), "import", Node, Need::of(HAS_LINKS, "a message of a source");
     /// Erase earlier values from the histories.
     37 => EraseHistory(EraseHistory), "erase history", Operator, Need::of(ERASES_WITHOUT_LIMIT, "erasing earlier values");
+    /// Delete values that a keep rule has left.
+    38 => Withdraw(Box<Withdraw>), "withdraw", Operator, Need::of(MARKS_KEPT_VALUES, "deleting the values of a former keep rule");
+    /// Count the messages of QoS 0 that the log could not take.
+    39 => CountUnstored(Box<CountUnstored>), "count unstored", Node, Need::of(COUNTS_UNSTORED, "counting unstored messages");
 }
 
 // Each write is moved about a dozen times. The larger operations are therefore boxed.

@@ -2,14 +2,70 @@
 //!
 //! ```text
 //! ChangeSource  job
-//! Import        name | revision u64 | node_id u64 | peer u64 | count u16 | message*
-//! message       flag u8 | position if it is 1 | length u32 | kind u8 | body of a Put, Delete or Event
+//! Import        name | revision u64 | node_id u64 | peer u64 | count u16 | message* | if there are any: count u16 | note*
+//! note          after u64 | topic u64 | fingerprint u64, or 0
+//! message       flags u8 | position | fingerprint u32 | length u32 | kind u8 | body of a Put, Delete or Event
+//! flags         1: it has a position, 2: it has a fingerprint, 4: it is a redelivery
 //! ```
+
+use std::num::NonZeroU64;
 
 use super::body::Body;
 use super::{ChangeJob, Operation, OperationKind};
+use crate::feature::{CONVERGES_LINKS, FeatureLevel, Need, TELLS_COPIES_APART};
 use crate::position::MessagePosition;
-use crate::wire::{DecodeError, FieldReader, put_block, put_count, put_field, put_numbers, put_option, put_position};
+use crate::wire::{DecodeError, FieldReader, put_block, put_count, put_field, put_numbers, put_position};
+
+const HAS_POSITION: u8 = 1;
+const HAS_PROOF: u8 = 2;
+const IS_REDELIVERY: u8 = 4;
+
+/// The place of a message in the log of another Banyan. One that was put back to an earlier state uses its positions again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PeerPosition {
+    /// Its position there.
+    pub position: MessagePosition,
+    /// For an event, from [`TELLS_COPIES_APART`] on.
+    pub proof: Option<EventProof>,
+}
+
+/// Tells a repeated event from another one at the same position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EventProof {
+    /// A hash of its position, time, packet identifier, topic and payload.
+    pub fingerprint: u32,
+    /// The flag DUP. Banyan records a message before it sends it, so each repetition has the flag.
+    pub is_redelivery: bool,
+}
+
+impl PeerPosition {
+    fn encode(place: Option<Self>, out: &mut Vec<u8>) {
+        let Some(Self { position, proof }) = place else {
+            return out.push(0);
+        };
+        out.push(HAS_POSITION | proof.map_or(0, |proof| HAS_PROOF + u8::from(proof.is_redelivery) * IS_REDELIVERY));
+        put_position(out, position);
+        out.extend(proof.iter().flat_map(|proof| proof.fingerprint.to_be_bytes()));
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Option<Self>, DecodeError> {
+        let flags = reader.u8()?;
+        let is_redelivery = flags & IS_REDELIVERY != 0;
+        let has_proof = match flags {
+            0 => return Ok(None),
+            HAS_POSITION => false,
+            _ if flags & !IS_REDELIVERY == HAS_POSITION | HAS_PROOF => true,
+            _ => return Err(DecodeError::Flags(flags)),
+        };
+        let position = reader.position()?;
+        let fingerprint = has_proof.then(|| reader.u32()).transpose()?;
+        let proof = fingerprint.map(|fingerprint| EventProof {
+            fingerprint,
+            is_redelivery,
+        });
+        Ok(Some(Self { position, proof }))
+    }
+}
 
 /// A change of one source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +83,20 @@ pub struct Import {
     /// The id of the other side if it is a Banyan cluster; otherwise 0.
     pub peer: u64,
     /// Puts, deletes and events, each with its position in the log of `peer`.
-    pub messages: Vec<(Operation, Option<MessagePosition>)>,
+    pub messages: Vec<(Operation, Option<PeerPosition>)>,
+    /// Changes of the source's [fingerprints](crate::keyspace::job::fingerprints).
+    pub notes: Vec<FingerprintNote>,
+}
+
+/// Sets or removes the fingerprint of one topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FingerprintNote {
+    /// The number of messages that must have taken effect.
+    pub after: usize,
+    /// The hash of the topic.
+    pub topic: u64,
+    /// `None` removes the fingerprint.
+    pub fingerprint: Option<NonZeroU64>,
 }
 
 impl Body for ChangeSource {
@@ -55,34 +124,80 @@ impl Body for Import {
         put_numbers(out, &[self.revision, self.node_id, self.peer]);
         put_count(out, self.messages.len());
         for (message, position) in &self.messages {
-            put_option(out, *position, |position, out| put_position(out, position));
+            PeerPosition::encode(*position, out);
             put_block(out, |out| message.encode(out));
+        }
+        if !self.notes.is_empty() {
+            put_count(out, self.notes.len());
+        }
+        for note in &self.notes {
+            put_numbers(
+                out,
+                &[
+                    note.after as u64,
+                    note.topic,
+                    note.fingerprint.map_or(0, NonZeroU64::get),
+                ],
+            );
         }
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         use OperationKind::{Delete, Event, Put};
-        let import = Self {
+        let mut import = Self {
             name: reader.text()?,
             revision: reader.u64()?,
             node_id: reader.u64()?,
             peer: reader.u64()?,
             messages: reader.list(|reader| {
-                let (position, block) = (reader.option(FieldReader::position)?, reader.block()?);
+                let (position, block) = (PeerPosition::decode(reader)?, reader.block()?);
                 Ok((
                     Operation::decode_one_of(&[Put, Delete, Event], &mut reader.within(block))?,
                     position,
                 ))
             })?,
+            notes: Vec::new(),
         };
+        if !reader.is_at_end() {
+            let notes = reader.list(|reader| {
+                Ok(FingerprintNote {
+                    after: reader.u64()? as usize,
+                    topic: reader.u64()?,
+                    fingerprint: NonZeroU64::new(reader.u64()?),
+                })
+            })?;
+            import.notes = Some(notes)
+                .filter(|notes| !notes.is_empty())
+                .ok_or(DecodeError::Flags(0))?;
+        }
         reader.finish().map(|()| import)
     }
 
     fn held_bytes(&self) -> usize {
-        self.messages.iter().map(|(message, _)| message.held_bytes()).sum()
+        self.messages
+            .iter()
+            .map(|(message, _)| message.held_bytes())
+            .sum::<usize>()
+            + size_of_val(&self.notes[..])
+    }
+
+    fn need(&self) -> Option<Need> {
+        (!self.notes.is_empty()).then_some(Need::of(CONVERGES_LINKS, "the fingerprints of a source"))
     }
 
     fn subject(&self) -> String {
         self.name.clone()
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        let mut proofs = self.messages.iter().filter_map(|(_, place)| (*place)?.proof);
+        proofs.next().map(|_| TELLS_COPIES_APART)
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        if level < TELLS_COPIES_APART {
+            let places = self.messages.iter_mut().filter_map(|(_, place)| place.as_mut());
+            places.for_each(|place| place.proof = None);
+        }
     }
 }

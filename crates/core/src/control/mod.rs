@@ -277,6 +277,9 @@ pub enum ControlError {
     /// `banyan-sequence` below its feature level.
     #[error("upgrade-incomplete: {SEQUENCE} needs version 0.3 on all members; use write-id until then")]
     SequenceUnsupported,
+    /// The sink of another cluster returns a message that has the mark with this id of this cluster.
+    #[error("came-from-here: {0}")]
+    CameFromHere(u32),
     /// The property has no effect in this request.
     #[error("property-invalid: {PREFIX}{} applies only to {}; remove it", .0.name(), .0.place_text())]
     Misplaced(Control),

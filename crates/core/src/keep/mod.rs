@@ -1,13 +1,18 @@
 //! Keep rules: they turn the messages of devices that cannot set retain or a QoS into values, or copy them to other topics.
 
+mod leftovers;
 mod template;
 
 use std::collections::BTreeMap;
 
+pub use self::leftovers::FormerRule;
 pub use self::template::{TemplateError, TopicTemplate};
 use crate::security::Subject;
 use crate::topic::{TopicFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_option};
+
+/// Added to the byte of the form.
+const FOLLOWS_DELETES: u8 = 0x80;
 
 /// The form in which a rule keeps a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +38,8 @@ pub struct KeepRule {
     pub form: KeptAs,
     /// The expiry of a message that has none, seconds.
     pub expiry_s: Option<u32>,
+    /// Whether the deletion of an original deletes its copy.
+    pub follows_deletes: bool,
 }
 
 /// All rules, by name.
@@ -54,6 +61,8 @@ pub enum Unkept {
     Quota = 4,
     /// A `deny` excludes that its publisher writes the value of the topic.
     Denied = 5,
+    /// It had QoS 0, and the log could not take it.
+    NotStored = 6,
 }
 
 /// The messages that a rule has matched since it was set.
@@ -69,13 +78,14 @@ pub struct KeepCounts {
 
 impl Unkept {
     /// All causes.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Empty,
         Self::NotObject,
         Self::TooLarge,
         Self::NoTopic,
         Self::Quota,
         Self::Denied,
+        Self::NotStored,
     ];
 
     /// The name in answers and metrics.
@@ -88,6 +98,7 @@ impl Unkept {
             Self::NoTopic => "no-topic",
             Self::Quota => "quota",
             Self::Denied => "denied",
+            Self::NotStored => "not-stored",
         }
     }
 
@@ -106,6 +117,13 @@ impl KeepRules {
             .iter()
             .filter(move |(_, rule)| rule.filter.matches(topic) && !is_skipped(rule))
     }
+
+    /// The topics of the copies that the deletion of `original` deletes.
+    pub(crate) fn following_copies(&self, original: &TopicName) -> Vec<TopicName> {
+        let rules = self.matching(original).filter(|(_, rule)| rule.follows_deletes);
+        let copies = rules.filter_map(|(_, rule)| rule.to.as_ref()?.fill(original, &Subject::default()));
+        copies.filter(|copy| copy != original).collect()
+    }
 }
 
 impl KeepRule {
@@ -119,22 +137,29 @@ impl KeepRule {
     /// ```text
     /// filter | count u16 | skipped filter* | flag u8 | template if it is 1 | form u8 | flag u8 | expiry_s u32 if it is 1
     /// ```
+    ///
+    /// The form has bit 7 if the rule follows deletes.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_field(out, self.filter.as_bytes());
         put_count(out, self.skip.len());
         self.skip.iter().for_each(|skip| put_field(out, skip.as_bytes()));
         put_option(out, self.to.as_ref(), |to, out| put_field(out, to.as_str().as_bytes()));
-        out.push(self.form as u8);
+        out.push(self.form as u8 | if self.follows_deletes { FOLLOWS_DELETES } else { 0 });
         put_option(out, self.expiry_s, |expiry_s, out| out.extend(expiry_s.to_be_bytes()));
     }
 
     /// The rule owns its bytes.
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let filter = reader.filter()?.detach();
+        let skip = reader.list(|reader| Ok(reader.filter()?.detach()))?;
+        let to = reader.option(|reader| TopicTemplate::parse(&reader.text()?).map_err(|_| DecodeError::Name))?;
+        let form = reader.u8()?;
         Ok(Self {
-            filter: reader.filter()?.detach(),
-            skip: reader.list(|reader| Ok(reader.filter()?.detach()))?,
-            to: reader.option(|reader| TopicTemplate::parse(&reader.text()?).map_err(|_| DecodeError::Name))?,
-            form: match reader.u8()? {
+            filter,
+            skip,
+            to,
+            follows_deletes: form & FOLLOWS_DELETES != 0,
+            form: match form & !FOLLOWS_DELETES {
                 0 => KeptAs::Merged,
                 1 => KeptAs::Value,
                 2 => KeptAs::Event,

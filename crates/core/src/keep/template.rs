@@ -1,7 +1,7 @@
 //! The topic of a copy: literal levels, levels of the message's topic, and the placeholders of access rules.
 
 use crate::security::{Placeholder, Subject};
-use crate::topic::{LEVEL_SEPARATOR, TopicName, TopicNameError};
+use crate::topic::{LEVEL_SEPARATOR, TopicFilter, TopicName, TopicNameError};
 
 /// A topic in which `%1`, `%2`, …, `%t`, `%u`, `%c` and `%{NAME}` each stand for whole levels.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,6 +94,73 @@ impl TopicTemplate {
         text.pop();
         let filled = TopicName::from_utf8(text.into()).ok();
         filled.filter(|filled| !filled.is_reserved() || self.0.is_reserved())
+    }
+
+    /// Whether different topics of `filter` can have the same copy.
+    #[must_use]
+    pub fn is_shared_within(&self, filter: &TopicFilter) -> bool {
+        let is_used = |at| {
+            self.levels()
+                .any(|level| matches!(level, Level::Of(index) if index == at))
+        };
+        let mut levels = filter.as_str().split(LEVEL_SEPARATOR).enumerate();
+        !self.levels().any(|level| matches!(level, Level::Topic))
+            && levels.any(|(at, level)| level == "#" || level == "+" && !is_used(at))
+    }
+
+    /// A filter that matches the copies of all topics of `originals`.
+    pub(super) fn copies_of(&self, originals: &TopicFilter) -> Option<TopicFilter> {
+        let known = Vec::from_iter(originals.as_str().split(LEVEL_SEPARATOR));
+        let mut levels = Vec::new();
+        for level in self.levels() {
+            match level {
+                Level::Literal(literal) => levels.push(literal),
+                Level::Of(index) => levels.push(known.get(index).copied().filter(|level| *level != "#").unwrap_or("+")),
+                Level::Topic => levels.extend(&known),
+                Level::Client(_) => levels.push("+"),
+            }
+            if levels.last() == Some(&"#") {
+                break;
+            }
+        }
+        TopicFilter::parse(&levels.join("/")).ok()
+    }
+
+    /// The filter of the topics whose copy is `copy` for some client; `None` if there are none.
+    pub(super) fn originals_of(&self, copy: &TopicName) -> Option<TopicFilter> {
+        let of_copy = Vec::from_iter(copy.levels());
+        let whole_count = self.levels().filter(|level| matches!(level, Level::Topic)).count();
+        let spare = of_copy.len().checked_sub(self.levels().count() - whole_count)?;
+        // The number of levels of the original, if the template contains all of them.
+        let length = spare.checked_div(whole_count);
+        if length.map_or(spare != 0, |length| {
+            length < self.levels_min() || length * whole_count != spare
+        }) {
+            return None;
+        }
+        let mut original = vec!["+"; length.unwrap_or_else(|| self.levels_min())];
+        let mut rest = of_copy.into_iter();
+        for level in self.levels() {
+            let indexes = match level {
+                Level::Of(index) => index..index + 1,
+                Level::Topic => 0..original.len(),
+                Level::Literal(_) | Level::Client(_) => {
+                    let text = rest.next()?;
+                    if matches!(level, Level::Literal(literal) if literal != text) {
+                        return None;
+                    }
+                    continue;
+                }
+            };
+            for index in indexes {
+                let text = rest.next()?;
+                if !["+", text].contains(&std::mem::replace(&mut original[index], text)) {
+                    return None;
+                }
+            }
+        }
+        original.extend(length.is_none().then_some("#"));
+        TopicFilter::parse(&original.join("/")).ok()
     }
 }
 

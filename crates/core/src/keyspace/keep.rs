@@ -2,7 +2,7 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | name | version 1 u8; the [`KeepRule`]; kept u64; a u64 for each [cause](Unkept) but the last; flag u8; the last unkept topic if it is 1; a u64 for the cause `denied` unless it is 0 |
+//! | name | version 1 u8; the [`KeepRule`]; kept u64; a u64 for each [cause](Unkept) before `denied`; flag u8; the last unkept topic if it is 1; a u64 each for `denied`, `not-stored` and `unmarked_through`, without the zeros at the end |
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::keep::{KeepCounts, KeepRule, Unkept};
 use crate::wire::{put_field, put_numbers, put_option};
 
 const VERSION: u8 = 1;
-/// The place of the only count that rows below feature level 7 lack.
+/// The place of the first count that rows below feature level 7 lack.
 const DENIED: usize = Unkept::Denied as usize;
 
 /// A rule with its counts.
@@ -24,6 +24,8 @@ pub struct KeepRow {
     pub rule: Arc<KeepRule>,
     /// The messages that the rule has matched.
     pub counts: KeepCounts,
+    /// The values of the rule up to this revision have no mark, because the cluster had a lower feature level.
+    pub unmarked_through: u64,
 }
 
 impl DefinitionRow for KeepRow {
@@ -38,9 +40,9 @@ impl DefinitionRow for KeepRow {
         put_option(&mut out, self.counts.last_unkept.as_ref(), |topic, out| {
             put_field(out, topic.as_bytes());
         });
-        if self.counts.unkept[DENIED] > 0 {
-            put_numbers(&mut out, &self.counts.unkept[DENIED..]);
-        }
+        let mut later = [&self.counts.unkept[DENIED..], &[self.unmarked_through]].concat();
+        while later.pop_if(|number| *number == 0).is_some() {}
+        put_numbers(&mut out, &later);
         out.into()
     }
 
@@ -53,10 +55,20 @@ impl DefinitionRow for KeepRow {
                 *count = reader.u64()?;
             }
             counts.last_unkept = reader.option(|reader| Ok(reader.topic()?.detach()))?;
-            if !reader.is_at_end() {
-                counts.unkept[DENIED] = reader.u64()?;
+            let mut unmarked_through = 0;
+            for number in counts.unkept[DENIED..].iter_mut().chain([&mut unmarked_through]) {
+                if !reader.is_at_end() {
+                    *number = reader.u64()?;
+                }
             }
-            Ok((name.to_owned(), Self { rule, counts }))
+            Ok((
+                name.to_owned(),
+                Self {
+                    rule,
+                    counts,
+                    unmarked_through,
+                },
+            ))
         })
     }
 }

@@ -3,7 +3,7 @@
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 1 | format version, 1 |
-//! | 1 | 1 | flags: bit 0 expires, bits 1-2 QoS of the PUBLISH, bit 3 user, the rest 0 |
+//! | 1 | 1 | flags: bit 0 expires, bits 1-2 QoS of the PUBLISH, bit 3 user, bit 4 written by a keep rule, the rest 0 |
 //! | 2 | 8 | revision of the write |
 //! | 10 | 4 | ordinal of the topic within its revision |
 //! | 14 | 8 | revision of the write that created the topic after its last deletion |
@@ -39,6 +39,7 @@ const HEADER_BYTES: usize = 42;
 const EXPIRES: u8 = 0b001;
 const QOS_SHIFT: u8 = 1;
 const USER: u8 = 0b1000;
+const KEPT: u8 = 0b1_0000;
 const USER_LENGTH_BYTES: usize = 2;
 
 const _: () = assert!(METADATA_BYTES_MAX <= u16::MAX as usize);
@@ -130,7 +131,7 @@ impl TopicRecord {
             return Err(FormatError::new("topic record", "has an unknown version"));
         }
         let flags = bytes[FLAGS_AT];
-        if (flags & !USER) >> QOS_SHIFT > 2 {
+        if (flags & !(USER | KEPT)) >> QOS_SHIFT > 2 {
             return Err(FormatError::new("topic record", "has unknown flags"));
         }
         let record = Self(bytes);
@@ -207,7 +208,13 @@ impl TopicRecord {
     /// QoS of the PUBLISH, 0 to 2: the maximum for deliveries of the value [MQTT-3.3.1-5].
     #[must_use]
     pub fn qos(&self) -> u8 {
-        (self.0[FLAGS_AT] & !USER) >> QOS_SHIFT
+        (self.0[FLAGS_AT] & !(USER | KEPT)) >> QOS_SHIFT
+    }
+
+    /// Whether a keep rule has written it: it is a copy, or its message had no retain flag.
+    #[must_use]
+    pub fn is_kept(&self) -> bool {
+        self.0[FLAGS_AT] & KEPT != 0
     }
 
     /// Client identifier or principal of the writer.
@@ -355,6 +362,12 @@ impl RecordFields<'_> {
     /// If the payload is empty, the QoS above 2, or a name too long; in debug builds, if the publisher is not UTF-8.
     #[must_use]
     pub fn encode(&self) -> TopicRecord {
+        self.encode_marked(false)
+    }
+
+    /// As [`encode`](Self::encode), with the mark of a [kept](TopicRecord::is_kept) value if `is_kept`.
+    pub(crate) fn encode_marked(&self, is_kept: bool) -> TopicRecord {
+        let kept_flag = if is_kept { KEPT } else { 0 };
         assert!(!self.payload.is_empty(), "a record has a payload");
         assert!(self.qos <= 2, "QoS {} does not exist", self.qos);
         debug_assert!(std::str::from_utf8(self.publisher).is_ok(), "a publisher is text");
@@ -365,7 +378,7 @@ impl RecordFields<'_> {
         let length = HEADER_BYTES + self.publisher.len() + metadata.len() + user_bytes + self.payload.len();
         let bytes = shared_buffer(length, |mut bytes: &mut [u8]| {
             bytes.put_u8(VERSION);
-            bytes.put_u8(u8::from(self.expires_at_us.is_some()) | self.qos << QOS_SHIFT | user_flag);
+            bytes.put_u8(u8::from(self.expires_at_us.is_some()) | self.qos << QOS_SHIFT | user_flag | kept_flag);
             bytes.put_u64(self.revision);
             bytes.put_u32(self.ordinal);
             bytes.put_u64(self.created_revision);

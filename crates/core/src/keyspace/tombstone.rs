@@ -5,28 +5,32 @@
 //!
 //! | offset | bytes | field of the tombstone |
 //! |---|---|---|
-//! | 0 | 1 | format version: 2 for the expiry of a value, otherwise 1 |
+//! | 0 | 1 | format version: 2 for the expiry of a value, 3 for a deletion by a source, otherwise 1 |
 //! | 1 | 8 | revision of the delete |
 //! | 9 | 4 | ordinal of the topic within its revision |
 //! | 13 | 8 | timestamp of the delete, microseconds since the Unix epoch |
 //! | 21 | 8 | log time of the delete, microseconds since the Unix epoch |
 //! | 29 | 8 | in version 2: the time at which the value expired, microseconds since the Unix epoch |
+//! | 29 | 8 | in version 3: the hash of the source's publisher |
 //!
 //! | key of kind 0x14 | value |
 //! |---|---|
 //! | revision u64, ordinal u32 of the delete | stored topic |
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::KeyKind;
 use super::change::{position_key, position_of_key};
 use super::record::FormatError;
 use crate::position::MessagePosition;
+use crate::publisher::SOURCE_PREFIX;
 
 const VERSION: u8 = 1;
 const VERSION_EXPIRED: u8 = 2;
+const VERSION_OF_SOURCE: u8 = 3;
 const BYTES: usize = 29;
-const EXPIRED_BYTES: usize = BYTES + 8;
+const LONG_BYTES: usize = BYTES + 8;
 
 /// A tombstone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,10 +44,21 @@ pub struct Tombstone {
     /// Log time of the delete, microseconds since the Unix epoch: the beginning of its retention.
     pub deleted_at_us: u64,
     /// The time at which the value expired, if no client has deleted it.
+    /// It is 0 for a [withdrawn](crate::state::DeleteCause::Withdrawn) value.
     pub expired_at_us: Option<u64>,
+    /// [`Tombstone::source_of`] the publisher of the delete. A sink of the latest values must not send it back to its broker.
+    pub source: Option<u64>,
 }
 
 impl Tombstone {
+    /// The hash of `publisher`, if that is a source.
+    #[must_use]
+    pub fn source_of(publisher: &[u8]) -> Option<u64> {
+        publisher
+            .starts_with(SOURCE_PREFIX.as_bytes())
+            .then(|| xxh3_64(publisher))
+    }
+
     /// The position of the delete among all messages.
     #[must_use]
     pub const fn position(&self) -> MessagePosition {
@@ -61,16 +76,18 @@ impl Tombstone {
 
     /// Passes the stored form to `visit`, on the stack.
     pub(crate) fn with_bytes<R>(self, visit: impl FnOnce(&[u8]) -> R) -> R {
-        let mut bytes = [VERSION; EXPIRED_BYTES];
+        let mut bytes = [VERSION; LONG_BYTES];
         bytes[1..9].copy_from_slice(&self.revision.to_be_bytes());
         bytes[9..13].copy_from_slice(&self.ordinal.to_be_bytes());
         bytes[13..21].copy_from_slice(&self.timestamp_us.to_be_bytes());
         bytes[21..BYTES].copy_from_slice(&self.deleted_at_us.to_be_bytes());
-        let Some(expired_at_us) = self.expired_at_us else {
-            return visit(&bytes[..BYTES]);
+        let (version, further) = match (self.expired_at_us, self.source) {
+            (Some(expired_at_us), _) => (VERSION_EXPIRED, expired_at_us),
+            (None, Some(source)) => (VERSION_OF_SOURCE, source),
+            (None, None) => return visit(&bytes[..BYTES]),
         };
-        bytes[0] = VERSION_EXPIRED;
-        bytes[BYTES..].copy_from_slice(&expired_at_us.to_be_bytes());
+        bytes[0] = version;
+        bytes[BYTES..].copy_from_slice(&further.to_be_bytes());
         visit(&bytes)
     }
 
@@ -79,10 +96,10 @@ impl Tombstone {
     /// # Errors
     /// The bytes are not a tombstone: storage is damaged, or a newer version wrote it.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
-        let (rest, is_expiry) = match (bytes, bytes.len()) {
-            ([VERSION, rest @ ..], BYTES) => (rest, false),
-            ([VERSION_EXPIRED, rest @ ..], EXPIRED_BYTES) => (rest, true),
-            ([VERSION | VERSION_EXPIRED, ..], _) => return Err(FormatError::new("tombstone", "has a wrong length")),
+        let (version, rest) = match (bytes, bytes.len()) {
+            ([version @ VERSION, rest @ ..], BYTES)
+            | ([version @ (VERSION_EXPIRED | VERSION_OF_SOURCE), rest @ ..], LONG_BYTES) => (*version, rest),
+            ([VERSION..=VERSION_OF_SOURCE, ..], _) => return Err(FormatError::new("tombstone", "has a wrong length")),
             _ => return Err(FormatError::new("tombstone", "has an unknown version")),
         };
         let u64_at = |at: usize| u64::from_be_bytes(std::array::from_fn(|i| rest[at + i]));
@@ -91,7 +108,8 @@ impl Tombstone {
             ordinal: u32::from_be_bytes(std::array::from_fn(|i| rest[8 + i])),
             timestamp_us: u64_at(12),
             deleted_at_us: u64_at(20),
-            expired_at_us: is_expiry.then(|| u64_at(28)),
+            expired_at_us: (version == VERSION_EXPIRED).then(|| u64_at(28)),
+            source: (version == VERSION_OF_SOURCE).then(|| u64_at(28)),
         })
     }
 }
@@ -133,6 +151,7 @@ mod tests {
         timestamp_us: 3,
         deleted_at_us: 4,
         expired_at_us: None,
+        source: None,
     };
 
     #[test]
@@ -146,6 +165,12 @@ mod tests {
         };
         assert_eq!(expiry.encode(), [&[2], &bytes[1..], &5_u64.to_be_bytes()].concat());
         assert_eq!(Tombstone::parse(&expiry.encode()), Ok(expiry));
+        let imported = Tombstone {
+            source: Some(6),
+            ..TOMBSTONE
+        };
+        assert_eq!(imported.encode(), [&[3], &bytes[1..], &6_u64.to_be_bytes()].concat());
+        assert_eq!(Tombstone::parse(&imported.encode()), Ok(imported));
     }
 
     #[test]

@@ -71,6 +71,12 @@ impl Default for Directory {
 }
 
 impl Directory {
+    /// The number of users and tokens together.
+    #[must_use]
+    pub fn account_count(&self) -> usize {
+        self.users.len() + self.tokens.len()
+    }
+
     /// Whether the rules apply.
     #[must_use]
     pub const fn mode(&self) -> Mode {

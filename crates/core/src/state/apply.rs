@@ -12,7 +12,9 @@ use super::{
     State, invariants,
 };
 use crate::command::{Batch, BatchId, Command, Entry, Item, Operation, Sender};
-use crate::feature::{CHANGES_MEANINGS, FeatureLevel, MARKS_MEANINGS, UnknownLevel};
+use crate::feature::{
+    CHANGES_MEANINGS, FeatureLevel, MARKS_KEPT_VALUES, MARKS_MEANINGS, TELLS_COPIES_APART, UnknownLevel,
+};
 use crate::keyspace::FormatError;
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::planted::{Bug, planted};
@@ -83,6 +85,14 @@ impl State {
                     if self.cluster.members().is_gone(node_id) {
                         continue;
                     }
+                    if self
+                        .cluster
+                        .origins()
+                        .get(&node_id)
+                        .is_none_or(|row| row.nonce != nonce)
+                    {
+                        self.consumers.begin_epoch_of_sinks(&mut self.rows, nonce);
+                    }
                     let opened = self.cluster.open_origin(&mut self.rows, node_id, nonce);
                     applied.origins.push(opened);
                     // If there are more, `EndDue` ends the rest.
@@ -131,6 +141,13 @@ impl State {
                     self.rows.raise_level(level);
                     self.consumers.follow_level(&mut self.rows, former);
                     self.topics.begin_names(&mut self.rows);
+                    if former < MARKS_KEPT_VALUES && level >= MARKS_KEPT_VALUES {
+                        self.subtrees.begin_marks(self.rows.revision());
+                    }
+                    if former < TELLS_COPIES_APART {
+                        let id = self.cluster.origins().values().fold(0, |id, row| id ^ row.nonce);
+                        self.consumers.begin_epoch_of_sinks(&mut self.rows, id);
+                    }
                     if former < CHANGES_MEANINGS && level >= MARKS_MEANINGS {
                         self.consumers.mark_policies_of_0_4(&mut self.rows)?;
                         self.consumers.mark_sinks_of_0_4(&mut self.rows);
@@ -274,6 +291,14 @@ impl State {
                 Operation::SetDefaults(set) => Ok(self.subtrees.set_defaults(&mut self.rows, set)),
                 Operation::SetQuota(set) => self.subtrees.set_quota(&mut self.rows, set),
                 Operation::SetKeep(set) => Ok(self.subtrees.set_keep(&mut self.rows, *set)),
+                Operation::Withdraw(withdraw) => writer!(self).withdraw_values(*withdraw, applied),
+                Operation::CountUnstored(unstored) => {
+                    for (name, (count, last_topic)) in &unstored.rules {
+                        self.subtrees.count_unstored(name, *count, last_topic);
+                    }
+                    self.consumers.count_unstored(&mut self.rows, &unstored);
+                    Ok(Outcome::Synced)
+                }
                 Operation::ChangeView(change) => Ok(self.views.change_view(&mut self.rows, change)),
                 Operation::ChangeHistory(change) => {
                     Ok(self.histories.change_history(&mut self.rows, &mut self.topics, change))
@@ -282,7 +307,7 @@ impl State {
                 Operation::SetPresence(set) => writer!(self).set_presence(set, applied),
                 Operation::ChangeGroup(change) => writer!(self).change_group(*change, applied),
                 Operation::ChangeSink(change) => writer!(self).change_sink(*change, applied),
-                Operation::ChangeSource(change) => Ok(self.jobs.change_source(&mut self.rows, *change)),
+                Operation::ChangeSource(change) => self.jobs.change_source(&mut self.rows, *change),
                 Operation::Import(import) => self.jobs.import(&mut writer!(self), *import, applied),
                 Operation::RetryLetters(retry) => writer!(self).retry_letters(&retry, applied),
                 Operation::Sync(sync) => self

@@ -57,7 +57,7 @@ impl State {
             jobs: self.jobs.sync_jobs().clone(),
             sinks: self.consumers.sinks().clone(),
             sources: self.jobs.sources().clone(),
-            histories: self.histories.current().clone(),
+            histories: self.histories.published().clone(),
             presence: Arc::clone(self.consumers.presence()),
         }
     }
@@ -83,7 +83,7 @@ impl State {
     /// [`Definitions::histories`] alone.
     #[must_use]
     pub const fn histories(&self) -> &Histories {
-        self.histories.current()
+        self.histories.published()
     }
 }
 

@@ -86,6 +86,7 @@ mod founding;
 mod history;
 mod invariants;
 mod jobs;
+mod memory;
 mod outcome;
 mod receipt;
 mod rows;
@@ -120,6 +121,7 @@ pub use self::definitions::Definitions;
 pub use self::founding::{founding_id, founding_position};
 pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, force_partitions};
 pub use self::jobs::{Jobs, Sources};
+pub use self::memory::StateMemory;
 pub use self::outcome::{
     Assigned, Assignment, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition,
     OriginOpened, Outcome, OverQuota,

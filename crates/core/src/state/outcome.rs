@@ -290,18 +290,32 @@ pub enum DeleteCause {
         /// the deletion.
         at_us: u64,
     },
+    /// An operator has deleted a value that a keep rule had left. Devices must not take that for a command.
+    Withdrawn,
 }
 
 impl DeleteCause {
     pub(super) fn of(expired_at_us: Option<u64>) -> Self {
-        expired_at_us.map_or(Self::Client, |at_us| Self::Expired { at_us })
+        match expired_at_us {
+            None => Self::Client,
+            Some(0) => Self::Withdrawn,
+            Some(at_us) => Self::Expired { at_us },
+        }
+    }
+
+    /// The form in which tombstones and messages store it.
+    pub(super) const fn stored(self) -> Option<u64> {
+        match self {
+            Self::Withdrawn => Some(0),
+            _ => self.expired_at_us(),
+        }
     }
 
     /// The time at which the value expired, if it has.
     #[must_use]
     pub const fn expired_at_us(self) -> Option<u64> {
         match self {
-            Self::Client => None,
+            Self::Client | Self::Withdrawn => None,
             Self::Expired { at_us } => Some(at_us),
         }
     }

@@ -60,7 +60,9 @@ impl Trial {
         });
         // The entry is not ended, because that would trim the histories, whose changes are not here.
         state.consumers.begin_entry();
-        state.apply_operation(None, operation, batch, &mut Applied::default())
+        let outcome = state.apply_operation(None, operation, batch, &mut Applied::default())?;
+        state.histories.write_rows(&mut state.rows);
+        Ok(outcome)
     }
 
     /// The definitions after the changes so far.

@@ -12,6 +12,7 @@
 //!
 //! Secrets have a kind of their own, which the digest and backups leave out.
 
+pub mod fingerprints;
 mod sink;
 mod source;
 

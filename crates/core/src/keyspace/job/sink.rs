@@ -3,7 +3,9 @@
 //! ```text
 //! queue  count u16 | filter* | cursor                 as long as all of the following is 0 or empty; otherwise:
 //!        0xFFFF | count u16 | filter* | cursor | count u16 | former* | sends late u8 | counters | lost through | addressed through
+//!        0xFFFE | count u16 | epoch* | queue           if there are epochs
 //! former count u16 | filter* | position
+//! epoch  revision u64 | id u64
 //! ```
 
 use super::Job;
@@ -12,9 +14,12 @@ use crate::delivery_outcome::DeliveryCounters;
 use crate::keyspace::sync::Row;
 use crate::position::MessagePosition;
 use crate::topic::{TopicFilter, TopicName};
-use crate::wire::{DecodeError, FieldReader, put_count, put_position};
+use crate::wire::{DecodeError, FieldReader, put_count, put_numbers, put_position};
 
 const EXTENDED: u16 = u16::MAX;
+const HAS_EPOCHS: u16 = u16::MAX - 1;
+/// A message gets another epoch only if it waits through this many starts.
+const EPOCHS_MAX: usize = 16;
 
 /// A sink.
 pub type Sink = Job<SinkQueue>;
@@ -36,6 +41,9 @@ pub struct SinkQueue {
     pub lost_through: MessagePosition,
     /// The last message of the sink that is no change: a late write, or a dead letter that is sent again. No watch has their positions.
     pub addressed_through: MessagePosition,
+    /// The last starts of nodes, oldest first: the revision before each, and a random id. Two copies of a data directory have the same
+    /// id only for the revisions that were copied.
+    pub epochs: Vec<(u64, u64)>,
 }
 
 /// The name of the backlog of the messages that are addressed to the sink `name`. No topic matches it.
@@ -45,6 +53,23 @@ pub fn own_backlog(name: &str) -> Option<TopicFilter> {
 }
 
 impl SinkQueue {
+    /// The id of the epoch in which `revision` was committed; `None` before the first.
+    #[must_use]
+    pub fn epoch_of(&self, revision: u64) -> Option<u64> {
+        let epoch = self.epochs.iter().rfind(|(after, _)| *after < revision);
+        epoch.map(|(_, id)| *id)
+    }
+
+    /// Begins the epoch `id` after `revision`. If there are too many, the second takes the revisions of the first.
+    pub(crate) fn begin_epoch(&mut self, revision: u64, id: u64) {
+        self.epochs.pop_if(|(after, _)| *after == revision);
+        self.epochs.push((revision, id));
+        if self.epochs.len() > EPOCHS_MAX {
+            let (after, _) = self.epochs.remove(0);
+            self.epochs[0].0 = after;
+        }
+    }
+
     /// The filters that apply to the message at `position`.
     #[must_use]
     pub fn filters_at(&self, position: MessagePosition) -> &[TopicFilter] {
@@ -69,6 +94,13 @@ impl SinkQueue {
 
 impl Row for SinkQueue {
     fn encode(&self, out: &mut Vec<u8>) {
+        if !self.epochs.is_empty() {
+            out.extend(HAS_EPOCHS.to_be_bytes());
+            put_count(out, self.epochs.len());
+            self.epochs
+                .iter()
+                .for_each(|&(after, id)| put_numbers(out, &[after, id]));
+        }
         let is_extended = !self.former.is_empty()
             || self.sends_late
             || !self.counters.is_empty()
@@ -88,11 +120,16 @@ impl Row for SinkQueue {
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let count = reader.u16()?;
+        let (mut count, mut epochs) = (reader.u16()?, Vec::new());
+        if count == HAS_EPOCHS {
+            epochs = reader.list(|reader| Ok((reader.u64()?, reader.u64()?)))?;
+            count = reader.u16()?;
+        }
         if count != EXTENDED {
             return Ok(Self {
                 filters: (0..count).map(|_| reader.filter()).collect::<Result<_, _>>()?,
                 cursor: reader.position()?,
+                epochs,
                 ..Self::default()
             });
         }
@@ -105,6 +142,7 @@ impl Row for SinkQueue {
             counters: DeliveryCounters::decode(reader)?,
             lost_through: reader.position()?,
             addressed_through: reader.position()?,
+            epochs,
         })
     }
 }

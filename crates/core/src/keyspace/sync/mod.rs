@@ -14,6 +14,7 @@
 //! | 10 Local | topic of a subtree, 0xFF, user (after 0xFE for a reader; only 0xFD if shared), 0xFF, id | [`Local`] | it is shared, or among the last written of its kind and database |
 //! | 11 LocalAge | topic of the database, 0xFF, serial (u64) | key of the `_local` document | that exists |
 //! | 12 Job, 13 Sink, 14 Source | name | see [`job`](super::job) | it exists |
+//! | 15 Fingerprints | name of a source, 0xFF, bucket (u16) | see [`fingerprints`](super::job::fingerprints) | the bucket has an entry |
 //!
 //! Values with a type begin with the version 1 (u8). UTF-8 never contains 0xFD to 0xFF.
 
@@ -59,6 +60,7 @@ pub enum Table {
     Job = 12,
     Sink = 13,
     Source = 14,
+    Fingerprints = 15,
 }
 
 impl Table {

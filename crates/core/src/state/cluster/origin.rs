@@ -8,7 +8,7 @@ use crate::command::BatchId;
 use crate::keyspace::OriginRow;
 use crate::keyspace::origin::origin_key_bytes;
 use crate::state::rows::Rows;
-use crate::state::{Disposition, OriginOpened, State};
+use crate::state::{Disposition, OriginOpened, State, StateSnapshot};
 use crate::store::StoreError;
 
 impl Cluster {
@@ -100,5 +100,18 @@ impl State {
     /// None at present: the rows are in memory.
     pub fn origin(&self, node_id: u64) -> Result<Option<OriginRow>, StoreError> {
         Ok(self.cluster.origins.get(&node_id).copied())
+    }
+}
+
+impl StateSnapshot {
+    /// A random id of the last start of each node. A copy of a data directory has another one as soon as it runs.
+    pub fn start_ids(&self) -> impl Iterator<Item = u64> {
+        self.origins.values().map(|row| row.nonce)
+    }
+
+    /// That of the node `node_id`.
+    #[must_use]
+    pub fn start_id(&self, node_id: u64) -> Option<u64> {
+        self.origins.get(&node_id).map(|row| row.nonce)
     }
 }

@@ -6,7 +6,7 @@ use super::Consumers;
 use super::retention::{Interest, Wants, is_waiting};
 use crate::command::{ChangeSink, JobChange, SinkHold};
 use crate::delivery_outcome::{ConsumerKind, DeliveryCounters, DeliveryOutcome, DropCause};
-use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES};
+use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, TELLS_COPIES_APART};
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
 use crate::keyspace::sync::{Row, Table};
@@ -30,6 +30,16 @@ impl Consumers {
             // The count of delivered messages is in the report.
             sink.input.counters = DeliveryCounters::default();
             self.store_sink(rows, name, Some(sink));
+        }
+    }
+
+    /// Begins the [epoch](SinkQueue::epochs) `id` of all sinks.
+    pub(in crate::state) fn begin_epoch_of_sinks(&mut self, rows: &mut Rows, id: u64) {
+        if rows.level() >= TELLS_COPIES_APART {
+            let revision = rows.revision();
+            for (name, _) in self.sinks.clone() {
+                self.annotate_sink(rows, &name, |queue| queue.begin_epoch(revision, id));
+            }
         }
     }
 
@@ -154,6 +164,10 @@ impl Writer<'_> {
                     });
                 }
                 queue.sends_late = change.sends_late;
+                // The id of a new sink is random itself.
+                if old.is_none() && self.rows.level() >= TELLS_COPIES_APART {
+                    queue.begin_epoch(0, 0);
+                }
             }
             JobChange::Report(..) => {
                 let lost_count = queue.counters.of(DeliveryOutcome::Dropped(DropCause::Retention));

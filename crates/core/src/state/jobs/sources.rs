@@ -1,10 +1,13 @@
 //! Stores sources, and writes their messages.
 
+use std::num::NonZeroU64;
+
 use bytes::Bytes;
 
 use super::{JobState, Jobs, changed_job};
 use crate::command::{ChangeSource, Delete, Import, Operation, Put};
-use crate::keyspace::job::{SourceJob, SourceOffset, source_secret_key};
+use crate::feature::CONVERGES_LINKS;
+use crate::keyspace::job::{SourceJob, SourceOffset, fingerprints, source_secret_key};
 use crate::keyspace::sync::Table;
 use crate::limits::SOURCES_MAX;
 use crate::planted::{Bug, planted};
@@ -18,15 +21,28 @@ use crate::store::{StoreError, StoreSnapshot};
 pub type Sources = Jobs<SourceOffset>;
 
 impl JobState {
-    pub(in crate::state) fn change_source(&mut self, rows: &mut Rows, ChangeSource(job): ChangeSource) -> Outcome {
+    pub(in crate::state) fn change_source(
+        &mut self,
+        rows: &mut Rows,
+        ChangeSource(job): ChangeSource,
+    ) -> Result<Outcome, ApplyError> {
         let (name, has_room) = (job.name.clone(), self.sources.len() < SOURCES_MAX);
         let old = self.sources.get(&name).cloned();
-        let offset = old.as_ref().map(|old| old.input).unwrap_or_default();
+        let offset = old.as_ref().map(|old| old.input.clone()).unwrap_or_default();
         match changed_job(rows, old, job, has_room, &source_secret_key(&name), offset) {
-            Ok(new) => self.store_source(rows, name, new),
-            Err(refusal) => return refusal.into(),
+            Ok(new) => {
+                if new.is_none() && rows.level() >= CONVERGES_LINKS {
+                    for key in fingerprints::bucket_keys(&name) {
+                        if let Some(bucket) = rows.read(&key)? {
+                            rows.replace_row(key, Some(bucket), None);
+                        }
+                    }
+                }
+                self.store_source(rows, name, new);
+            }
+            Err(refusal) => return Ok(refusal.into()),
         }
-        Outcome::Synced
+        Ok(Outcome::Synced)
     }
 
     /// Writes the first messages of `import`, as far as the entry has room. If the first is refused, that is the outcome.
@@ -49,13 +65,17 @@ impl JobState {
             };
         }
         let publish = [Writer::publish_message, Writer::write_within_quotas][usize::from(planted(Bug::UnkeptImport))];
-        let mut count = 0;
-        for (message, position) in import.messages {
+        let (mut count, mut proven) = (0, Vec::new());
+        for (message, place) in import.messages {
+            let (position, proof) = (place.map(|place| place.position), place.and_then(|place| place.proof));
+            let may_repeat = proof.is_none_or(|proof| proof.is_redelivery && offset.may_have(proof.fingerprint));
             let last = match message {
                 Operation::Event(_) => &mut offset.last_event,
                 _ => &mut offset.last_value,
             };
-            if !(position.is_some_and(|position| position <= *last) && is_known(writer.rows, writer.topics, &message)?)
+            if !(may_repeat
+                && position.is_some_and(|position| position <= *last)
+                && is_known(writer.rows, writer.topics, &message)?)
             {
                 match writer.by_author(Author::User(None), |writer| publish(writer, message, applied))? {
                     refusal @ (Outcome::OverQuota(_) | Outcome::TimestampAhead { .. }) if count == 0 => {
@@ -64,11 +84,22 @@ impl JobState {
                     Outcome::OverQuota(_) | Outcome::TimestampAhead { .. } => break,
                     _ => offset.received += 1,
                 }
+                proven.extend(proof.map(|proof| proof.fingerprint));
             }
             *last = position.map_or(*last, |position| position.max(*last));
             count += 1;
             if writer.rows.is_item_full() {
                 break;
+            }
+        }
+        offset.remember(&proven);
+        for note in import.notes.iter().filter(|note| note.after <= count) {
+            let key = fingerprints::bucket_key(&import.name, note.topic);
+            let old = writer.rows.read(&key)?;
+            let bucket = old.as_deref().unwrap_or_default();
+            if fingerprints::find(bucket, note.topic) != note.fingerprint {
+                let new = fingerprints::changed(bucket, note.topic, note.fingerprint);
+                writer.rows.replace_row(key, old, new);
             }
         }
         self.store_source(writer.rows, import.name, Some(source));
@@ -83,6 +114,15 @@ impl JobState {
 }
 
 impl StateSnapshot {
+    /// The [fingerprint](fingerprints) that the source `name` has for the topic with the hash `topic`.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn source_fingerprint(&self, name: &str, topic: u64) -> Result<Option<NonZeroU64>, StoreError> {
+        let bucket = self.store.get(&fingerprints::bucket_key(name, topic))?;
+        Ok(bucket.and_then(|bucket| fingerprints::find(&bucket, topic)))
+    }
+
     /// The secret of the source `name`.
     ///
     /// # Errors
@@ -104,5 +144,9 @@ fn is_known(rows: &Rows, topics: &Topics, message: &Operation) -> Result<bool, A
         return Ok(true);
     };
     let current = topics.current(rows, &TopicKey::of(topic))?;
-    Ok(timestamp_us.is_some() && rows.plausible_timestamp_us(&current) >= *timestamp_us)
+    let known_us = rows.plausible_timestamp_us(&current);
+    // An empty retained message without a value leaves no tombstone at its origin, so the next value can have the same timestamp.
+    let is_other_kind = current.record().is_some() != matches!(message, Operation::Put(_));
+    let is_tie = known_us == *timestamp_us && is_other_kind && rows.level() >= CONVERGES_LINKS;
+    Ok(timestamp_us.is_some() && known_us >= *timestamp_us && !is_tie)
 }

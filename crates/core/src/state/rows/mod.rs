@@ -33,7 +33,7 @@ use crate::feature::FeatureLevel;
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::sync::Row;
 use crate::store::{
-    Direction, FrozenLayer, Layered, LayeredSnapshot, RowState, Store, StoreError, StoreSnapshot, Strip,
+    Direction, FrozenLayer, LayerUsage, Layered, LayeredSnapshot, RowState, Store, StoreError, StoreSnapshot, Strip,
 };
 
 /// The rows of a state: the changes since the last checkpoint, above the store.
@@ -163,6 +163,11 @@ impl Rows {
         &self.layer
     }
 
+    pub(super) fn layer_usage(&mut self) -> LayerUsage {
+        self.layer.attach_bytes(self.recent.bytes());
+        self.layer.memory().usage()
+    }
+
     pub(super) const fn recent(&self) -> &RecentPositions {
         &self.recent
     }
@@ -207,6 +212,7 @@ impl Rows {
 
     /// See [`Layered::snapshot`].
     pub(super) fn snapshot(&mut self) -> LayeredSnapshot {
+        self.layer.attach_bytes(self.recent.bytes());
         self.layer.snapshot()
     }
 
@@ -305,6 +311,7 @@ impl Rows {
 impl Rows {
     pub(super) fn freeze(&mut self) -> (FrozenLayer, StalePositions) {
         self.freezing = self.applied;
+        self.layer.attach_bytes(self.recent.bytes());
         (self.layer.freeze(), self.recent.freeze(self.revision))
     }
 

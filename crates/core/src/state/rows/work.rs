@@ -87,6 +87,7 @@ fn changes_many(operation: &Operation) -> bool {
         Operation::DeleteFilter(_)
         | Operation::Transaction(_)
         | Operation::Revert(_)
+        | Operation::Withdraw(_)
         | Operation::Sync(_)
         | Operation::Import(_) => true,
         _ => false,

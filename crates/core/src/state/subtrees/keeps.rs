@@ -10,7 +10,8 @@ use bytes::Bytes;
 
 use super::Subtrees;
 use super::quotas::Planned;
-use crate::command::{Condition, Event, Operation, Put, SetKeep};
+use crate::command::{Condition, Event, Operation, OperationKind, Put, SetKeep};
+use crate::feature::MARKS_KEPT_VALUES;
 use crate::json::Json;
 use crate::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept};
 use crate::keyspace::keep::KeepRow;
@@ -31,6 +32,8 @@ pub struct Keeps {
     pub table: DefinitionTable<KeepRow>,
     /// The rules of the table alone, for matching. Each change of a rule replaces the [`Arc`].
     pub rules: Arc<KeepRules>,
+    /// Whether a rule follows deletes.
+    pub(in crate::state) has_followers: bool,
 }
 
 /// The result of a rule for one message.
@@ -39,17 +42,22 @@ type KeepResult<T = ()> = Result<T, Unkept>;
 impl Keeps {
     /// Reads the rows when a state is opened.
     pub(super) fn read(rows: &dyn StoreSnapshot) -> Result<Self, OpenError> {
-        let table = DefinitionTable::read(rows)?;
-        let rules = rules_of(&table);
-        Ok(Self { table, rules })
+        let mut keeps = Self {
+            table: DefinitionTable::read(rows)?,
+            ..Self::default()
+        };
+        keeps.derive_rules();
+        Ok(keeps)
     }
-}
 
-fn rules_of(table: &DefinitionTable<KeepRow>) -> Arc<KeepRules> {
-    let rules = table
-        .iter()
-        .map(|(name, row)| (name.clone(), KeepRule::clone(&row.rule)));
-    Arc::new(KeepRules(rules.collect()))
+    fn derive_rules(&mut self) {
+        let rules = self
+            .table
+            .iter()
+            .map(|(name, row)| (name.clone(), KeepRule::clone(&row.rule)));
+        self.rules = Arc::new(KeepRules(rules.collect()));
+        self.has_followers = self.rules.0.values().any(|rule| rule.follows_deletes);
+    }
 }
 
 /// The write or event that `rule` makes of `message`.
@@ -74,7 +82,7 @@ fn kept_form(rule: &KeepRule, mut message: Event, timestamp_us: Option<u64>) -> 
 
 impl Subtrees {
     pub(in crate::state) fn set_keep(&mut self, rows: &mut Rows, SetKeep { name, rule }: SetKeep) -> Outcome {
-        let Keeps { table, rules } = &mut self.keeps;
+        let Keeps { table, rules, .. } = &mut self.keeps;
         if rule.is_some() && rule.as_ref() == rules.0.get(&name) {
             let revision = rows.revision();
             return Outcome::Unchanged { revision };
@@ -82,14 +90,32 @@ impl Subtrees {
         let row = rule.map(|rule| KeepRow {
             rule: Arc::new(rule),
             counts: KeepCounts::default(),
+            unmarked_through: table.get(&name).map_or(0, |former| former.unmarked_through),
         });
         let created = match table.set(&name, row) {
             Ok(former) => former.is_none(),
             Err(refusal) => return refusal,
         };
-        *rules = rules_of(table);
+        self.keeps.derive_rules();
         let revision = rows.next_revision();
         Outcome::Applied { revision, created }
+    }
+
+    /// Records that the values of the existing rules have no marks up to `revision`.
+    pub(in crate::state) fn begin_marks(&mut self, revision: u64) {
+        for name in self.keeps.rules.0.keys() {
+            if let Some(row) = self.keeps.table.get_mut(name) {
+                row.unmarked_through = revision;
+            }
+        }
+    }
+
+    /// Counts messages of the rule `name` that the log could not take.
+    pub(in crate::state) fn count_unstored(&mut self, name: &str, count: u64, last_topic: &TopicName) {
+        if let Some(KeepRow { counts, .. }) = self.keeps.table.get_mut(name) {
+            let sum = &mut counts.unkept[Unkept::NotStored as usize];
+            (*sum, counts.last_unkept) = (sum.saturating_add(count), Some(last_topic.detach()));
+        }
     }
 
     /// The operation that replaces `event`. It stays an event if it cannot be kept.
@@ -167,6 +193,25 @@ impl Writer<'_> {
         if self.subtrees.keeps.rules.0.is_empty() {
             return self.write_within_quotas(operation, applied);
         }
+        // A revert restores originals and copies independently.
+        let follows = self.subtrees.keeps.has_followers && operation.kind() != OperationKind::Revert;
+        let first_change = applied.changes.len();
+        let outcome = self.write_with_rules(operation, applied)?;
+        if follows {
+            self.follow_deletes(first_change, applied)?;
+        }
+        Ok(outcome)
+    }
+
+    /// Runs `write`, and marks the value that it stores if `is_kept`.
+    fn marking<T>(&mut self, is_kept: bool, write: impl FnOnce(&mut Self) -> T) -> T {
+        self.is_keeping = is_kept && self.rows.level() >= MARKS_KEPT_VALUES;
+        let written = write(self);
+        self.is_keeping = false;
+        written
+    }
+
+    fn write_with_rules(&mut self, operation: Operation, applied: &mut Applied) -> Result<Outcome, ApplyError> {
         let (is_write_only, operation) = match operation {
             Operation::WriteOnly(within) => (true, *within),
             other => (false, other),
@@ -206,10 +251,11 @@ impl Writer<'_> {
             (_, other) => (other, Ok(())),
         };
         let first_change = applied.changes.len();
-        let outcome = match is_write_only {
-            true => self.write_within_quotas(Operation::WriteOnly(Box::new(operation)), applied)?,
-            false => self.write_within_quotas(operation, applied)?,
+        let operation = match is_write_only {
+            true => Operation::WriteOnly(Box::new(operation)),
+            false => operation,
         };
+        let outcome = self.marking(is_event, |writer| writer.write_within_quotas(operation, applied))?;
         if applied.changes.len() == first_change {
             // The write was refused, or has lost by its timestamp.
             return Ok(outcome);
@@ -255,7 +301,8 @@ impl Writer<'_> {
             Ok(payload) => payload,
             Err(cause) => return Ok(Err(cause)),
         };
-        self.write(kept_form(rule, Event { payload, ..copy }, *timestamp_us), applied)?;
+        let write = kept_form(rule, Event { payload, ..copy }, *timestamp_us);
+        self.marking(true, |writer| writer.write(write, applied))?;
         Ok(Ok(()))
     }
 }

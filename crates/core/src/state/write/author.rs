@@ -34,7 +34,9 @@ impl Writer<'_> {
 
     /// The user to store with a change of `topic`, unless `publisher` names it.
     pub(in crate::state) fn user_for(&self, topic: &TopicName, publisher: &[u8]) -> Option<Arc<str>> {
-        self.histories.current().covering(topic)?;
+        if !self.histories.covers(topic) {
+            return None;
+        }
         match &self.author {
             _ if self.rows.level() < STORES_USERS || is_signed(publisher) => None,
             Author::Publisher => {

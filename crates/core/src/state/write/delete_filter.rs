@@ -56,7 +56,8 @@ impl Writer<'_> {
                 None => self.topics.current(self.rows, &TopicKey::of(&topic))?.value_revision(),
             };
             if written.is_some_and(|written| !delete.keeps(written)) && deleted.insert(topic.clone()) {
-                let Some(rest) = room.checked_sub(DeleteFilter::work_of_name(&topic)) else {
+                let (name_work, value_bytes) = self.weigh_copies(&topic)?;
+                let Some(rest) = room.checked_sub(DeleteFilter::work_of_name(&topic) + name_work + value_bytes) else {
                     return Ok(false);
                 };
                 (*room, left) = (rest, left - 1);
@@ -100,6 +101,9 @@ impl Writer<'_> {
                         qos: 2,
                         cause: DeleteCause::Client,
                     };
+                    // In advance: the copies are deleted after the last original.
+                    let (name_work, value_bytes) = self.weigh_copies(&topic)?;
+                    self.rows.add_work(name_work + value_bytes);
                     changes.push(self.bury(topic, &key, &current, MessagePosition { revision, ordinal }, deletion)?);
                     count += 1;
                 }

@@ -8,12 +8,14 @@
 //! |---|---|
 //! | `put` | puts, deletes and events |
 //! | `delete_filter` | deletes by filter |
+//! | `kept` | deletions of the values of keep rules |
 //! | `transaction` | tests, and several reads and writes at one revision |
 //! | `revert` | writing the earlier values of a history |
 //! | `author` | the user of a change |
 
 mod author;
 mod delete_filter;
+mod kept;
 #[cfg(test)]
 mod model_test;
 mod put;
@@ -54,6 +56,8 @@ pub(super) struct Writer<'a> {
     pub(super) access: &'a Access,
     /// The source of the changes, for histories.
     pub(super) author: Author,
+    /// Whether the values that it writes get the mark of a keep rule.
+    pub(super) is_keeping: bool,
 }
 
 /// The [`Writer`] of a state. A macro, because a function would borrow the other parts too.
@@ -67,6 +71,7 @@ macro_rules! writer {
             consumers: &mut $state.consumers,
             access: &$state.access,
             author: Default::default(),
+            is_keeping: false,
         }
     };
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{Writer, deleted_by};
 use crate::command::{Delete, Event, Put};
-use crate::feature::MARKS_EXPIRIES;
+use crate::feature::{CONVERGES_LINKS, MARKS_EXPIRIES};
 use crate::keyspace::history::{Version, VersionContent};
 use crate::keyspace::{MessageContent, RecordFields, Tombstone, TopicRecord};
 use crate::planted::{Bug, planted};
@@ -103,7 +103,7 @@ impl Writer<'_> {
             metadata: &put.metadata,
             payload: &put.payload,
         };
-        let record = fields.encode();
+        let record = fields.encode_marked(self.is_keeping);
         self.store_record(&put.topic, key, &current, &record)?;
         changes.push(Change {
             revision,
@@ -259,10 +259,8 @@ impl Writer<'_> {
             ordinal: position.ordinal,
             timestamp_us,
             deleted_at_us: self.rows.log_time_us(),
-            expired_at_us: deletion
-                .cause
-                .expired_at_us()
-                .filter(|_| self.rows.level() >= MARKS_EXPIRIES),
+            expired_at_us: deletion.cause.stored().filter(|_| self.rows.level() >= MARKS_EXPIRIES),
+            source: Tombstone::source_of(&deletion.publisher).filter(|_| self.rows.level() >= CONVERGES_LINKS),
         };
         self.store_tombstone(&topic, key, current, &tombstone)?;
         // In advance: groups get the deletions of a command only after the last one.

@@ -205,7 +205,15 @@ impl Writer<'_> {
         let (mut topics, mut room) = (BTreeSet::new(), TRANSACTION_DELETE_WORK_MAX);
         for step in branch {
             match step {
-                Step::Write(Operation::Put(Put { topic, .. }) | Operation::Delete(Delete { topic, .. })) => {
+                Step::Write(Operation::Put(Put { topic, .. })) => {
+                    topics.insert(topic.clone());
+                }
+                Step::Write(Operation::Delete(Delete { topic, .. })) => {
+                    let (name_work, value_bytes) = self.weigh_copies(topic)?;
+                    let Some(rest) = room.checked_sub(name_work + value_bytes) else {
+                        return Ok(true);
+                    };
+                    room = rest;
                     topics.insert(topic.clone());
                 }
                 Step::Write(Operation::DeleteFilter(delete))
@@ -220,8 +228,7 @@ impl Writer<'_> {
         for topic in &topics {
             let key = TopicKey::of(topic);
             if let Current::Record(stored) = self.topics.current(self.rows, &key)?
-                && (self.histories.current().covering(topic).is_some()
-                    || self.consumers.is_awaited(self.rows, topic, &stored.head))
+                && (self.histories.covers(topic) || self.consumers.is_awaited(self.rows, topic, &stored.head))
             {
                 bytes += self.topics.record(self.rows, &key)?.payload_bytes().len();
                 if bytes > TRANSACTION_COPIED_BYTES_MAX {

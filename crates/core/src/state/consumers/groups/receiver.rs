@@ -57,6 +57,17 @@ impl StateSnapshot {
                 || !self.groups.policies.is_empty() && self.groups.matching(topic).iter().any(has_policy))
     }
 
+    /// The groups with a policy that an event of `topic` outside the log does not reach, because no member is connected.
+    #[must_use]
+    pub fn groups_without_receiver(&self, topic: &TopicName) -> std::collections::BTreeSet<Bytes> {
+        let mut texts = self.groups.matching(topic);
+        texts.retain(|text| {
+            let group = self.groups.get(text).filter(|group| group.policy().is_some());
+            group.is_some_and(|group| group.next_connected(&Bytes::new(), topic).is_none())
+        });
+        texts
+    }
+
     /// Removes ended groups from `latest`.
     pub fn remove_ended_groups(&self, latest: &mut BTreeMap<Bytes, Bytes>) {
         latest.retain(|text, _| self.groups.get(text).is_some());

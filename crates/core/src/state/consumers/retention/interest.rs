@@ -250,6 +250,11 @@ impl Interest {
         }
     }
 
+    /// The number of filters that have a holder or a row.
+    pub(in crate::state) fn filter_count(&self) -> usize {
+        self.filters.len()
+    }
+
     /// The least of those cursors.
     pub(super) fn first_cursor(&self) -> Option<MessagePosition> {
         self.common.holders.first()

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::backlog::has_entry;
 use super::interest::BacklogIndex;
 use super::messages::message_of;
+use crate::command::CountUnstored;
 use crate::delivery_outcome::{ConsumerKind, DeliveryOutcome, DropCause};
 use crate::gap::Gap;
 use crate::keyspace::backlog::BacklogName;
@@ -215,6 +216,18 @@ impl Consumers {
             rows.take_revision(revision);
             let message = message_of(rows, topic, content(position));
             self.store_unannounced(rows, position, message, Audience { sinks, is_late: true });
+        }
+    }
+
+    /// Counts the messages of sinks and groups that the log could not take.
+    pub(in crate::state) fn count_unstored(&mut self, rows: &mut Rows, unstored: &CountUnstored) {
+        let outcome = DeliveryOutcome::Dropped(DropCause::NotStored);
+        for (name, count) in &unstored.sinks {
+            self.count_for_sink(rows, name, outcome, *count);
+        }
+        for (text, count) in &unstored.groups {
+            rows.add_work(ROW_WORK);
+            self.count_for_group(rows, &Bytes::copy_from_slice(text.as_bytes()), outcome, *count);
         }
     }
 

@@ -84,7 +84,7 @@ impl Change {
                 publisher: deletion.publisher.clone(),
                 metadata: deletion.metadata.clone(),
                 qos: deletion.qos,
-                expired_at_us: deletion.cause.expired_at_us(),
+                expired_at_us: deletion.cause.stored(),
             },
             ChangeKind::Event { event, retain, .. } => MessageContent::Event {
                 payload: event.payload.clone(),
