@@ -14,7 +14,7 @@ use banyan_service::local_node::NodeHandle;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use crate::connection::Permitted;
+use crate::link::Outlets;
 
 /// Interval at which a node compares its running jobs with the state.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -26,8 +26,8 @@ pub type ServeCouch = Box<dyn Fn(&str, Request) -> BoxFuture<'static, Response> 
 pub struct JobParts {
     /// The node.
     pub node: NodeHandle,
-    /// The servers to which jobs may connect.
-    pub permitted: Permitted,
+    /// The servers to which jobs may connect, and the connections to brokers.
+    pub outlets: Outlets,
     /// The local side of sync jobs.
     pub couch: ServeCouch,
     /// The size of the largest message that a source writes, bytes.
@@ -126,9 +126,4 @@ impl Retries {
     pub(crate) const fn reset(&mut self) {
         self.backoff.reset();
     }
-}
-
-/// The text of an error whose cause is in this cluster, and not at the other server.
-pub(crate) fn of_cluster(error: impl std::fmt::Display) -> String {
-    format!("this cluster: {error}")
 }

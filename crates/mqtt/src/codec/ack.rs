@@ -65,8 +65,10 @@ pub(super) fn decode(
     if version == ProtocolVersion::V3 || reader.remaining() == 0 {
         return Ok(ack);
     }
-    ack.reason = ReasonCode::from_u8(reader.u8()?)
+    let code = reader.u8()?;
+    ack.reason = ReasonCode::from_u8(code)
         .filter(|&reason| is_legal(packet_type, reason))
+        .or_else(|| reader.tolerated(code))
         .ok_or(DecodeError::protocol("invalid reason code for this acknowledgement"))?;
     // §3.4.2.2.1: a Remaining Length below 4 means that there is no property length.
     if reader.remaining() > 0 {

@@ -24,6 +24,7 @@ pub(super) fn decode(reader: &mut Reader, version: ProtocolVersion) -> Result<Co
         ProtocolVersion::V3 => ReasonCode::from_connect_return_code(code),
         ProtocolVersion::V5 => ReasonCode::from_u8(code).filter(|&reason| is_legal(reason)),
     };
+    let reason = reason.or_else(|| reader.tolerated(code));
     let reason = reason.ok_or(DecodeError::protocol("invalid reason code for CONNACK"))?; // [MQTT-3.2.2-8]
     if session_present && reason != ReasonCode::Success {
         return Err(DecodeError::protocol("session present in a refusal")); // [MQTT-3.2.2-6]
@@ -33,7 +34,9 @@ pub(super) fn decode(reader: &mut Reader, version: ProtocolVersion) -> Result<Co
         reason,
         ..ConnAck::default()
     };
-    if version == ProtocolVersion::V5 {
+    // Some brokers omit the length of the properties in a refusal.
+    let is_cut_short = reader.is_tolerant && reason.is_failure() && reader.remaining() == 0;
+    if version == ProtocolVersion::V5 && !is_cut_short {
         properties(reader, &mut connack)?;
     }
     Ok(connack)

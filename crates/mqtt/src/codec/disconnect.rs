@@ -29,8 +29,10 @@ pub(super) fn decode(reader: &mut Reader, role: Role, version: ProtocolVersion) 
     if version == ProtocolVersion::V3 || reader.remaining() == 0 {
         return Ok(disconnect);
     }
-    disconnect.reason = ReasonCode::from_u8(reader.u8()?)
+    let code = reader.u8()?;
+    disconnect.reason = ReasonCode::from_u8(code)
         .filter(|&reason| is_legal(reason, role))
+        .or_else(|| reader.tolerated(code))
         .ok_or(DecodeError::protocol(
             "invalid reason code for DISCONNECT from this side",
         ))?;

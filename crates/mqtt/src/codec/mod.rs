@@ -146,7 +146,7 @@ pub fn decode(
     version: Option<ProtocolVersion>,
     limits: &DecodeLimits,
 ) -> Result<Option<Packet>, DecodeError> {
-    decode_as(Role::Server, buf, version, limits)
+    decode_as(Role::Server, false, buf, version, limits)
 }
 
 /// Removes one packet that a server sent from the front of `buf`: [`decode`] for load generators and tests.
@@ -159,7 +159,20 @@ pub fn decode_as_client(
     version: ProtocolVersion,
     limits: &DecodeLimits,
 ) -> Result<Option<Packet>, DecodeError> {
-    decode_as(Role::Client, buf, Some(version), limits)
+    decode_as(Role::Client, false, buf, Some(version), limits)
+}
+
+/// As [`decode_as_client`], for a server that is not Banyan: a failure may have any reason code from 0x80. Mosquitto, for one, answers
+/// a message above its limit with PUBACK 0x95.
+///
+/// # Errors
+/// As [`decode_as_client`].
+pub fn decode_tolerantly(
+    buf: &mut BytesMut,
+    version: ProtocolVersion,
+    limits: &DecodeLimits,
+) -> Result<Option<Packet>, DecodeError> {
+    decode_as(Role::Client, true, buf, Some(version), limits)
 }
 
 /// Length of the first packet in `buf` according to its fixed header, bytes; `None` if the header is incomplete or
@@ -173,11 +186,12 @@ pub fn announced_len(buf: &[u8]) -> Option<usize> {
 
 fn decode_as(
     role: Role,
+    is_tolerant: bool,
     buf: &mut BytesMut,
     version: Option<ProtocolVersion>,
     limits: &DecodeLimits,
 ) -> Result<Option<Packet>, DecodeError> {
-    take_packet(role, buf, version, limits).map_err(|error| match version {
+    take_packet(role, is_tolerant, buf, version, limits).map_err(|error| match version {
         Some(version) => error.answered_in(version),
         None => error,
     })
@@ -185,6 +199,7 @@ fn decode_as(
 
 fn take_packet(
     role: Role,
+    is_tolerant: bool,
     buf: &mut BytesMut,
     version: Option<ProtocolVersion>,
     limits: &DecodeLimits,
@@ -225,7 +240,8 @@ fn take_packet(
         })));
     }
 
-    let reader = Reader::new(buf.split_to(packet_len).freeze(), header_len);
+    let mut reader = Reader::new(buf.split_to(packet_len).freeze(), header_len);
+    reader.is_tolerant = is_tolerant;
     decode_body(role, packet_type, first, reader, version).map(Some)
 }
 

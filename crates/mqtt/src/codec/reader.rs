@@ -5,6 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::{DecodeError, varint};
+use crate::reason::ReasonCode;
 
 /// A position within one packet. Every read checks the end; a missing byte is a Malformed Packet.
 pub(super) struct Reader {
@@ -12,13 +13,25 @@ pub(super) struct Reader {
     at: usize,
     /// End of the readable part: that of the packet, or of its property section while that is read.
     end: usize,
+    /// Whether a failure may have a reason code that the standard does not list for the packet.
+    pub(super) is_tolerant: bool,
 }
 
 impl Reader {
     /// A reader of `packet` (fixed header included) from offset `at`.
     pub(super) fn new(packet: Bytes, at: usize) -> Self {
         let end = packet.len();
-        Self { packet, at, end }
+        Self {
+            packet,
+            at,
+            end,
+            is_tolerant: false,
+        }
+    }
+
+    /// The reason for a `code` that is not legal in this packet, if it is tolerated. An unknown one becomes Unspecified error.
+    pub(super) fn tolerated(&self, code: u8) -> Option<ReasonCode> {
+        (self.is_tolerant && code >= 0x80).then(|| ReasonCode::from_u8(code).unwrap_or(ReasonCode::UnspecifiedError))
     }
 
     /// Offset within the packet.
@@ -44,6 +57,7 @@ impl Reader {
     /// Another reader of `range` of the same packet.
     pub(super) fn within(&self, range: Range<usize>) -> Self {
         Self {
+            is_tolerant: self.is_tolerant,
             packet: self.packet.clone(),
             at: range.start,
             end: range.end.min(self.packet.len()),

@@ -29,7 +29,9 @@ pub(super) fn decode(reader: &mut Reader, version: ProtocolVersion) -> Result<Su
     };
     let mut reasons = Vec::with_capacity(reader.remaining());
     while reader.remaining() > 0 {
-        let reason = ReasonCode::from_u8(reader.u8()?).filter(|&reason| is_legal(reason, version));
+        let code = reader.u8()?;
+        let reason = ReasonCode::from_u8(code).filter(|&reason| is_legal(reason, version));
+        let reason = reason.or_else(|| reader.tolerated(code));
         reasons.push(reason.ok_or(DecodeError::protocol("invalid reason code for SUBACK"))?); // [MQTT-3.9.3-2]
     }
     if reasons.is_empty() {

@@ -27,7 +27,9 @@ pub(super) fn decode(reader: &mut Reader, version: ProtocolVersion) -> Result<Un
     } = AckProperties::read(reader, Role::Client)?;
     let mut reasons = Vec::with_capacity(reader.remaining());
     while reader.remaining() > 0 {
-        let reason = ReasonCode::from_u8(reader.u8()?).filter(|&reason| is_legal(reason));
+        let code = reader.u8()?;
+        let reason = ReasonCode::from_u8(code).filter(|&reason| is_legal(reason));
+        let reason = reason.or_else(|| reader.tolerated(code));
         reasons.push(reason.ok_or(DecodeError::protocol("invalid reason code for UNSUBACK"))?); // [MQTT-3.11.3-2]
     }
     if reasons.is_empty() {

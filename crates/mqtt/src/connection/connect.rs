@@ -233,6 +233,7 @@ impl Connection {
             cluster_id,
             time_us,
             sequence_window,
+            start_id,
             expires_at_us,
         } = registered;
         if self.client.annotate {
@@ -241,6 +242,9 @@ impl Connection {
                 annotation(properties::TIME, &format_timestamp_us(time_us)),
                 annotation(properties::SEQUENCE_WINDOW, &sequence_window),
             ]);
+            let start_id = start_id.filter(|_| self.client.cursors && self.client.own_properties);
+            let start = start_id.map(|id| annotation(properties::START, &format!("{id:016x}")));
+            connack.user_properties.extend(start);
         }
         connack.user_properties.extend(self.expiry_annotation(expires_at_us));
         self.session.fence = fence;

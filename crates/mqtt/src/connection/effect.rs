@@ -172,6 +172,8 @@ pub struct Registered {
     pub time_us: u64,
     /// For the annotation `sequence-window`.
     pub sequence_window: usize,
+    /// For the annotation `banyan-start`, by which a link tells this cluster from its copies.
+    pub start_id: Option<u64>,
     /// For the annotation `banyan-expires`: the end of the client's credentials in log time.
     pub expires_at_us: Option<u64>,
 }

@@ -218,6 +218,12 @@ impl Connection {
         self.client.annotate
     }
 
+    /// Whether the client is the link of another cluster, by the annotations that it requests. A worker also requests failures.
+    #[must_use]
+    pub const fn is_link(&self) -> bool {
+        self.client.cursors && self.client.own_properties && !self.client.failures
+    }
+
     /// Whether [`Effect::Close`] was returned: drop the connection after flushing it.
     #[must_use]
     pub fn is_closed(&self) -> bool {

@@ -19,6 +19,8 @@ pub(super) const CLUSTER: &str = "cluster";
 pub(super) const TIME: &str = "time";
 /// In CONNACK, the number of messages with `banyan-sequence` that a writer can have in flight; 0 until all members support it.
 pub(super) const SEQUENCE_WINDOW: &str = "sequence-window";
+/// In CONNACK, for links: a random id of this start of the node.
+pub(super) const START: &str = "banyan-start";
 /// In CONNACK and AUTH, the end of the token that the client can renew.
 pub(super) const EXPIRES: &str = "banyan-expires";
 /// In SUBACK, a filter of which the client may read only a part.

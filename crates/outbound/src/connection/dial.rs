@@ -1,6 +1,7 @@
 //! Opens a stream to one of the addresses of a host, and secures it.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_runtime::blocking;
@@ -41,6 +42,16 @@ impl Tls {
             connector: connector.map_err(|error| ConnectError::Tls(error.to_string()))?,
             name: ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?,
         })
+    }
+
+    /// Names `protocol` by ALPN.
+    pub(crate) fn offering(mut self, protocol: Option<&str>) -> Self {
+        if let Some(protocol) = protocol {
+            let mut config = (**self.connector.config()).clone();
+            config.alpn_protocols = vec![protocol.into()];
+            self.connector = Arc::new(config).into();
+        }
+        self
     }
 
     pub(crate) async fn secure(&self, stream: BoxStream) -> Result<TlsStream<BoxStream>, ConnectError> {

@@ -7,10 +7,12 @@
 //! | `dial` | the choice of an address, and TLS |
 //! | `proxy` | the HTTP proxy of the environment |
 //! | `route` | the choice between that proxy and a direct connection |
+//! | `traffic` | tells a stalled connection from a slow one |
 
 pub(crate) mod dial;
 mod proxy;
 mod route;
+mod traffic;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -36,6 +38,7 @@ use tokio_util::task::AbortOnDropHandle;
 use self::dial::Tls;
 use self::proxy::{Forwarding, HttpProxy};
 pub(crate) use self::route::{KeptRoute, KeptRoutes};
+pub(crate) use self::traffic::{Traffic, transfer_time};
 
 /// A connection that was unused for longer is not used again. Common servers close theirs after 2 to 5 s, which could cross a request.
 pub(crate) const IDLE_TIME_MAX: Duration = Duration::from_millis(1_500);
@@ -48,6 +51,7 @@ pub(crate) struct Connector {
     url: RemoteUrl,
     tls: Option<Tls>,
     proxy: Option<HttpProxy>,
+    traffic: Option<Traffic>,
     kept: KeptRoute,
 }
 
@@ -74,6 +78,11 @@ impl Permitted {
     pub(crate) fn authorities<'a>(&'a self, own: Option<&'a str>) -> Ca<'a> {
         own.map_or(Ca::of(self.ca.as_deref()), Ca::Pem)
     }
+}
+
+/// The text of an error whose cause is in this cluster, and not at the other server.
+pub(crate) fn of_cluster(error: impl std::fmt::Display) -> String {
+    format!("this cluster: {error}")
 }
 
 /// Why no connection was opened. The caller names the settings that help.
@@ -133,9 +142,16 @@ impl Connector {
                 Some(Route::Direct) => None,
                 Some(Route::Proxy) | None => HttpProxy::of(&url)?,
             },
+            traffic: None,
             url,
             kept,
         })
+    }
+
+    /// The same connector, whose requests count in `traffic`.
+    pub(crate) fn watched_by(self, traffic: &Traffic) -> Self {
+        let traffic = Some(traffic.clone());
+        Self { traffic, ..self }
     }
 
     /// Opens a connection on the kept route, or else on the first that works.
@@ -155,6 +171,9 @@ impl Connector {
         // Another connection may have been first.
         if let Some(kept) = self.kept.get().filter(|kept| *kept != route) {
             (stream, route) = (open(kept).await?, kept);
+        }
+        if let Some(traffic) = &self.traffic {
+            stream = traffic.watch(stream);
         }
         let (sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         let proxy = self.proxy.as_ref().filter(|_| route == Route::Proxy);

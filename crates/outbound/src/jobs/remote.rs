@@ -30,7 +30,7 @@ impl Remote {
     pub(super) fn new(parts: &Arc<JobParts>, url: RemoteUrl, secret: Option<&[u8]>, route: KeptRoute) -> Result<Self> {
         Ok(Self {
             parts: Arc::clone(parts),
-            connector: Connector::new(&parts.node, url, parts.permitted.authorities(None), route)?,
+            connector: Connector::new(&parts.node, url, parts.outlets.permitted.authorities(None), route)?,
             authorization: secret.map(HeaderValue::from_bytes).transpose().map_err(JobError::new)?,
             idle: Mutex::default(),
         })
@@ -49,8 +49,11 @@ impl Remote {
         {
             return Ok(answered);
         }
-        self.send_on(self.connector.connect(&self.parts.permitted.remotes).await?, make()?)
-            .await
+        self.send_on(
+            self.connector.connect(&self.parts.outlets.permitted.remotes).await?,
+            make()?,
+        )
+        .await
     }
 
     /// Takes back a connection whose response was read.

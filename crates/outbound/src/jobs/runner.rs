@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::flow::Flow;
 use super::side::Side;
 use super::{JobError, JobParts, Result, excerpt};
-use crate::connection::KeptRoute;
-use crate::frame::{Retries, of_cluster};
+use crate::connection::{KeptRoute, of_cluster};
+use crate::frame::Retries;
 
 /// Waits after errors.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));

@@ -1,229 +1,286 @@
-//! Sends and receives packets on a connection to another broker.
+//! One link's handle on a connection, and the task that moves the bytes of that connection.
+//!
+//! The connection ends with its last handle, without a DISCONNECT, so that the broker publishes the will.
 
-use std::io;
+use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_api::link::Displacement;
-use banyan_core::limits::PACKET_BYTES_LIMIT;
-use banyan_mqtt::codec::{self, DecodeLimits, READ_BYTES};
-use banyan_mqtt::packet::{ConnAck, Connect, Disconnect};
+use banyan_mqtt::packet::{ConnAck, Disconnect};
 use banyan_mqtt::{Packet, ProtocolVersion, ReasonCode};
-use banyan_runtime::net::BoxStream;
-use bytes::{Buf, BytesMut};
-use futures_util::FutureExt;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
+use banyan_service::links::LinkName;
+use bytes::BytesMut;
+use parking_lot::Mutex;
+use tokio::io::AsyncWriteExt;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
-use crate::connection::excerpt;
+use super::exchange::{Exchange, RENEWED};
+use super::wire::{End, Ending, Incoming, Wire};
 
-/// Time for CONNACK. A broker may hold a CONNECT while it elects a leader.
-const CONNACK_TIME: Duration = Duration::from_secs(20);
-/// The packet type of PUBLISH (§2.1.2).
-const PUBLISH: u8 = 3;
+/// Interval at which a connection checks whether an answer is overdue.
+const TICK: Duration = Duration::from_secs(1);
+/// The longest wait for queued acknowledgements to leave. If they are lost, the broker repeats their messages.
+const FLUSH_TIME: Duration = Duration::from_secs(1);
+
+/// The part of a connection that its task and its handles share.
+pub(super) struct Shared {
+    pub(super) exchange: Mutex<Exchange>,
+    /// Wakes the task.
+    pub(super) wake: Notify,
+}
 
 /// A connection that the broker has accepted.
+pub(super) struct Connection {
+    pub(super) shared: Arc<Shared>,
+    version: ProtocolVersion,
+    ack: ConnAck,
+    peer: Option<u64>,
+    _task: AbortOnDropHandle<()>,
+}
+
+/// A link's use of a connection. Its packet identifiers are its own.
 pub(crate) struct Session {
-    stream: BoxStream,
-    input: BytesMut,
-    output: BytesMut,
-    /// The rest of a packet that is too large, bytes.
-    discarding: usize,
+    connection: Arc<Connection>,
+    id: u64,
+    wake: Arc<Notify>,
     pub(crate) version: ProtocolVersion,
+    /// Its Session Present is about the time since this link has last used the session.
     pub(crate) ack: ConnAck,
     /// The id of the other side, if it is a Banyan cluster and the version is 5.
     pub(crate) peer: Option<u64>,
     /// How the broker has ended the connection, if another client may be the cause.
     pub(crate) end: Option<End>,
+    /// The reason of the broker's DISCONNECT.
+    pub(crate) disconnect: Option<ReasonCode>,
 }
 
-/// An end of a connection as another client with the same identifier causes it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
-    /// The broker has reported a takeover.
-    TakenOver,
-    /// The broker has given no reason. With 3.1.1, it cannot.
-    Closed,
-}
+impl Connection {
+    /// Starts the task, which also runs `beside`, and returns the handle of the first link.
+    pub(super) fn start(
+        wire: Wire,
+        shared: Arc<Shared>,
+        name: &LinkName,
+        beside: impl Future<Output = Infallible> + Send + 'static,
+    ) -> (Arc<Self>, Session) {
+        let (version, ack, peer) = (wire.version(), wire.ack.clone(), wire.peer);
+        // The first link joins before any message is routed.
+        let wake = Arc::default();
+        let id = shared.exchange.lock().join(name, &wake);
+        let own = Arc::clone(&shared);
+        let task = async move {
+            let ending = tokio::select! {
+                biased;
+                Err(ending) = transfer(wire, &own) => ending,
+                never = beside => match never {},
+            };
+            own.exchange.lock().end(ending);
+        };
+        let connection = Arc::new(Self {
+            shared,
+            version,
+            ack,
+            peer,
+            _task: AbortOnDropHandle::new(tokio::spawn(task)),
+        });
+        let session = connection.session(id, wake);
+        (connection, session)
+    }
 
-impl End {
-    /// Adds this end at `now_us` to `series`.
-    pub(crate) fn count(self, series: &mut Option<Displacement>, now_us: u64) {
-        *series = Some(Displacement::after(*series, self == Self::TakenOver, now_us));
+    pub(super) fn join(self: &Arc<Self>, exchange: &mut Exchange, name: &LinkName) -> Session {
+        let wake = Arc::default();
+        self.session(exchange.join(name, &wake), wake)
+    }
+
+    fn session(self: &Arc<Self>, id: u64, wake: Arc<Notify>) -> Session {
+        Session {
+            connection: Arc::clone(self),
+            id,
+            wake,
+            version: self.version,
+            ack: self.ack.clone(),
+            peer: self.peer,
+            end: None,
+            disconnect: None,
+        }
     }
 }
 
-/// The answer to CONNECT.
-pub(super) enum Greeting {
-    Accepted(Box<Session>),
-    Refused(Box<ConnAck>),
-    Failed(String),
+impl Shared {
+    pub(super) fn new(exchange: Exchange) -> Arc<Self> {
+        Arc::new(Self {
+            exchange: Mutex::new(exchange),
+            wake: Notify::new(),
+        })
+    }
 }
 
-/// A packet of the broker.
-pub(crate) enum Incoming {
-    Packet(Packet),
-    /// A PUBLISH that exceeds a limit of Banyan, or is malformed. Without an acknowledgement, it would be sent again for ever.
-    Unreadable {
-        topic: String,
-        packet_id: Option<u16>,
-        reason: &'static str,
-    },
-}
-
-/// A reason code with the broker's own text.
-pub(crate) fn explained(reason: ReasonCode, text: Option<&str>) -> String {
-    text.map_or_else(|| reason.to_string(), |text| format!("{reason}, {}", excerpt(text)))
-}
-
-/// The topic and the packet identifier of the PUBLISH that begins `input`; `None` until they have arrived.
-fn head_of_publish(input: &[u8]) -> Option<(&[u8], Option<u16>)> {
-    let (first, rest) = input.split_first()?;
-    let rest = rest.get(rest.iter().position(|byte| byte & 0x80 == 0)? + 1..)?;
-    let (length, rest) = rest.split_first_chunk()?;
-    let (topic, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
-    match first & 0b110 {
-        0 => Some((topic, None)),
-        _ => Some((topic, Some(u16::from_be_bytes(*rest.first_chunk()?)))),
+/// Reads and writes at the same time, until the connection fails.
+async fn transfer(wire: Wire, shared: &Shared) -> Result<Infallible, Ending> {
+    let Wire { stream, mut input, .. } = wire;
+    let (mut reader, mut writer) = tokio::io::split(stream);
+    let (mut output, mut is_written, mut tick_at) = (BytesMut::new(), true, Instant::now());
+    loop {
+        let may_read = {
+            let mut exchange = shared.exchange.lock();
+            if let Some(ending) = &exchange.ending {
+                return Err(ending.clone());
+            }
+            while !exchange.is_full()
+                && let Some(incoming) = input.take()?
+            {
+                exchange.route(incoming)?;
+            }
+            if exchange.inboxes.need_new_connection() && exchange.renew_at.is_none() {
+                exchange.renew();
+            }
+            if Instant::now() >= tick_at {
+                exchange.tick()?;
+                tick_at = exchange.requests.ping_at().min(Instant::now() + TICK);
+            }
+            exchange.encode(&mut output, is_written);
+            is_written &= output.is_empty();
+            !exchange.is_full()
+        };
+        let write = async {
+            match output.is_empty() {
+                true => writer.flush().await.map(|()| true),
+                false => match writer.write_buf(&mut output).await? {
+                    0 => Err(std::io::ErrorKind::BrokenPipe.into()),
+                    _ => Ok(false),
+                },
+            }
+        };
+        tokio::select! {
+            biased;
+            written = write, if !is_written => match written {
+                Ok(is_flushed) => {
+                    is_written = is_flushed;
+                    shared.exchange.lock().requests.written_at = Instant::now();
+                }
+                // The broker may have sent answers, and a reason, before it has closed the connection.
+                Err(error) => {
+                    while let Ok(Ok(())) = timeout(Duration::ZERO, input.fill(&mut reader)).await {
+                        while let Some(incoming) = input.take()? {
+                            shared.exchange.lock().route(incoming)?;
+                        }
+                    }
+                    return Err(error.into());
+                }
+            },
+            filled = input.fill(&mut reader), if may_read => {
+                filled?;
+                shared.exchange.lock().requests.read_at = Instant::now();
+            }
+            () = shared.wake.notified() => {}
+            () = sleep_until(tick_at) => {}
+        }
     }
 }
 
 impl Session {
-    pub(super) async fn greet(stream: BoxStream, connect: Connect) -> Greeting {
-        let mut session = Box::new(Self {
-            stream,
-            input: BytesMut::new(),
-            output: BytesMut::new(),
-            discarding: 0,
-            version: connect.version,
-            ack: ConnAck::default(),
-            peer: None,
-            end: None,
-        });
-        session.queue(&Packet::Connect(Box::new(connect)));
-        match timeout(CONNACK_TIME, session.receive_ack()).await {
-            Ok(Ok(ack)) if ack.reason.is_failure() => Greeting::Refused(ack),
-            Ok(Ok(ack)) => {
-                let property = |name| ack.user_properties.iter().find(|(other, _)| other == name);
-                let cluster = property("sequence-window").and(property("cluster"));
-                session.peer = cluster.and_then(|(_, id)| u64::from_str_radix(str::from_utf8(id).ok()?, 16).ok());
-                session.ack = *ack;
-                Greeting::Accepted(session)
-            }
-            Ok(Err(error)) => Greeting::Failed(error),
-            Err(_) => Greeting::Failed(format!("no answer within {} s", CONNACK_TIME.as_secs())),
-        }
-    }
-
-    async fn receive_ack(&mut self) -> Result<Box<ConnAck>, String> {
-        self.flush().await?;
-        loop {
-            // A broker of 3.1.1 refuses 5 in its own format [MQTT-3.1.2-2 of 3.1.1].
-            if let [0x20, 2, _, 1..=5] = *self.input {
-                self.version = ProtocolVersion::V3;
-            }
-            match self.take()? {
-                Some(Incoming::Packet(Packet::ConnAck(ack))) => return Ok(ack),
-                Some(_) => return Err("the first packet is another one".to_owned()),
-                None => self.fill().await?,
-            }
-        }
-    }
-
     pub(crate) fn queue(&mut self, packet: &Packet) {
-        codec::encode(packet, self.version, &mut self.output);
+        self.connection.shared.exchange.lock().queue(self.id, packet.clone());
     }
 
-    /// Sends the queued packets.
+    /// Sends the queued packets. It does not wait for a thin line.
     pub(crate) async fn flush(&mut self) -> Result<(), String> {
-        let written = self.stream.write_all_buf(&mut self.output).await;
-        written.map_err(|error| self.broken(&error))?;
-        self.stream.flush().await.map_err(|error| self.broken(&error))
-    }
-
-    /// Waits for further bytes. It can be cancelled.
-    pub(crate) async fn fill(&mut self) -> Result<(), String> {
-        self.input.reserve(4 * READ_BYTES);
-        match self.stream.read_buf(&mut self.input).await {
-            Ok(0) => {
-                self.end = Some(End::Closed);
-                Err("the broker has closed the connection".to_owned())
+        let shared = &self.connection.shared;
+        shared.wake.notify_one();
+        let is_flushing = || {
+            let exchange = shared.exchange.lock();
+            exchange.is_flushing && exchange.ending.is_none()
+        };
+        let flushed = async {
+            while is_flushing() {
+                self.wake.notified().await;
             }
-            Ok(_) => Ok(()),
-            Err(error) => Err(self.broken(&error)),
-        }
+        };
+        let _ = timeout(FLUSH_TIME, flushed).await;
+        self.has_packet().map(drop)
     }
 
-    fn broken(&mut self, error: &io::Error) -> String {
-        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
-        if matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) {
-            self.end = Some(End::Closed);
+    /// Waits for a packet. It can be cancelled.
+    ///
+    /// # Errors
+    /// The connection has ended, or an answer is overdue. A source gets [`RENEWED`] as soon as the connection is to be replaced.
+    pub(crate) async fn fill(&mut self) -> Result<(), String> {
+        self.connection.shared.wake.notify_one();
+        while !self.has_packet()? {
+            self.wake.notified().await;
         }
-        format!("the connection has failed: {}", excerpt(&error.to_string()))
+        Ok(())
+    }
+
+    fn has_packet(&mut self) -> Result<bool, String> {
+        let exchange = self.connection.shared.exchange.lock();
+        let member = exchange.members.get(&self.id).ok_or(RENEWED)?;
+        if !member.answers.is_empty() || exchange.inboxes.has_waiting(&member.name) {
+            return Ok(true);
+        }
+        match exchange.ending_for(self.id) {
+            Some(Ending { text, end, disconnect }) => {
+                (self.end, self.disconnect) = (end, disconnect);
+                Err(text)
+            }
+            None if exchange.renew_at.is_some() && member.name.is_source() => Err(RENEWED.to_owned()),
+            None => Ok(false),
+        }
     }
 
     /// Fails if the broker has ended a connection on which no answer is due. It does not wait.
     pub(crate) fn check_idle(&mut self) -> Result<(), String> {
-        self.fill().now_or_never().transpose()?;
-        match self.take()? {
-            Some(_) => Err("the broker has sent a packet that was not requested".to_owned()),
-            None => Ok(()),
+        match self.has_packet()? {
+            true => Err("the broker has sent a packet that was not requested".to_owned()),
+            false => Ok(()),
         }
     }
 
-    /// The next packet that has arrived.
+    /// Whether the connection is being replaced, so that the link should connect again before its next batch.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.connection.shared.exchange.lock().renew_at.is_some()
+    }
+
+    /// Whether the line carries the packets of other links, so that a late answer is no failure.
+    pub(crate) fn is_line_busy(&self) -> bool {
+        self.connection.shared.exchange.lock().requests.are_held_up(self.id)
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.connection.shared.exchange.lock().ending.is_some()
+    }
+
+    /// The next packet that has arrived for this link.
     ///
     /// # Errors
-    /// It is a DISCONNECT, or no packet of a server.
+    /// Another runner of the link has taken its place.
     pub(crate) fn take(&mut self) -> Result<Option<Incoming>, String> {
-        let discarded = self.discarding.min(self.input.len());
-        self.input.advance(discarded);
-        self.discarding -= discarded;
-        let is_publish = self.input.first().is_some_and(|first| first >> 4 == PUBLISH);
-        let length = codec::announced_len(&self.input).unwrap_or(0);
-        let is_too_large = length > PACKET_BYTES_LIMIT as usize;
-        // Decoding takes the bytes, also if it fails.
-        let head = match is_publish.then(|| head_of_publish(&self.input)) {
-            Some(None) if is_too_large => return Ok(None),
-            Some(Some((topic, packet_id))) if is_too_large => {
-                let (topic, reason) = (excerpt(&String::from_utf8_lossy(topic)), "it is too large");
-                self.discarding = length;
-                return Ok(Some(Incoming::Unreadable {
-                    topic,
-                    packet_id,
-                    reason,
-                }));
-            }
-            Some(Some((topic, packet_id))) if length <= self.input.len() => Some((topic.to_vec(), packet_id)),
-            _ => None,
-        };
-        let limits = DecodeLimits {
-            packet_bytes_max: PACKET_BYTES_LIMIT,
-        };
-        let before = self.input.len();
-        match codec::decode_as_client(&mut self.input, self.version, &limits) {
-            Ok(Some(Packet::Disconnect(Disconnect {
-                reason, reason_string, ..
-            }))) => {
-                self.end = (reason == ReasonCode::SessionTakenOver).then_some(End::TakenOver);
-                let reason = explained(reason, reason_string.as_deref());
-                Err(format!("the broker ends the connection: {reason}"))
-            }
-            Ok(packet) => Ok(packet.map(Incoming::Packet)),
-            Err(error) => match head.filter(|_| self.input.len() + length == before) {
-                Some((topic, packet_id)) => Ok(Some(Incoming::Unreadable {
-                    topic: excerpt(&String::from_utf8_lossy(&topic)),
-                    packet_id,
-                    reason: error.detail,
-                })),
-                None => Err(format!("the broker has sent no packet of MQTT: {}", error.detail)),
-            },
-        }
+        let exchange = &mut *self.connection.shared.exchange.lock();
+        let member = exchange.members.get_mut(&self.id).ok_or(RENEWED)?;
+        let count = member.answers.front().map_or(u64::MAX, |(count, _)| *count);
+        let message = exchange.inboxes.take(&member.name, count);
+        Ok(message.or_else(|| member.answers.pop_front().map(|(_, answer)| Incoming::Packet(answer))))
     }
 
-    /// Ends the connection in order, as far as that takes no wait.
-    pub(crate) async fn close(mut self) {
-        self.queue(&Packet::Disconnect(Disconnect::default()));
-        // The broker handles a connection that just ends in the same way.
-        let _ = timeout(Duration::from_secs(1), self.flush()).await;
+    /// Ends the connection of a trial in order, which discards the will. With MQTT 5, `ends_session` also ends the session.
+    pub(super) async fn close(mut self, ends_session: bool) {
+        self.queue(&Packet::Disconnect(Disconnect {
+            session_expiry_s: ends_session.then_some(0),
+            ..Disconnect::default()
+        }));
+        let _ = self.flush().await;
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        let shared = &self.connection.shared;
+        let mut exchange = shared.exchange.lock();
+        exchange.leave(self.id);
+        if exchange.members.is_empty() {
+            exchange.end(RENEWED.to_owned().into());
+        }
+        shared.wake.notify_one();
     }
 }

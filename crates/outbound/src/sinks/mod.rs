@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `runner` | one sink: its batches and retries |
 //! | `stuck` | items that fail: naming them, skipping them, and their gaps |
+//! | `resend` | the values that a broker gets again after a connect |
 //! | `unlogged` | events of QoS 0 that bypass the log |
 //! | `target` | the choice of the target from the settings, and its errors |
 //! | `webhook` | signed requests |
@@ -19,6 +20,7 @@
 
 mod broker;
 mod postgres;
+mod resend;
 mod runner;
 mod stuck;
 mod target;
@@ -29,3 +31,4 @@ pub use self::postgres::PostgresUrl;
 pub(crate) use self::runner::run;
 pub use self::target::Target;
 pub use crate::connection::Permitted;
+pub use crate::link::Outlets;

@@ -20,9 +20,11 @@ use banyan_service::sinks::{
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::Permitted;
+use super::Outlets;
+use super::resend::ResendSize;
 use super::target::{Blame, Sent, Target, TargetError};
-use crate::frame::{JobParts, Retries, of_cluster};
+use crate::connection::of_cluster;
+use crate::frame::{JobParts, Retries};
 
 /// Waits after errors.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
@@ -30,8 +32,8 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 const LINGER: Duration = Duration::from_millis(20);
 /// Interval at which a sink without items moves its offset past the changes of other topics.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which a sink compares its offset with that of its table, which may have been restored, pings its broker, or looks
-/// for the route to its webhook.
+/// Interval at which a sink compares its offset with that of its table, which may have been restored, or looks for
+/// the route to its webhook.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) type Result<T> = std::result::Result<T, TargetError>;
@@ -52,18 +54,20 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SinkKind>) {
     let keep_reporting = async {
         loop {
             sleep(REPORT_INTERVAL).await;
-            reporter.store().await;
+            reporter.store_soon().await;
         }
     };
     let runner = SinkRunner {
         reader: ItemReader::new(job.node.broker(), &job.name, &job.row, &definition.settings),
         tap: unlogged_events(job.node.broker(), &job.row),
         events: VecDeque::new(),
+        events_after: None,
         job: &job,
-        permitted: &parts.permitted,
+        outlets: &parts.outlets,
         definition: &definition,
         reporter: &reporter,
         target: None,
+        resend: ResendSize::default(),
         probe_at: Instant::now(),
         retries: Retries::new(&job.node, BACKOFF),
         failure_count: 0,
@@ -76,14 +80,17 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SinkKind>) {
 
 pub(super) struct SinkRunner<'a> {
     pub(super) job: &'a Assignment<SinkKind>,
-    permitted: &'a Permitted,
+    outlets: &'a Outlets,
     pub(super) definition: &'a SinkDefinition,
     pub(super) reporter: &'a Reporter,
-    reader: ItemReader,
+    pub(super) reader: ItemReader,
     pub(super) tap: Tap,
     /// The events that were taken from the tap, and are not sent yet.
     pub(super) events: VecDeque<Arc<Message>>,
-    target: Option<Target>,
+    /// The revision up to which the stored messages precede `events`, once that is known.
+    pub(super) events_after: Option<u64>,
+    pub(super) target: Option<Target>,
+    pub(super) resend: ResendSize,
     pub(super) probe_at: Instant,
     retries: Retries,
     /// The number of requests that have failed with the first item, since this runner began.
@@ -129,7 +136,10 @@ impl SinkRunner<'_> {
         };
         // An item that is given up or replaced is read alone.
         let is_deciding = self.skip.is_some() || self.reporter.with(|report| report.replacing.is_some());
-        let batch = self.read(&snapshot, if is_deciding { 1 } else { self.items_max() })?;
+        let mut batch = self.read(&snapshot, if is_deciding { 1 } else { self.items_max() })?;
+        if let Some(count) = self.isolating_count(&batch) {
+            batch = self.read(&snapshot, count)?;
+        }
         self.update(|progress| progress.oldest_at = batch.oldest_at_us);
         batch.gap.into_iter().for_each(|gap| self.note_gap(gap));
         let opened = self.open_target(&snapshot);
@@ -143,7 +153,7 @@ impl SinkRunner<'_> {
         };
         let has_more = sent.inspect_err(|error| self.name_failing(&batch, error))?;
         self.send_unlogged().await?;
-        Ok(has_more || !self.events.is_empty())
+        Ok(self.resend_values().await? || has_more || !self.events.is_empty())
     }
 
     /// Sends `batch`, or what the target must get first. Returns whether more items are ready.
@@ -155,7 +165,15 @@ impl SinkRunner<'_> {
         if planted(Bug::Unconfirmed) {
             self.reporter.with(|report| report.offset = batch.next);
         }
-        let is_probe_due = self.target.as_ref().is_some_and(Target::is_probed) && Instant::now() >= self.probe_at;
+        // A successor must not repeat more than one batch to a broker.
+        let is_for_broker = self.target.as_ref().is_some_and(Target::is_broker) && !batch.items.is_empty();
+        while is_for_broker && !self.reporter.store_confirmed().await {
+            sleep(REPORT_INTERVAL).await;
+        }
+        let is_probe_due = self
+            .target
+            .as_ref()
+            .is_some_and(|target| target.needs_probe(self.probe_at));
         if !batch.items.is_empty() || is_probe_due {
             let begun = Instant::now();
             let sent = self.send(self.offset().confirmed, &batch.items).await;
@@ -174,10 +192,12 @@ impl SinkRunner<'_> {
             }
         }
         self.confirm(batch);
+        self.note_markers(&batch.items);
         self.clear_error();
-        // A successor must not repeat more than one batch to a broker.
-        if self.target.as_ref().is_some_and(Target::is_broker) && !batch.items.is_empty() {
-            self.store_report().await;
+        let now_us = self.job.node.log_time_us();
+        self.update(|progress| progress.displaced = progress.displaced.filter(|series| !series.has_ended(now_us)));
+        if is_for_broker {
+            self.reporter.store_soon().await;
         }
         Ok(self.refill_table(batch) || batch.has_more)
     }
@@ -278,7 +298,11 @@ impl SinkRunner<'_> {
     }
 
     fn read(&self, snapshot: &StateSnapshot, items_max: usize) -> Result<Batch> {
-        let (offset, ages) = (self.offset(), self.job.node.ages());
+        self.read_at(snapshot, self.offset(), items_max)
+    }
+
+    pub(super) fn read_at(&self, snapshot: &StateSnapshot, offset: SinkOffset, items_max: usize) -> Result<Batch> {
+        let ages = self.job.node.ages();
         let expiry_time_us = match self.definition.settings.table {
             Some(_) => self.reporter.with(|report| report.expiry_time_us),
             None => ages.now_us,
@@ -302,7 +326,7 @@ impl SinkRunner<'_> {
         if self.target.is_none() {
             let secret = blocking::read(true, || snapshot.sink_secret(&self.job.name)).map_err(TargetError::new)?;
             let secrets = Secrets::decode(secret.as_deref(), self.definition);
-            let target = Target::new(&self.job.node, self.permitted, &self.job.name, self.definition, secrets);
+            let target = Target::new(&self.job.node, self.outlets, &self.job.name, self.definition, secrets);
             let target = target.map_err(TargetError::new)?;
             self.target = Some(self.reporter.with(|report| target.after(report)));
         }
@@ -315,12 +339,21 @@ impl SinkRunner<'_> {
         let positions = messages()
             .map(|(_, key)| key.position())
             .chain(batch.expired.iter().copied());
+        let left_out = self.target.as_ref().and_then(Target::left_out);
+        let sent = || {
+            batch
+                .items
+                .iter()
+                .filter(|item| !left_out.is_some_and(|left_out| left_out.contains(item)))
+        };
+        let delivered = || sent().filter_map(Item::message);
         self.reporter.pass(positions, |report| {
             report.offset = batch.next;
-            report.passed.delivered += messages().count() as u64;
+            report.passed.delivered += delivered().count() as u64;
+            report.progress.left_out += (batch.items.len() - sent().count()) as u64;
             report.passed.expired += batch.expired.len() as u64;
-            report.progress.sent += batch.items.len() as u64;
-            report.progress.qos0_sent += messages().filter(|(message, _)| message.qos() as u8 == 0).count() as u64;
+            report.progress.sent += sent().count() as u64;
+            report.progress.qos0_sent += delivered().filter(|message| message.qos() as u8 == 0).count() as u64;
             report.progress.oldest_at.take_if(|_| !batch.has_more);
         });
         self.failure_count = 0;
@@ -380,6 +413,9 @@ impl SinkRunner<'_> {
             .as_mut()
             .ok_or_else(|| TargetError::new("the sink has no target"))?;
         let sent = target.send(previous, items).await;
+        if let Some(at_us) = target.loop_at_us() {
+            self.reporter.with(|report| report.progress.loop_at = Some(at_us));
+        }
         self.reporter.with(|report| report.progress.route = target.route());
         let (refused_through, end) = (target.refused_through(), target.take_end());
         if self
@@ -389,11 +425,10 @@ impl SinkRunner<'_> {
         {
             self.reporter.store().await;
         }
-        let now_us = self.job.node.log_time_us();
-        self.update(|progress| match end {
-            Some(end) => end.count(&mut progress.displaced, now_us),
-            None => progress.displaced = progress.displaced.filter(|series| !series.has_ended(now_us)),
-        });
+        if let Some(end) = end {
+            self.update(|progress| end.count(&mut progress.displaced, self.job.node.log_time_us()));
+        }
+        self.note_connection();
         let sent = sent?;
         if sent == Sent::Confirmed {
             self.retries.reset();

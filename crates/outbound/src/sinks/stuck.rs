@@ -4,6 +4,8 @@
 //! |---|---|---|
 //! | by an operator | the dead letter, and later the gap | it must work while the target is down |
 //! | by `skip_refused` | the gap, and then the dead letter | the answer to the gap shows whether the target refuses everything |
+//!
+//! A broker gets no gaps. There, a later message shows that: see `broker::evidence`.
 
 use banyan_api::sink::{GapReason, RefusedItem, SinkGap};
 use banyan_core::command::{GiveUp, failure_text};
@@ -12,6 +14,7 @@ use banyan_core::feature::RETRIES_LETTERS;
 use banyan_core::topic::TopicName;
 use banyan_service::sinks::{Batch, Content, Item, ItemKey, SinkOffset, SinkReport};
 
+use super::broker::Found;
 use super::runner::{Result, SinkRunner};
 use super::target::{Blame, Sent, TargetError};
 
@@ -115,7 +118,21 @@ impl SinkRunner<'_> {
                 self.pass_over(batch, self.offset().confirmed, failure, |_| {}).await;
             }
             (Content::Message(_), Some(key)) if self.definition.settings.skip_refused => {
-                self.reporter.with(|report| report.replacing = Some((key, error.text)));
+                let found = match error.blame {
+                    Blame::Unproven => self.seek_witness(batch, item).await?,
+                    _ => Found::Enough,
+                };
+                match found {
+                    Found::Enough => self.reporter.with(|report| report.replacing = Some((key, error.text))),
+                    Found::Witness => {}
+                    Found::Nothing => {
+                        let text = format!(
+                            "{}. The sink skips it once the broker accepts a later message",
+                            error.text
+                        );
+                        return Err(TargetError { text, ..error });
+                    }
+                }
             }
             _ => return Err(error),
         }

@@ -7,18 +7,17 @@ use banyan_api::url::BrokerUrl;
 use banyan_runtime::net::tls::remotes::Trust;
 use banyan_service::local_node::NodeHandle;
 use banyan_service::sinks::{Content, Item, ItemKey, Secrets, SinkDefinition, SinkReport, TableMark};
+use tokio::time::{Instant, sleep};
 
-use super::Permitted;
-use super::broker::Broker;
+use super::Outlets;
+use super::broker::{Broker, LeftOut};
 use super::postgres::{PostgresUrl, Table};
 use super::webhook::Webhook;
 use crate::connection::{Ca, ConnectError, excerpt};
 use crate::link::End;
 
 /// Time for the answer to a batch, apart from its transfer.
-const ANSWER_TIME: Duration = Duration::from_secs(30);
-/// The slowest link for which a batch gets time, bytes per second.
-const RATE_MIN: usize = 64 * 1024;
+pub(super) const ANSWER_TIME: Duration = Duration::from_secs(30);
 /// Time for a batch with `complete`, at which a target removes all outdated topics.
 const SWEEP_TIME: Duration = Duration::from_secs(600);
 /// Time for a trial, for which a client waits.
@@ -46,6 +45,8 @@ pub(super) enum Blame {
     Content,
     /// The target objects to an item, because a column needs a value that the item lacks. Gaps lack most values.
     MissingValue,
+    /// A broker refuses an item, but it may refuse all.
+    Unproven,
 }
 
 /// The answer to a batch.
@@ -76,7 +77,7 @@ impl Target {
     /// A setting is invalid; the text says what to write.
     pub fn new(
         node: &NodeHandle,
-        permitted: &Permitted,
+        outlets: &Outlets,
         name: &str,
         definition: &SinkDefinition,
         secrets: Secrets,
@@ -93,7 +94,7 @@ impl Target {
         let is_broker = BrokerUrl::is_meant(&definition.settings.to);
         let kind = match (PostgresUrl::is_meant(&definition.settings.to), credential) {
             (_, None | Some((SinkCredential::Password, _))) if is_broker => {
-                Kind::Broker(Broker::new(node, permitted, name, definition, secrets.clone())?.into())
+                Kind::Broker(Broker::new(node, outlets, name, definition, secrets.clone())?.into())
             }
             _ if is_broker => return Err("a broker takes a password, not a secret or token".to_owned()),
             _ if definition.settings.mqtt.is_some() => {
@@ -101,10 +102,10 @@ impl Target {
             }
             (true, None | Some((SinkCredential::Password, _))) => {
                 let password = credential.map(|(_, password)| password);
-                Kind::Table(Table::new(node, permitted, name, definition, password)?.into())
+                Kind::Table(Table::new(node, &outlets.permitted, name, definition, password)?.into())
             }
             (true, _) => return Err("PostgreSQL takes a password, not a secret or token".to_owned()),
-            (false, _) => Kind::Webhook(Webhook::new(node, permitted, name, definition, &secrets)?.into()),
+            (false, _) => Kind::Webhook(Webhook::new(node, &outlets.permitted, name, definition, &secrets)?.into()),
         };
         Ok(Self { kind, secrets })
     }
@@ -114,7 +115,12 @@ impl Target {
     /// # Errors
     /// The target has not accepted it; the text says what to do.
     pub async fn try_once(mut self) -> Result<Option<Route>, String> {
-        let sent = self.send_within(TRIAL_TIME, ItemKey::default(), &[]).await;
+        if let Kind::Broker(broker) = &mut self.kind {
+            let tried = tokio::time::timeout(TRIAL_TIME, Box::pin(broker.try_once())).await;
+            let tried = tried.unwrap_or_else(|_| Err(TargetError::silent(TRIAL_TIME).text));
+            return tried.map(|()| None).map_err(|error| self.secrets.hide_in(error));
+        }
+        let sent = self.send_until(sleep(TRIAL_TIME), ItemKey::default(), &[]).await;
         sent.map(|_| self.route()).map_err(|error| error.text)
     }
 
@@ -140,9 +146,13 @@ impl Target {
         matches!(self.kind, Kind::Table(_))
     }
 
-    /// Whether the target needs an empty batch now and then: to compare its cursor, or to keep its connection alive.
-    pub(super) const fn is_probed(&self) -> bool {
-        matches!(self.kind, Kind::Table(_) | Kind::Broker(_))
+    /// Whether the target needs an empty batch: a table from `probe_at` on, to compare its cursor, and a broker to connect.
+    pub(super) fn needs_probe(&self, probe_at: Instant) -> bool {
+        match &self.kind {
+            Kind::Table(_) => Instant::now() >= probe_at,
+            Kind::Broker(broker) => !broker.is_connected(),
+            Kind::Webhook(_) => false,
+        }
     }
 
     /// Restores the facts that `report` has stored about the target.
@@ -155,6 +165,13 @@ impl Target {
         self
     }
 
+    pub(super) fn broker(&mut self) -> Option<&mut Broker> {
+        match &mut self.kind {
+            Kind::Broker(broker) => Some(broker),
+            Kind::Table(_) | Kind::Webhook(_) => None,
+        }
+    }
+
     pub(super) const fn is_broker(&self) -> bool {
         matches!(self.kind, Kind::Broker(_))
     }
@@ -163,6 +180,22 @@ impl Target {
     pub(super) const fn take_end(&mut self) -> Option<End> {
         match &mut self.kind {
             Kind::Broker(broker) => broker.end.take(),
+            Kind::Table(_) | Kind::Webhook(_) => None,
+        }
+    }
+
+    /// The messages of the last request that were not sent to a broker.
+    pub(super) fn left_out(&self) -> Option<&LeftOut> {
+        match &self.kind {
+            Kind::Broker(broker) => Some(&broker.left_out),
+            Kind::Table(_) | Kind::Webhook(_) => None,
+        }
+    }
+
+    /// See [`SinkProgress::loop_at`](banyan_api::sink::SinkProgress::loop_at).
+    pub(super) fn loop_at_us(&self) -> Option<u64> {
+        match &self.kind {
+            Kind::Broker(broker) => broker.loops.found_at_us,
             Kind::Table(_) | Kind::Webhook(_) => None,
         }
     }
@@ -185,18 +218,27 @@ impl Target {
 
     /// Sends the `items` that follow `previous`.
     pub(super) async fn send(&mut self, previous: ItemKey, items: &[Item]) -> Result<Sent, TargetError> {
-        let transfer = Duration::from_secs((items.iter().map(Item::bytes).sum::<usize>() / RATE_MIN) as u64);
-        let time = match items.last().map(|item| &item.content) {
-            Some(Content::Complete) if self.has_cursor() => SWEEP_TIME,
-            _ if let Kind::Broker(broker) = &self.kind => {
-                ANSWER_TIME + transfer + broker.spacing() * items.len() as u32
-            }
-            _ => ANSWER_TIME + transfer,
+        let traffic = match &self.kind {
+            Kind::Webhook(webhook) => webhook.traffic.clone(),
+            Kind::Table(table) => table.traffic().clone(),
+            // It times each answer.
+            Kind::Broker(_) => return self.send_until(std::future::pending(), previous, items).await,
         };
-        self.send_within(time, previous, items).await
+        let patience = match items.last().map(|item| &item.content) {
+            Some(Content::Complete) if self.has_cursor() => SWEEP_TIME,
+            _ => ANSWER_TIME,
+        };
+        traffic.restart();
+        self.send_until(traffic.stalled(patience), previous, items).await
     }
 
-    async fn send_within(&mut self, time: Duration, previous: ItemKey, items: &[Item]) -> Result<Sent, TargetError> {
+    async fn send_until(
+        &mut self,
+        time_out: impl Future<Output = ()>,
+        previous: ItemKey,
+        items: &[Item],
+    ) -> Result<Sent, TargetError> {
+        let begun = Instant::now();
         let sending = async {
             match &mut self.kind {
                 Kind::Webhook(webhook) => webhook.send(items).await.map(|()| Sent::Confirmed),
@@ -204,13 +246,11 @@ impl Target {
                 Kind::Broker(broker) => broker.send(previous, items).await.map(|()| Sent::Confirmed),
             }
         };
-        let sent = tokio::time::timeout(time, Box::pin(sending)).await.unwrap_or_else(|_| {
-            let seconds = time.as_secs();
-            Err(TargetError::new(format!(
-                "no answer within {seconds} s; check the address, the firewall and the load of the target"
-            ))
-            .blaming(Blame::Unknown))
-        });
+        let sent = tokio::select! {
+            biased;
+            sent = Box::pin(sending) => sent,
+            () = time_out => Err(TargetError::silent(begun.elapsed())),
+        };
         sent.map_err(|error| TargetError {
             text: self.secrets.hide_in(error.text),
             ..error
@@ -226,9 +266,18 @@ impl TargetError {
         }
     }
 
+    /// The error of a target that has not answered in `time`.
+    pub(super) fn silent(time: Duration) -> Self {
+        let seconds = time.as_secs();
+        Self::new(format!(
+            "no answer within {seconds} s; check the address, the firewall and the load of the target"
+        ))
+        .blaming(Blame::Unknown)
+    }
+
     /// Whether the target objects to an item.
     pub(super) const fn is_refusal(&self) -> bool {
-        matches!(self.blame, Blame::Content | Blame::MissingValue)
+        matches!(self.blame, Blame::Content | Blame::MissingValue | Blame::Unproven)
     }
 
     /// Replaces the blame of the error.

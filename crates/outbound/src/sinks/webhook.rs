@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::Permitted;
 use super::target::{Blame, TargetError};
-use crate::connection::{Connection, Connector, IDLE_TIME_MAX, KeptRoute, excerpt, has_proxy, retry_after};
+use crate::connection::{Connection, Connector, IDLE_TIME_MAX, KeptRoute, Traffic, excerpt, has_proxy, retry_after};
 use crate::signature::{SigningKey, sign};
 
 /// The most of a response that is read, bytes.
@@ -62,6 +62,7 @@ pub(super) struct Webhook {
     ca: Option<String>,
     is_single: bool,
     pub(super) route: KeptRoute,
+    pub(super) traffic: Traffic,
     /// Kept until an error, so that a retry reads the trusted authorities again.
     connector: Option<Connector>,
     idle: Option<(Connection, Instant)>,
@@ -109,6 +110,7 @@ impl Webhook {
             ca: definition.settings.ca.clone(),
             is_single: definition.settings.single,
             route: KeptRoute::new(definition.route),
+            traffic: Traffic::default(),
             connector: None,
             idle: None,
         })
@@ -197,6 +199,7 @@ impl Webhook {
                 self.permitted.authorities(self.ca.as_deref()),
                 self.route.clone(),
             )
+            .map(|connector| connector.watched_by(&self.traffic))
         };
         let connector = self.connector.take().map_or_else(new, Ok)?;
         let connection = connector.connect(&self.permitted.remotes).await?;

@@ -1,20 +1,22 @@
 //! Turns a PUBLISH of another broker into a write or an event of this cluster.
 
-use banyan_core::command::{Condition, Delete, Event, Operation, Put};
+use banyan_core::command::{Condition, Delete, Event, EventProof, Operation, PeerPosition, Put};
 use banyan_core::control::{self, CURSOR_PROPERTIES, USER_PROPERTY};
 use banyan_core::limits::TIMESTAMP_AHEAD_MAX_US;
 use banyan_core::metadata::{Metadata, MetadataError};
-use banyan_core::position::MessagePosition;
 use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::Publish;
 use banyan_service::local_node::NodeHandle;
+use banyan_service::sinks::short_id;
 use bytes::Bytes;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use super::echoes::{Echo, Echoes};
 use crate::connection::excerpt;
 use crate::link::Endpoint;
-use crate::link::loop_detection::Marks;
+use crate::link::marks::Marks;
 
 /// Precedes the name of a publisher's property that an annotation of the other Banyan has replaced.
 const OWN_PREFIX: &str = "banyan-own-";
@@ -24,9 +26,9 @@ const ANNOTATIONS: [&str; 5] = ["revision", "timestamp", "publisher", "reset", "
 /// What becomes of a message.
 pub(super) enum Converted {
     /// A write or an event, with its position in the log of the other Banyan.
-    Message(Operation, Option<MessagePosition>),
+    Message(Operation, Option<PeerPosition>),
     /// The message came from this cluster.
-    Echo,
+    Echo(Echo),
     /// The other Banyan reports that it has dropped messages of the session.
     Gap,
     /// The message cannot be written, for this reason.
@@ -38,6 +40,8 @@ pub(super) struct Converter<'a> {
     pub(super) node: &'a NodeHandle,
     pub(super) endpoint: &'a Endpoint,
     pub(super) peer: Option<u64>,
+    pub(super) peer_start: Option<u64>,
+    pub(super) echoes: Echoes,
     pub(super) publisher: Bytes,
     /// The subscriptions. A broker must not write other topics of this cluster.
     pub(super) filters: &'a [TopicFilter],
@@ -57,19 +61,29 @@ impl Converter<'_> {
             return Converted::Gap;
         }
         let topic = publish.topic.clone();
-        self.try_convert(publish)
+        self.try_convert(publish, false)
             .unwrap_or_else(|reason| Converted::Dropped(dropped(&String::from_utf8_lossy(&topic), reason)))
     }
 
-    fn try_convert(&self, publish: Publish) -> Result<Converted, String> {
+    /// The write that an echo would be.
+    pub(super) fn convert_echo(&self, publish: Publish) -> Option<Operation> {
+        match self.try_convert(publish, true) {
+            Ok(Converted::Message(operation, _)) => Some(operation),
+            _ => None,
+        }
+    }
+
+    fn try_convert(&self, publish: Publish, takes_echo: bool) -> Result<Converted, String> {
         let Publish { metadata, payload, .. } = &publish;
         let of_peer = |name| metadata.user_property(name).filter(|_| self.peer.is_some());
         let time_us = of_peer("banyan-time")
             .filter(|_| publish.retain)
             .and_then(|text| parse_timestamp_us(text).ok()?);
-        let marks = Marks::of(metadata, payload, time_us);
-        if marks.contain(self.node.cluster_id()) {
-            return Ok(Converted::Echo);
+        let mut marks = Marks::of(metadata, payload, time_us);
+        let theirs = String::from_utf8_lossy(&publish.topic);
+        let ours = self.endpoint.renaming.rename(&theirs);
+        if !takes_echo && let Some(echo) = self.echoes.find(self.node, &marks, &theirs, &ours) {
+            return Ok(Converted::Echo(echo));
         }
         let topic = self.topic_of(&publish)?;
         let is_value = publish.retain && !self.endpoint.settings.clear_retain;
@@ -79,9 +93,25 @@ impl Converter<'_> {
             .filter(|_| self.is_in_order)
             .and_then(control::parse_cursor);
         let position = position.filter(|_| is_value || !publish.retain && publish.qos > QoS::AtMostOnce);
+        let position = position.map(|position| PeerPosition {
+            position,
+            proof: (!is_value).then(|| {
+                let delivery = format!(
+                    "{position} {:?} {:?} {theirs}",
+                    of_peer("banyan-time"),
+                    publish.packet_id
+                );
+                EventProof {
+                    fingerprint: xxh3_64_with_seed(delivery.as_bytes(), xxh3_64(payload)) as u32,
+                    is_redelivery: publish.dup,
+                }
+            }),
+        });
         let (mut metadata, time_us) = match self.peer {
             Some(peer) => {
-                let written = as_published(&publish).and_then(|metadata| marks.write(&metadata, peer, time_us, &[]));
+                let link = self.peer_start.map_or(0, short_id);
+                marks.add(self.node, (peer, link), &theirs, self.peer_start.is_none());
+                let written = as_published(&publish).and_then(|metadata| marks.write(&metadata, time_us, &[]));
                 (written.map_err(|error| error.to_string())?, time_us)
             }
             // Its timestamp counts as that of any client. A condition would name a revision of another system.

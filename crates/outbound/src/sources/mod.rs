@@ -4,7 +4,11 @@
 //! |---|---|
 //! | this one | the settings of a source, and trying them |
 //! | `runner` | one source: its session, its commits and its retries |
+//! | `subscribe` | its subscriptions, and what the broker grants |
+//! | `refresh` | the retained messages after an interruption |
+//! | `old_values` | those that a source from an earlier version has had |
 //! | `convert` | from a PUBLISH of the other broker to a write |
+//! | `echoes` | the messages that came from this cluster |
 //!
 //! No packet of another broker may cause a panic: the lints deny unwrapping and indexing here.
 #![cfg_attr(
@@ -13,24 +17,28 @@
 )]
 
 mod convert;
+mod echoes;
+mod old_values;
+mod refresh;
 mod runner;
+mod subscribe;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::link::MqttVersion;
 use banyan_api::url::BrokerUrl;
-use banyan_mqtt::packet::{RetainHandling, SubAck, Subscribe, SubscribeFilter};
-use banyan_mqtt::{Packet, ProtocolVersion, QoS};
+use banyan_mqtt::{Packet, ProtocolVersion};
+use banyan_service::links::{Link, client_id_of};
 use banyan_service::local_node::{LocalNode, NodeHandle};
 use banyan_service::sinks::Secrets;
 use banyan_service::sources::SourceDefinition;
 use tokio::time::timeout;
 
 pub(crate) use self::runner::run;
-use crate::connection::Permitted;
+use self::subscribe::Subscribing;
 use crate::link::loop_detection::{self, LinkTopics};
-use crate::link::{Endpoint, Incoming, Session, SessionKind, client_id_of, explained};
+use crate::link::{Endpoint, Incoming, Outlets, Session};
 
 /// Time for a trial, for which a client waits.
 const TRIAL_TIME: Duration = Duration::from_secs(8);
@@ -54,7 +62,7 @@ impl Upstream {
     /// A setting is invalid; the text says what to write.
     pub fn new(
         node: &NodeHandle,
-        permitted: &Permitted,
+        outlets: &Outlets,
         name: &str,
         definition: &SourceDefinition,
         secrets: Secrets,
@@ -68,14 +76,17 @@ impl Upstream {
         if settings.mqtt.rate.is_some() {
             return Err("rate: only a sink has one; omit it".to_owned());
         }
+        if settings.mqtt.resend_values {
+            return Err("resend_values: only a sink has it; omit it".to_owned());
+        }
         let url = BrokerUrl::parse(&settings.from).map_err(|advice| format!("from: {advice}"))?;
         let link = (&settings.mqtt, settings.ca.as_deref());
         let endpoint = Endpoint::new(
             node,
-            permitted,
+            outlets,
             url.clone(),
             link,
-            definition.client_id.clone(),
+            Link::of_source(name, definition),
             secrets,
         )?;
         for filter in endpoint.renaming.filters(&settings.filters)? {
@@ -90,6 +101,8 @@ impl Upstream {
                 broker: url,
                 filters: loop_detection::plain_filters(&settings.filters),
                 is_v3: settings.mqtt.version == Some(MqttVersion::V3),
+                account: loop_detection::account_of(&settings.mqtt),
+                heard_sinks: Vec::new(),
             },
             filters: settings.filters.clone(),
         };
@@ -101,41 +114,15 @@ impl Upstream {
     }
 
     async fn connect(&mut self) -> Result<Session, String> {
-        let session = self.endpoint.connect(SessionKind::Persistent).await?;
+        let session = self.endpoint.connect().await?;
         self.own.is_v3 = session.version == ProtocolVersion::V3;
         Ok(session)
     }
 
-    /// Retained messages are sent only for a new subscription, unless the version is 3.1.1.
-    fn subscribe_packet(&self) -> Packet {
-        let filter = |text: &String| SubscribeFilter {
-            filter: text.clone().into(),
-            qos: QoS::AtLeastOnce,
-            no_local: false,
-            retain_as_published: true,
-            retain_handling: RetainHandling::SendIfNew,
-        };
-        Packet::Subscribe(Box::new(Subscribe {
-            packet_id: 1,
-            subscription_id: None,
-            user_properties: Vec::new(),
-            filters: self.filters.iter().map(filter).collect(),
-        }))
-    }
-
-    fn check_suback(&self, ack: &SubAck) -> Result<(), String> {
-        match self
-            .filters
-            .iter()
-            .zip(&ack.reasons)
-            .find(|(_, reason)| reason.is_failure())
-        {
-            Some((filter, reason)) => Err(format!(
-                "the broker refuses the subscription to `{filter}`: {}; check the rights of the user there",
-                explained(*reason, ack.reason_string.as_deref())
-            )),
-            None => Ok(()),
-        }
+    /// Whether another link works with the connection and the password that this source will use. A trial would displace that link.
+    #[must_use]
+    pub fn is_proven(&self) -> bool {
+        self.endpoint.is_proven()
     }
 
     /// Logs in, and subscribes unless the session exists. It leaves the session as it was, so that the runner finds a loss of it.
@@ -144,17 +131,14 @@ impl Upstream {
     /// The broker has refused; the text says what to do.
     pub async fn try_once(mut self) -> Result<(), String> {
         let trial = async {
-            let mut session = self.connect().await?;
+            let mut session = self.endpoint.begin_trial().await?;
+            self.own.is_v3 = session.version == ProtocolVersion::V3;
             let is_new = !session.ack.session_present;
             let mut result = self.refuse_loops();
             if is_new && result.is_ok() {
                 result = self.try_subscribing(&mut session).await;
             }
-            session.close().await;
-            if is_new {
-                self.endpoint.connect(SessionKind::Clean).await?.close().await;
-            }
-            result
+            Ok((session, result))
         };
         let late = |_| {
             Err(format!(
@@ -163,27 +147,34 @@ impl Upstream {
             ))
         };
         let tried = timeout(TRIAL_TIME, Box::pin(trial)).await.unwrap_or_else(late);
+        let tried = match tried {
+            Ok((session, result)) => {
+                // A failed clean-up is no failure.
+                let _ = timeout(TRIAL_TIME, Box::pin(self.endpoint.end_trial(session))).await;
+                result
+            }
+            Err(error) => Err(error),
+        };
         tried.map_err(|error| self.endpoint.secrets.hide_in(error))
     }
 
     async fn try_subscribing(&self, session: &mut Session) -> Result<(), String> {
-        session.queue(&self.subscribe_packet());
+        let mut subscribing = Subscribing::default();
+        subscribing.subscribe(session, &self.filters);
         session.flush().await?;
         loop {
             match session.take()? {
-                Some(Incoming::Packet(Packet::SubAck(ack))) => return self.check_suback(&ack),
+                Some(Incoming::Packet(Packet::SubAck(ack))) if subscribing.note_suback(&ack)?.is_some() => {
+                    return Ok(());
+                }
                 Some(_) => {}
                 None => session.fill().await?,
             }
         }
     }
 
-    /// Ends the session, so that the broker stops collecting messages for it. Returns whether that has worked.
+    /// Ends the session or, if other sources use it, the subscriptions, so that the broker stops collecting messages for it. Returns whether that has worked.
     pub async fn end_session(self) -> bool {
-        let Ok(Ok(session)) = timeout(TRIAL_TIME, Box::pin(self.endpoint.connect(SessionKind::Clean))).await else {
-            return false;
-        };
-        session.close().await;
-        true
+        timeout(TRIAL_TIME, Box::pin(self.endpoint.leave_session(&self.filters))).await == Ok(true)
     }
 }

@@ -7,29 +7,38 @@ use std::time::Duration;
 
 use banyan_api::link::MqttVersion;
 use banyan_api::source::SourceGap;
-use banyan_core::command::{Import, Operation};
-use banyan_core::position::MessagePosition;
+use banyan_core::command::{FingerprintNote, Import, Operation, PeerPosition};
+use banyan_core::feature::CONVERGES_LINKS;
+use banyan_core::publisher::SOURCE_PREFIX;
 use banyan_core::state::Outcome;
-use banyan_mqtt::packet::{Ack, Unsubscribe};
+use banyan_mqtt::packet::{Ack, Publish};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS};
 use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_service::jobs::{Assignment, JobKind};
 use banyan_service::sinks::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
-use banyan_service::sources::{PUBLISHER_PREFIX, SourceDefinition, SourceKind, SourceReport};
+use banyan_service::sources::{SourceDefinition, SourceKind, SourceReport};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::Upstream;
 use super::convert::{Converted, Converter, dropped};
-use crate::frame::{JobParts, Retries, of_cluster};
+use super::echoes::Echoes;
+use super::old_values::OldValues;
+use super::refresh::{Refresh, Step};
+use super::subscribe::Subscribing;
+use crate::connection::of_cluster;
+use crate::frame::{JobParts, Retries};
 use crate::link::loop_detection::plain_filters;
-use crate::link::{End, Incoming, Session};
+use crate::link::{End, Incoming, RENEWED, SESSION_EXPIRY_S, Session};
 
 /// Waits after errors. They stay short, because the queue at the other broker is often short too.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(10));
-/// Interval of PINGREQ. A broker that sends nothing for a whole one counts as lost.
-const PING_INTERVAL: Duration = Duration::from_secs(10);
+/// A connection that has lasted so long counts as a success, also without a message.
+const STEADY_TIME: Duration = Duration::from_secs(10);
+/// The most fingerprints that one command removes.
+const NOTES_MAX: usize = 1_000;
+const LOST_SESSION: &str = "the broker has lost the session, with the messages that waited in it";
 /// Interval at which changed counts are stored.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -51,11 +60,17 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SourceKind>) {
         report,
         stored: None,
         is_subscribed: false,
+        subscribing: Subscribing::default(),
+        refresh: None,
+        old_values: OldValues::None,
+        has_lost_session: false,
         gap_lines: LogLimit::default(),
     };
     loop {
         let Err(error) = runner.serve().await;
-        runner.wait_after(&error).await;
+        if error != RENEWED {
+            runner.wait_after(&error).await;
+        }
     }
 }
 
@@ -68,6 +83,12 @@ struct SourceRunner {
     stored: Option<(SourceReport, Instant)>,
     /// Whether this runner has seen that the session has its subscriptions. A CONNECT without an answer may have replaced the session.
     is_subscribed: bool,
+    subscribing: Subscribing,
+    /// `None` below the feature level of fingerprints.
+    refresh: Option<Refresh>,
+    old_values: OldValues,
+    /// Whether the present connection has found its session lost.
+    has_lost_session: bool,
     retries: Retries,
     gap_lines: LogLimit,
 }
@@ -75,12 +96,22 @@ struct SourceRunner {
 /// The messages of one round.
 #[derive(Default)]
 struct ReceivedBatch {
-    messages: Vec<(Operation, Option<MessagePosition>)>,
-    /// For each PUBLISH of QoS 1: the number of `messages` up to it, and its packet identifier.
-    acks: Vec<(usize, u16)>,
+    messages: Vec<(Operation, Option<PeerPosition>)>,
+    /// For each packet that needs an answer: the number of `messages` up to it, and that answer.
+    acks: Vec<(usize, Packet)>,
     bytes: usize,
+    notes: Vec<FingerprintNote>,
+    /// Whether no further packet has arrived.
+    is_last: bool,
     /// Whether the report must be stored before anything is acknowledged.
     is_urgent: bool,
+}
+
+fn ack(packet_id: u16) -> Ack {
+    Ack {
+        packet_id,
+        ..Ack::default()
+    }
 }
 
 impl SourceRunner {
@@ -99,7 +130,7 @@ impl SourceRunner {
         let secrets = serde_json::from_slice(&secret.unwrap_or_default()).unwrap_or_default();
         Upstream::new(
             &self.job.node,
-            &self.parts.permitted,
+            &self.parts.outlets,
             &self.job.name,
             &self.definition,
             secrets,
@@ -109,6 +140,7 @@ impl SourceRunner {
     async fn connect_and_receive(&mut self, upstream: &mut Upstream) -> Result<std::convert::Infallible> {
         let was_subscribed = std::mem::take(&mut self.is_subscribed);
         let mut session = upstream.connect().await?;
+        session.ack.session_present &= !std::mem::take(&mut self.report.has_lost_session);
         self.is_subscribed = was_subscribed && session.ack.session_present;
         let Err(error) = self.receive(upstream, &mut session).await;
         // Some brokers refuse a subscription by closing the connection.
@@ -125,44 +157,38 @@ impl SourceRunner {
             node: &node,
             endpoint: &upstream.endpoint,
             peer: session.peer,
-            publisher: [PUBLISHER_PREFIX, &self.job.name].concat().into(),
+            peer_start: session.peer_start(),
+            echoes: Echoes::default(),
+            publisher: [SOURCE_PREFIX, &self.job.name].concat().into(),
             filters: &filters,
             is_in_order: !self.report.filters.iter().any(|filter| filter.starts_with("$share/")),
             record_bytes_max: self.parts.record_bytes_max,
         };
-        let keep_alive_s = session.ack.server_keep_alive_s.filter(|seconds| *seconds > 0);
-        let interval = keep_alive_s.map_or(PING_INTERVAL, |seconds| {
-            PING_INTERVAL.min(Duration::from_secs(seconds.into()) / 2)
-        });
-        let (mut ping_at, mut has_heard) = (Instant::now() + interval, true);
+        let steady_at = Instant::now() + STEADY_TIME;
         loop {
             let batch = self.take_batch(upstream, session, &converter)?;
-            let is_drained = batch.messages.is_empty() && batch.acks.is_empty();
+            let is_drained = batch.is_last && batch.messages.is_empty() && batch.acks.is_empty();
             self.commit(batch, session).await?;
-            if Instant::now() >= ping_at {
-                if !std::mem::take(&mut has_heard) && is_drained {
-                    return Err(format!("no answer within {} s; check the network", interval.as_secs()));
-                }
-                session.queue(&Packet::PingReq);
-                ping_at = Instant::now() + interval;
+            let refresh_at = self.advance_refresh(upstream, session).await?;
+            session.flush().await?;
+            if self.is_subscribed && Instant::now() >= steady_at {
+                self.note_success();
             }
-            timeout(PING_INTERVAL, session.flush())
-                .await
-                .map_err(|_| "the broker reads nothing; check the network")??;
-            if is_drained
-                && let Ok(filled) = timeout_at(ping_at.min(Instant::now() + REPORT_INTERVAL), session.fill()).await
-            {
+            if is_drained && let Ok(filled) = timeout_at(refresh_at, session.fill()).await {
                 filled?;
-                has_heard = true;
             }
         }
     }
 
     /// Reports a lost session, and brings the subscriptions up to date.
     async fn begin(&mut self, upstream: &Upstream, session: &mut Session) -> Result<()> {
-        if !session.ack.session_present && !std::mem::take(&mut self.report.filters).is_empty() {
-            self.note_gap("the broker has lost the session, with the messages that waited in it".to_owned());
+        let has_session = session.ack.session_present;
+        self.has_lost_session = !has_session && !std::mem::take(&mut self.report.filters).is_empty();
+        if self.has_lost_session {
+            self.note_gap(LOST_SESSION.to_owned());
         }
+        let has_new_filter = upstream.filters.iter().any(|text| !self.report.filters.contains(text));
+        self.create_refresh(upstream, session)?;
         upstream.refuse_loops()?;
         let former = Vec::from_iter(
             self.report
@@ -172,19 +198,104 @@ impl SourceRunner {
                 .cloned(),
         );
         self.report.filters = [&former[..], &upstream.filters].concat();
+        self.report.progress.granted.session_expiry_s = session
+            .ack
+            .session_expiry_s
+            .filter(|seconds| *seconds < SESSION_EXPIRY_S);
         self.store().await?;
-        if !former.is_empty() {
-            session.queue(&Packet::Unsubscribe(Unsubscribe {
-                packet_id: 2,
-                user_properties: Vec::new(),
-                filters: former.into_iter().map(Into::into).collect(),
-            }));
+        self.subscribing = Subscribing::default();
+        self.subscribing.unsubscribe(session, &former);
+        let is_v3 = session.version == ProtocolVersion::V3;
+        // With 3.1.1 each SUBSCRIBE requests the retained messages, which would mix with the queue.
+        let is_deferred = is_v3 && !has_new_filter && self.refresh.as_ref().is_some_and(Refresh::has_filters);
+        let subscribes = !self.is_subscribed && !is_deferred;
+        match subscribes {
+            true => self.subscribing.subscribe(session, &upstream.filters),
+            false => self.set_connected(session),
         }
-        match self.is_subscribed {
-            true => self.set_connected(session),
-            false => session.queue(&upstream.subscribe_packet()),
+        match &mut self.refresh {
+            Some(refresh) if subscribes && (is_v3 || !has_session) => refresh.compare(),
+            // Another Banyan too may have sent values of QoS 0 into a connection that was dead.
+            Some(refresh) => refresh.drain(),
+            None => {}
         }
         Ok(())
+    }
+
+    fn create_refresh(&mut self, upstream: &Upstream, session: &Session) -> Result<()> {
+        let is_supported = self.job.node.feature_level() >= CONVERGES_LINKS;
+        self.report.has_fingerprints |= is_supported && self.report.filters.is_empty();
+        let unshared = upstream.filters.iter().filter(|text| !text.starts_with("$share/"));
+        let filters = upstream.endpoint.renaming.filters(&Vec::from_iter(unshared.cloned()))?;
+        self.refresh = is_supported.then(|| Refresh::new(Arc::clone(&self.job.node), &self.job.name, filters));
+        self.old_values = match self.report.has_fingerprints {
+            true => OldValues::None,
+            false => OldValues::of(session),
+        };
+        Ok(())
+    }
+
+    /// Takes the next step of the refresh. Returns the time of the next round.
+    async fn advance_refresh(&mut self, upstream: &Upstream, session: &mut Session) -> Result<Instant> {
+        let latest = Instant::now() + REPORT_INTERVAL;
+        let Some(refresh) = self.refresh.as_mut().filter(|_| !self.subscribing.is_pending()) else {
+            return Ok(latest);
+        };
+        match refresh.step() {
+            None => return Ok(refresh.due().map_or(latest, |due| due.min(latest))),
+            Some(Step::Ping) => session.queue(&Packet::PingReq),
+            Some(Step::Subscribe) => {
+                refresh.compare();
+                self.subscribing
+                    .subscribe_again(session, &upstream.filters, self.old_values);
+            }
+            Some(Step::Finish) => {
+                if let Some((missing, notes)) = refresh.finish().await.map_err(of_cluster)? {
+                    self.note_gap(match self.has_lost_session {
+                        true => format!("{LOST_SESSION}; {missing}"),
+                        false => missing,
+                    });
+                    self.store().await?;
+                    for notes in notes.chunks(NOTES_MAX) {
+                        self.import(&[], notes.to_vec(), session.peer).await?;
+                    }
+                }
+                (self.report.has_fingerprints, self.old_values) = (true, OldValues::None);
+            }
+        }
+        Ok(latest)
+    }
+
+    /// Converts a message that would follow `index` others in its batch. `None` if the cluster has had it.
+    fn convert(&mut self, converter: &Converter<'_>, publish: Publish, index: usize) -> Result<Option<Converted>> {
+        let Some(refresh) = self.refresh.as_mut() else {
+            return Ok(Some(converter.convert(publish)));
+        };
+        if publish.retain || publish.qos > QoS::AtMostOnce {
+            refresh.note_message();
+        }
+        let retained = publish.retain.then(|| publish.clone());
+        Ok(match (converter.convert(publish), retained) {
+            (Converted::Message(operation, position), Some(retained)) => {
+                let is_old = self.old_values.include(&retained);
+                let is_new = refresh.is_new(&operation, index, is_old).map_err(of_cluster)?;
+                is_new.then_some(Converted::Message(operation, position))
+            }
+            // Between Banyans, the timestamps decide.
+            (found @ Converted::Echo(_), Some(echo)) if converter.peer.is_none() => {
+                match converter.convert_echo(echo) {
+                    Some(operation) if refresh.is_echo_needed(&operation, index).map_err(of_cluster)? => {
+                        Some(Converted::Message(operation, None))
+                    }
+                    _ => Some(found),
+                }
+            }
+            (Converted::Gap, _) => {
+                refresh.drain();
+                Some(Converted::Gap)
+            }
+            (other, _) => Some(other),
+        })
     }
 
     fn take_batch(
@@ -194,55 +305,89 @@ impl SourceRunner {
         converter: &Converter<'_>,
     ) -> Result<ReceivedBatch> {
         let mut batch = ReceivedBatch::default();
-        while batch.messages.len() < BATCH_ITEMS_MAX && batch.bytes < BATCH_BYTES_MAX {
-            let (converted, packet_id) = match session.take()? {
-                None => break,
+        // Messages that are left out count too, since each may have a note.
+        for _ in 0..BATCH_ITEMS_MAX {
+            if batch.bytes >= BATCH_BYTES_MAX {
+                break;
+            }
+            let (converted, qos, packet_id) = match session.take()? {
+                None => {
+                    batch.is_last = true;
+                    break;
+                }
                 Some(Incoming::Unreadable {
                     topic,
+                    qos,
                     packet_id,
                     reason,
-                }) => (Converted::Dropped(dropped(&topic, reason)), packet_id),
-                Some(Incoming::Packet(Packet::Publish(publish))) if publish.qos < QoS::ExactlyOnce => {
-                    let packet_id = publish.packet_id;
-                    (converter.convert(*publish), packet_id)
+                }) => (Some(Converted::Dropped(dropped(&topic, reason))), qos, packet_id),
+                Some(Incoming::Packet(Packet::Publish(publish))) => {
+                    let (qos, packet_id) = (publish.qos, publish.packet_id);
+                    (self.convert(converter, *publish, batch.messages.len())?, qos, packet_id)
+                }
+                // The PUBREC may be that of an earlier connection, or of the client whose session the source has inherited.
+                Some(Incoming::Packet(Packet::PubRel(release))) => {
+                    batch
+                        .acks
+                        .push((batch.messages.len(), Packet::PubComp(ack(release.packet_id))));
+                    continue;
                 }
                 Some(Incoming::Packet(Packet::SubAck(ack))) => {
-                    upstream.check_suback(&ack)?;
-                    (self.is_subscribed, batch.is_urgent) = (true, true);
-                    self.set_connected(session);
+                    self.refresh.iter_mut().for_each(Refresh::note_message);
+                    if let Some(qos0_filters) = self.subscribing.note_suback(&ack)? {
+                        self.report.progress.granted.qos0_filters = qos0_filters;
+                        (self.is_subscribed, batch.is_urgent) = (true, true);
+                        self.set_connected(session);
+                    }
                     continue;
                 }
                 Some(Incoming::Packet(Packet::UnsubAck(_))) => {
-                    self.report.filters.clone_from(&upstream.filters);
+                    if self.subscribing.note_unsuback() {
+                        self.report.filters.clone_from(&upstream.filters);
+                    }
                     continue;
                 }
                 Some(Incoming::Packet(Packet::PingResp)) => {
-                    self.note_success();
+                    // The broker may still refuse the subscription that follows.
+                    if !self.refresh.as_mut().is_some_and(Refresh::note_pong) {
+                        self.note_success();
+                    }
                     continue;
                 }
                 Some(Incoming::Packet(_)) => {
                     return Err("the broker has sent a packet that this source has not requested".to_owned());
                 }
             };
-            batch.is_urgent |= matches!(converted, Converted::Gap | Converted::Dropped(_));
+            batch.is_urgent |= matches!(converted, Some(Converted::Gap | Converted::Dropped(_)));
             match converted {
-                Converted::Message(operation, position) => {
+                None => {}
+                Some(Converted::Message(operation, position)) => {
                     batch.bytes += operation.held_bytes();
                     batch.messages.push((operation, position));
                 }
-                Converted::Echo => self.report.progress.echoes += 1,
-                Converted::Gap => {
+                Some(Converted::Echo(echo)) => {
+                    self.report.progress.echoes += 1;
+                    batch.is_urgent |= echo.of_sink.is_some_and(|id| self.note_heard(upstream.own.heard(id)));
+                }
+                Some(Converted::Gap) => {
                     self.note_gap("the other cluster has dropped messages that waited too long".to_owned());
                 }
-                Converted::Dropped(reason) => {
+                Some(Converted::Dropped(reason)) => {
                     self.report.progress.dropped += 1;
                     self.note_gap(reason);
                 }
             }
+            // A source subscribes with QoS 1, but an inherited session may have messages of QoS 2.
+            let answer = if qos == QoS::ExactlyOnce {
+                Packet::PubRec
+            } else {
+                Packet::PubAck
+            };
             batch
                 .acks
-                .extend(packet_id.map(|packet_id| (batch.messages.len(), packet_id)));
+                .extend(packet_id.map(|packet_id| (batch.messages.len(), answer(ack(packet_id)))));
         }
+        batch.notes = self.refresh.as_mut().map(Refresh::take_notes).unwrap_or_default();
         Ok(batch)
     }
 
@@ -256,18 +401,22 @@ impl SourceRunner {
         {
             self.store().await?;
         }
+        if batch.messages.is_empty() && !batch.notes.is_empty() {
+            self.import(&[], batch.notes.clone(), session.peer).await?;
+        }
         let (mut acks, mut done) = (batch.acks.into_iter().peekable(), 0);
         loop {
-            while let Some((_, packet_id)) = acks.next_if(|(count, _)| *count <= done) {
-                session.queue(&Packet::PubAck(Ack {
-                    packet_id,
-                    ..Ack::default()
-                }));
+            while let Some((_, answer)) = acks.next_if(|(count, _)| *count <= done) {
+                session.queue(&answer);
             }
             let Some(rest @ [_, ..]) = batch.messages.get(done..) else {
                 return Ok(());
             };
-            match self.import(rest, session.peer).await {
+            let notes = batch.notes.iter().filter_map(|note| {
+                let after = note.after.checked_sub(done)?;
+                Some(FingerprintNote { after, ..*note })
+            });
+            match self.import(rest, notes.collect(), session.peer).await {
                 Ok(count) => done += count,
                 Err(error) => {
                     // If these are lost, the broker repeats their messages.
@@ -280,13 +429,19 @@ impl SourceRunner {
     }
 
     /// Returns the number of the first `messages` that have taken effect.
-    async fn import(&self, messages: &[(Operation, Option<MessagePosition>)], peer: Option<u64>) -> Result<usize> {
+    async fn import(
+        &self,
+        messages: &[(Operation, Option<PeerPosition>)],
+        notes: Vec<FingerprintNote>,
+        peer: Option<u64>,
+    ) -> Result<usize> {
         let import = Import {
             name: self.job.name.clone(),
             revision: self.job.row.revision,
             node_id: self.job.node.id(),
             peer: peer.unwrap_or(0),
             messages: messages.to_vec(),
+            notes,
         };
         match self.job.node.write(import.into()).await.map_err(of_cluster)? {
             Outcome::Imported { count } => Ok(count),
@@ -314,6 +469,17 @@ impl SourceRunner {
             .displaced
             .take_if(|series| series.has_ended(now_us));
         self.report.progress.failing_since = None;
+    }
+
+    /// Returns whether the record is new.
+    fn note_heard(&mut self, heard: u64) -> bool {
+        let known = &mut self.report.heard_sinks;
+        let is_new = !known.contains(&heard);
+        if is_new {
+            known.insert(0, heard);
+            known.truncate(banyan_core::limits::SINKS_MAX);
+        }
+        is_new
     }
 
     fn note_gap(&mut self, reason: String) {

@@ -17,7 +17,7 @@ use banyan_core::metadata::Metadata;
 use banyan_core::state::{Applied, AppliedId, Definitions, Disposition, Outcome, State, StateSnapshot};
 use banyan_core::store::MemoryStore;
 use banyan_core::topic::{OrdinaryRoots, TopicName};
-use banyan_outbound::sinks::Permitted;
+use banyan_outbound::sinks::Outlets;
 use banyan_outbound::{JobParts, run_jobs};
 use banyan_runtime::net::{BoxStream, Listener, Net};
 use banyan_runtime::simulation;
@@ -90,9 +90,13 @@ impl Cluster {
             database: Database::default(),
             written: Mutex::default(),
         };
-        cluster.apply(&Item::RaiseLevel(level));
+        cluster.raise_level(level);
         cluster.apply(&Item::OpenOrigin { node_id: 1, nonce: 1 });
         Arc::new(cluster)
+    }
+
+    pub fn raise_level(&self, level: FeatureLevel) {
+        self.apply(&Item::RaiseLevel(level));
     }
 
     /// Starts a node that runs the jobs that are assigned to it.
@@ -113,7 +117,7 @@ impl Cluster {
         let database = self.database.clone();
         tokio::spawn(run_jobs(JobParts {
             node: Arc::clone(&node) as _,
-            permitted: Permitted::default(),
+            outlets: Outlets::default(),
             couch: Box::new(move |_, request| database.clone().answer(request).boxed()),
             record_bytes_max: RECORD_BYTES_MAX,
         }));

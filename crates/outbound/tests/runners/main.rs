@@ -3,8 +3,11 @@
 
 mod broker;
 mod cluster;
+mod convergence;
 mod frame;
 mod http;
+mod lines;
+mod refusals;
 mod sinks;
 mod sources;
 mod sync_jobs;

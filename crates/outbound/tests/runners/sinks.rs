@@ -133,6 +133,28 @@ fn start_sink(cluster: &Arc<Cluster>, settings: Value) -> (Arc<Node>, Hook) {
     (cluster.start(1), hook)
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_event_outside_the_log_does_not_overtake_stored_messages() {
+    use banyan_service::local_node::LocalNode;
+
+    let cluster = Cluster::new();
+    let (node, hook) = start_sink(&cluster, json!({ "batch_items": 1 }));
+    hook.answer_always(503);
+    publish(&cluster, &["1", "2", "3"]);
+    until("a request", || !hook.sizes().is_empty()).await;
+    let event = banyan_core::command::Event {
+        topic: "a/1".parse().unwrap(),
+        payload: "unlogged".into(),
+        metadata: banyan_core::metadata::Metadata::empty(),
+        publisher: bytes::Bytes::new(),
+        qos: 0,
+        expiry_s: None,
+    };
+    node.broker().dispatch_event(event, cluster.now_us());
+    hook.answer_always(200);
+    assert_eq!(hook.received_through("unlogged").await, ["1", "2", "3", "unlogged"]);
+}
+
 /// Waits until the sink has reported `count` delivered messages. Returns the numbers of dropped ones, and of rescued ones among these.
 async fn dropped_and_rescued(cluster: &Cluster, count: u64) -> (u64, u64) {
     let report = cluster
@@ -482,6 +504,13 @@ async fn a_sink_keeps_the_limits_of_its_broker() {
         script.send(&Packet::PubAck(answer)).await;
     }
     assert_eq!(accepted, ["a/0", "a/1", "a/3"]);
+    // The right may have returned just before that witness.
+    let again = script.message().await;
+    assert_eq!(again.topic, "a/denied");
+    let mut answer = ack(again.packet_id.unwrap());
+    answer.reason = ReasonCode::NotAuthorized;
+    script.send(&Packet::PubAck(answer)).await;
+    assert!(timeout(A_WHILE, script.next()).await.is_err(), "nothing is repeated");
     // Three messages, and the gaps of the two others.
     cluster
         .await_report::<SinkKind>(|report| report.progress.sent == 5)

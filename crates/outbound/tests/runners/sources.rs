@@ -257,8 +257,80 @@ async fn a_refused_subscription_is_an_error() {
 async fn a_broker_that_answers_no_ping_counts_as_lost() {
     let (cluster, _, mut broker) = source();
     let mut script = subscribed(&cluster, &mut broker).await;
+    // This one marks the end of the retained messages.
+    assert_eq!(script.receive().await, Some(Packet::PingReq));
+    script.send(&Packet::PingResp).await;
     assert_eq!(script.receive().await, Some(Packet::PingReq));
     let pinged_at = Instant::now();
     assert_eq!(script.receive().await, None);
-    assert_eq!(pinged_at.elapsed().as_secs(), 10);
+    assert_eq!(pinged_at.elapsed().as_secs(), 30);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_inherited_session_completes_its_messages_of_qos_2() {
+    let (cluster, node, mut broker) = source();
+    let mut script = broker.accept(with_session(true)).await;
+    answer_subscribe(&mut script, ReasonCode::GrantedQoS1).await;
+    let exactly_once = |packet_id, topic, bytes| match value(packet_id, topic, bytes) {
+        Packet::Publish(mut publish) => {
+            publish.qos = QoS::ExactlyOnce;
+            Packet::Publish(publish)
+        }
+        other => other,
+    };
+    script.send(&Packet::PubRel(ack(77))).await;
+    assert_eq!(script.next().await, Some(Packet::PubComp(ack(77))));
+    for (packet_id, topic, bytes) in [
+        (1, "t/1", 1),
+        (2, "t/huge", 9 << 20),
+        (3, "t/\u{0}", 1),
+        (4, "other", 1),
+    ] {
+        script.send(&exactly_once(packet_id, topic, bytes)).await;
+        assert_eq!(script.next().await, Some(Packet::PubRec(ack(packet_id))));
+        assert_eq!(*cluster.written.lock(), ["t/1"]);
+        script.send(&Packet::PubRel(ack(packet_id))).await;
+        assert_eq!(script.next().await, Some(Packet::PubComp(ack(packet_id))));
+    }
+    assert_eq!(cluster.report::<SourceKind>().progress.dropped, 3);
+    node.cut_off();
+    script.send(&exactly_once(5, "t/2", 1)).await;
+    assert_eq!(script.next().await, None, "no PUBREC without a commit");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_packet_has_at_most_8_filters_and_a_smaller_grant_is_reported() {
+    let (cluster, mut many) = (Cluster::new(), definition(""));
+    many.settings.filters = (0..16).map(|number| format!("t/{number}")).collect();
+    cluster.add::<SourceKind>(NAME, &SourceOffset::default(), &many);
+    let (_node, mut broker) = (cluster.start(1), FakeBroker::start(&cluster));
+    let brief = ConnAck {
+        session_expiry_s: Some(3_600),
+        ..ConnAck::default()
+    };
+    let mut script = broker.accept(brief).await;
+    for last in [ReasonCode::GrantedQoS1, ReasonCode::Success] {
+        let Some(Packet::Subscribe(subscribe)) = script.next().await else {
+            panic!("no SUBSCRIBE")
+        };
+        assert_eq!(subscribe.filters.len(), 8);
+        let ack = SubAck {
+            packet_id: subscribe.packet_id,
+            reasons: [&[ReasonCode::GrantedQoS1; 7][..], &[last]].concat(),
+            ..SubAck::default()
+        };
+        script.send(&Packet::SubAck(ack)).await;
+    }
+    cluster
+        .await_report::<SourceKind>(|report| report.progress.connected.is_some())
+        .await;
+    cluster.set_paused::<SourceKind>(true);
+    let warnings = cluster.report::<SourceKind>().progress.granted.warnings(true);
+    assert!(matches!(&warnings[..], [qos, expiry] if qos.contains("QoS 0 for `t/15`") && expiry.contains("3600 s")));
+
+    cluster.change::<SourceKind>(put(encode(&definition("u/#")), false));
+    let mut script = broker.accept(with_session(true)).await;
+    for _ in 0..2 {
+        assert!(matches!(script.next().await, Some(Packet::Unsubscribe(packet)) if packet.filters.len() == 8));
+    }
 }

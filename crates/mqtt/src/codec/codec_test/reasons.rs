@@ -1,6 +1,7 @@
 //! Allowed reason codes of each packet, for all 256 bytes.
 
 use super::{Role, decode_first, framed};
+use crate::codec::{DecodeLimits, decode_tolerantly};
 use crate::packet::ProtocolVersion;
 use crate::reason::ReasonCode;
 
@@ -90,4 +91,25 @@ fn auth() {
     let method = [3, 0x15, 0, 0];
     check(Role::Server, V5, 0xF0, &[], &method, &[0x18, 0x19]);
     check(Role::Client, V5, 0xF0, &[], &method, &[0x00, 0x18]);
+}
+
+#[test]
+fn a_tolerant_client_accepts_every_failure() {
+    let limits = DecodeLimits { packet_bytes_max: 100 };
+    // CONNACK without and with the length of its properties, PUBACK, SUBACK, UNSUBACK and DISCONNECT.
+    let packets: [(u8, &[u8], &[u8]); 6] = [
+        (0x20, &[0], &[]),
+        (0x20, &[0], &[0]),
+        (0x40, &[0, 1], &[]),
+        (0x90, &[0, 1, 0], &[]),
+        (0xB0, &[0, 1, 0], &[]),
+        (0xE0, &[], &[]),
+    ];
+    for (first, before, after) in packets {
+        for code in 0x70..=u8::MAX {
+            let bytes = framed(first, &[before, &[code], after].concat());
+            let decoded = decode_tolerantly(&mut bytes[..].into(), V5, &limits);
+            assert_eq!(decoded.is_ok(), code >= 0x80, "{first:#x} {code:#x}");
+        }
+    }
 }

@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::url::{PostgresUrl, SslMode};
 use crate::connection::dial::{Tls, dial, first_success};
-use crate::connection::{Ca, ConnectError};
+use crate::connection::{Ca, ConnectError, Traffic};
 use crate::sinks::target::TargetError;
 
 /// The time after which the next host is tried beside one that is silent.
@@ -33,6 +33,7 @@ pub(super) struct Connection {
 pub(super) struct Servers {
     url: PostgresUrl,
     config: Config,
+    pub(super) traffic: Traffic,
 }
 
 impl Servers {
@@ -56,7 +57,11 @@ impl Servers {
         if let Some(password) = password {
             config.password(password);
         }
-        Self { url, config }
+        Self {
+            url,
+            config,
+            traffic: Traffic::default(),
+        }
     }
 
     pub(super) async fn connect(
@@ -132,7 +137,7 @@ impl Servers {
     }
 
     async fn log_in(&self, stream: BoxStream, mode: config::SslMode, tls: Tls) -> Result<Connection, TargetError> {
-        let mut config = self.config.clone();
+        let (mut config, stream) = (self.config.clone(), self.traffic.watch(stream));
         let (client, driver) = config.ssl_mode(mode).connect_raw(stream, Handshake(tls)).await?;
         if driver.parameter("server_encoding") != Some("UTF8") {
             return Err(TargetError::new(

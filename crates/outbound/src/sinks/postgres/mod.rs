@@ -36,7 +36,7 @@ pub use self::url::PostgresUrl;
 use self::url::SslMode;
 use super::Permitted;
 use super::target::{Blame, Sent, TargetError};
-use crate::connection::{ConnectError, excerpt};
+use crate::connection::{ConnectError, Traffic, excerpt};
 
 type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
 
@@ -47,6 +47,9 @@ pub(super) struct Table {
     servers: Servers,
     sink_id: String,
     sink_name: String,
+    claim_prefix: String,
+    /// The topics of the filters, as a regular expression.
+    pattern: String,
     statements: Statements,
     connection: Option<Connection>,
     is_state: bool,
@@ -82,12 +85,18 @@ impl Table {
             servers: Servers::new(url, name, password),
             sink_id: definition.id.clone(),
             sink_name: name.to_owned(),
+            claim_prefix: statements::claim_prefix(node.cluster_id()),
+            pattern: statements::pattern(&settings.filters),
             statements: Statements::new(settings.table.as_deref().unwrap_or_default(), settings.mode)?,
             connection: None,
             is_state: settings.mode == SinkMode::State,
             mark: None,
             has_lost_rows: false,
         })
+    }
+
+    pub(super) const fn traffic(&self) -> &Traffic {
+        &self.servers.traffic
     }
 
     pub(super) async fn send(&mut self, previous: ItemKey, items: &[Item]) -> Result<Sent, TargetError> {
@@ -143,7 +152,11 @@ impl Table {
         parameters.extend(columns.parameters());
         parameters.push((&self.sink_name, Type::TEXT));
         let statement = match items.last().map(|item| &item.content) {
-            Some(Content::Complete) => &self.statements.write_and_sweep,
+            Some(Content::Complete) => {
+                parameters.push((&self.claim_prefix, Type::TEXT));
+                parameters.push((&self.pattern, Type::TEXT));
+                &self.statements.write_and_sweep
+            }
             _ => &self.statements.write,
         };
         let (rows, marks) = self.transact(client, statement, &parameters).await?;
@@ -225,10 +238,13 @@ impl Table {
         if missing.try_get(0)? {
             client.batch_execute(&sql.create_cursors).await?;
         }
-        let [id, table] = identity.clone();
-        client
-            .execute_typed(&sql.add_key, &[id, table, (&self.sink_name, Type::TEXT)])
-            .await?;
+        let claim = self
+            .is_state
+            .then(|| [self.claim_prefix.as_str(), &self.sink_id].concat());
+        for id in claim.iter().chain([&self.sink_id]) {
+            let row = [id, &sql.table, &self.sink_name].map(|text| -> Parameter<'_> { (text, Type::TEXT) });
+            client.execute_typed(&sql.add_key, &row).await?;
+        }
         if missing.try_get(1)? {
             client.batch_execute(&sql.create_table).await?;
             client.execute_typed(&sql.clear_key, &identity).await?;

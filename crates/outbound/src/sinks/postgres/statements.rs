@@ -6,6 +6,7 @@
 //! | 3 to 5, 6 to 8 | the key before the batch, and that of its last item |
 //! | 9 to 17 | the [columns](super::columns) |
 //! | 18 | the name of the sink |
+//! | 19, 20 | for a sweep: the [`claim_prefix`] of the cluster, and the [`pattern`] of the filters |
 
 use banyan_api::sink::SinkMode;
 
@@ -37,7 +38,8 @@ pub(super) struct Statements {
     pub(super) inspect: String,
     /// Returns one row if it has moved the key, and otherwise none.
     pub(super) write: String,
-    /// Also deletes the rows of earlier passes, which reads the whole table.
+    /// Also deletes the rows of earlier passes, and those that other sinks of this cluster have left within the filters: the pass
+    /// would have replaced them if their topics existed. It reads the whole table.
     pub(super) write_and_sweep: String,
 }
 
@@ -101,7 +103,12 @@ impl Statements {
             // The parts of one statement must not change the same row.
             write_and_sweep: format!(
                 "{write}, swept AS (
-                    DELETE FROM {table} WHERE EXISTS (SELECT FROM banyan_moved) AND sink = $18 AND pass <> $6
+                    DELETE FROM {table} WHERE EXISTS (SELECT FROM banyan_moved) AND (sink = $18 AND pass <> $6 OR sink <> $18
+                        AND sink IN (
+                            SELECT sink FROM {cursors} WHERE table_name = $2 GROUP BY sink HAVING bool_and(
+                                starts_with(id, $19) OR $19 || id IN (SELECT id FROM {cursors} WHERE table_name = $2)
+                            )
+                        ) AND revision <= $6 AND topic ~ $20)
                         AND topic NOT IN (SELECT topic FROM banyan_items WHERE topic IS NOT NULL)
                 ) SELECT 1 FROM banyan_moved"
             ),
@@ -110,6 +117,33 @@ impl Statements {
             cursors,
         })
     }
+}
+
+/// A sink in the mode `state` has a second row in `banyan_sinks`, whose id is this and its own. The row names its cluster, and
+/// needs no further column, which only the owner of that table could add.
+pub(super) fn claim_prefix(cluster_id: u64) -> String {
+    format!("cluster:{cluster_id:016x}:")
+}
+
+/// A regular expression for the topics of `filters`.
+pub(super) fn pattern(filters: &[String]) -> String {
+    let of_filter = |filter: &String| {
+        let mut text = String::from(if filter.starts_with(['+', '#']) { r"(?!\$)" } else { "" });
+        let (levels, rest) = match filter.strip_suffix("/#") {
+            Some(levels) => (levels, "(/.*)?"),
+            None if filter == "#" => ("", ".*"),
+            None => (filter.as_str(), ""),
+        };
+        for letter in levels.chars() {
+            match letter {
+                '+' => text.push_str("[^/]*"),
+                _ if letter.is_ascii_punctuation() => text.extend(['\\', letter]),
+                _ => text.push(letter),
+            }
+        }
+        text + rest
+    };
+    format!("^({})$", Vec::from_iter(filters.iter().map(of_filter)).join("|"))
 }
 
 fn quoted(name: &str) -> Result<String, String> {
