@@ -2,9 +2,9 @@
 
 use self::AlarmKind::{
     ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
-    InsecurePeers, Lagging, LinkDisplaced, LoginService, MembersDiffer, MessagesDropped, NetworkSlow, NoQuorum,
-    NotKept, OtherCluster, PausedByRestore, Repaired, RunningOut, SettingsDiffer, SinkBehind, SinkGap, SourceFailing,
-    SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    InsecurePeers, Lagging, LinkDisplaced, LinkLoop, LoginService, MembersDiffer, MessagesDropped, NetworkSlow,
+    NoQuorum, NotKept, OtherCluster, PausedByRestore, Repaired, RunningOut, SettingsDiffer, SinkBehind, SinkGap,
+    SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -56,6 +56,8 @@ pub enum AlarmKind {
     NotKept,
     /// Another client keeps taking the client identifier of a source, or of a sink to a broker.
     LinkDisplaced,
+    /// The messages of a sink to a broker come back, and are sent again.
+    LinkLoop,
     /// A source has had no working connection for a minute.
     SourceFailing,
     /// A sink or a group has dead letters.
@@ -80,7 +82,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -104,6 +106,7 @@ impl AlarmKind {
         MessagesDropped,
         NotKept,
         LinkDisplaced,
+        LinkLoop,
         SourceFailing,
         DeadLetters,
         SinkBehind,
@@ -150,6 +153,7 @@ impl AlarmKind {
             MessagesDropped => "messages-dropped",
             NotKept => "not-kept",
             LinkDisplaced => "link-displaced",
+            LinkLoop => "link-loop",
             SourceFailing => "source-failing",
             DeadLetters => "dead-letters",
             SinkBehind => "sink-behind",
@@ -198,8 +202,8 @@ impl AlarmKind {
                  disk is full; the cluster refuses writes when too few voters for a quorum have enough free space."
             }
             RunningOut => {
-                "The node has nearly used up its memory, its open files, or the inodes of its file system. Without memory or \
-                 inodes it stops; without files it accepts no more clients."
+                "The node has nearly used up its memory, its open files, or the inodes of its file system. Short of memory, it \
+                 slows down writes and then refuses new clients. Without inodes it stops; without files it accepts no more clients."
             }
             DiskSlow => {
                 "Syncs of the node's Raft log are slow. A leader with a slow disk hands over to a voter with a faster \
@@ -261,6 +265,10 @@ impl AlarmKind {
             LinkDisplaced => {
                 "The broker of a source or a sink keeps ending its connection, as it does when another client connects with the same \
                  identifier. That client takes a part of the messages of a source; a sink is delayed, and may repeat messages."
+            }
+            LinkLoop => {
+                "The messages that a sink sends to a broker come back without their marks, or under other topics, and match the sink \
+                 again. Subscribers on both sides get them many times."
             }
             SourceFailing => {
                 "A source has had no working connection for a minute, or cannot write its messages. They wait at the other broker, as \
@@ -338,8 +346,9 @@ impl AlarmKind {
                  space only after the next compaction. The limits are disk_free_min_bytes and disk_free_min_percent."
             }
             RunningOut => {
-                "Move clients to other nodes, or raise the limit (MemoryMax=, LimitNOFILE=); the alarm then clears by itself. \
-                 For inodes, delete the files of other programs."
+                "For memory, reduce the largest part that the alarm names, or raise memory_bytes and the limit of the container or \
+                 service. For files, move clients to other nodes, or raise LimitNOFILE=. For inodes, delete the files of other \
+                 programs. The alarm then clears by itself."
             }
             DiskSlow => {
                 "Check for other programs that use the disk, and for a failing disk; the alarm clears by itself when \
@@ -400,6 +409,10 @@ impl AlarmKind {
             LinkDisplaced => {
                 "Stop the other client, or pause the link in the restored copy of this cluster; banyanctl source show or sink show has \
                  the details. If both must run, give one of them another --client-id. The alarm clears by itself after a minute."
+            }
+            LinkLoop => {
+                "Find the bridge, flow or source that returns the messages, and keep the topics of the two directions apart, for example \
+                 with --prefix. banyanctl sink pause stops the loop meanwhile. The alarm clears by itself after a minute."
             }
             SourceFailing => {
                 "banyanctl source show NAME has the error. Repair the connection, the login or the quota, or pause the source."

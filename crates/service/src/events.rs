@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_alarms::Alarms;
+use banyan_alarms::{AlarmKind, Alarms};
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
 use banyan_core::command::{Event, Operation};
+use banyan_core::feature::COUNTS_UNSTORED;
 use banyan_core::security::{Directory, Mode};
 use banyan_core::state::Receiver;
 use banyan_core::topic::TopicName;
+use banyan_origin::Origin;
 use banyan_origin::message::{self, Envelope};
 use banyan_peer::{Channel, Peers, kinds};
 use banyan_security::{Access, Refused};
@@ -19,6 +21,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::layers::Layers;
+use crate::unstored::Unstored;
 
 /// Interval for removing the turns of ended shared groups.
 const GROUPS_INTERVAL: Duration = Duration::from_secs(5);
@@ -31,14 +34,27 @@ fn enforced_rules(directory: &Directory) -> u64 {
     }
 }
 
+/// The way of an event of QoS 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Route {
+    /// It bypasses the log.
+    Direct,
+    /// It must be proposed.
+    Log,
+    /// It needs the log, which cannot take it. Subscribers get it, sinks do not, and it is counted as not stored.
+    Unstored,
+}
+
 /// Sends and receives events.
 pub struct Events {
     replica: Arc<Replica>,
     peers: Peers,
     broker: Arc<Broker>,
     alarms: Alarms,
+    origin: Origin,
     /// The last receiver of each shared subscription.
     turns: Mutex<BTreeMap<Bytes, Bytes>>,
+    unstored: Unstored,
 }
 
 impl Events {
@@ -50,28 +66,42 @@ impl Events {
             peers: layers.peers.clone(),
             broker: Arc::clone(&layers.broker),
             alarms: layers.alarms.clone(),
+            origin: layers.origin.clone(),
             turns: Mutex::default(),
+            unstored: Unstored::default(),
         }
     }
 
-    /// Whether an event of QoS 0 of `topic` must be proposed instead of published. Without a leader, only one that is kept waits
-    /// for the log. While the disks are full, it is only delivered.
+    /// The way of an event of QoS 0 of `topic`. During an election, only one that is kept waits for the log. None waits if
+    /// the disks are full, or if the writes of this node have been stuck for longer than a client waits.
     #[must_use]
-    pub fn needs_log(&self, topic: &TopicName) -> bool {
+    pub fn route(&self, topic: &TopicName) -> Route {
         let is_kept = self
             .replica
             .keep_rules()
             .is_some_and(|rules| rules.matching(topic).next().is_some());
-        is_kept && self.alarms.refusal().is_none()
+        let is_blocked = || self.alarms.refusal().is_some() || self.origin.is_stuck();
+        let needs_log = is_kept
             || self.replica.has_defined_consumers()
-                && self.replica.leadership().leader.is_some()
-                && self.replica.snapshot().logs_event(topic)
+                && (self.replica.leadership().leader.is_some() || is_blocked())
+                && self.replica.snapshot().logs_event(topic);
+        match needs_log {
+            false => Route::Direct,
+            true if is_blocked() => Route::Unstored,
+            true => Route::Log,
+        }
     }
 
     /// Whether the log accepts events at present. If not, an event overtakes the writes before it, instead of failing with them.
     #[must_use]
     pub fn can_log(&self) -> bool {
         self.replica.leadership().leader.is_some() && self.alarms.refusal().is_none()
+    }
+
+    /// Whether later events cannot be committed at present.
+    #[must_use]
+    pub fn is_log_down(&self) -> bool {
+        !self.can_log() || self.alarms.is_raised(AlarmKind::NoQuorum)
     }
 
     /// A revision that includes all writes which this node has answered.
@@ -85,17 +115,42 @@ impl Events {
     /// # Errors
     /// The client may not publish it, or not yet.
     pub fn publish(&self, access: &Access, event: Event, after: u64) -> Result<(), Refused> {
+        self.publish_by(Route::Direct, access, event, after)
+    }
+
+    /// As [`publish`](Self::publish), for an event with this `route`. With [`Route::Log`], its proposal has failed without effect.
+    ///
+    /// # Errors
+    /// As `publish`.
+    pub fn publish_by(&self, route: Route, access: &Access, event: Event, after: u64) -> Result<(), Refused> {
         let rules = enforced_rules(&self.replica.directory());
         let operation = Operation::Event(event);
-        access.charge(&operation)?;
+        if route != Route::Log {
+            access.charge(&operation)?;
+        }
         access.authorize(&operation)?;
         if let Operation::Event(event) = operation {
-            self.send(event, Envelope { rules, after });
+            // Below that level, each sink sends or counts the event itself.
+            let is_for_sinks = route == Route::Direct || self.replica.feature_level() < COUNTS_UNSTORED;
+            if route != Route::Direct {
+                self.unstored.count(&self.replica, &event.topic, !is_for_sinks);
+            }
+            self.send(event, Envelope { rules, after }, is_for_sinks);
         }
         Ok(())
     }
 
-    fn send(&self, mut event: Event, envelope: Envelope) {
+    /// Proposes the counts of the events that were not stored; never returns.
+    pub(crate) async fn report_unstored(self: Arc<Self>, layers: Layers) {
+        self.unstored.keep_proposing(&layers).await;
+    }
+
+    fn send(&self, mut event: Event, envelope: Envelope, is_for_sinks: bool) {
+        let kind = if is_for_sinks {
+            kinds::EVENT
+        } else {
+            kinds::UNSTORED_EVENT
+        };
         // All members at this feature level can decode it.
         event.metadata.lower_to(self.replica.feature_level());
         let members = self.replica.members();
@@ -103,16 +158,14 @@ impl Events {
             let encoded = message::encode_event(&event, envelope);
             for member in members.iter().filter(|member| member.node_id != self.replica.node_id()) {
                 // Best effort: nodes that are not connected miss it.
-                let _ = self
-                    .peers
-                    .send(member.node_id, Channel::Origin, kinds::EVENT, encoded.clone());
+                let _ = self.peers.send(member.node_id, Channel::Origin, kind, encoded.clone());
             }
         }
         if self.replica.has_groups() {
             self.share(&event, envelope);
         }
         self.broker
-            .dispatch_event_after(envelope.after, event, self.replica.log_time_us());
+            .dispatch_unlogged(envelope.after, event, self.replica.log_time_us(), is_for_sinks);
     }
 
     /// Sends an event of QoS 0 to one member of each matching shared subscription, best effort.
@@ -166,10 +219,10 @@ impl Events {
     pub fn on_message(&self, from: u64, kind: u8, body: &Bytes) -> bool {
         let body = body.clone();
         match kind {
-            kinds::EVENT => match message::decode_event(body) {
+            kinds::EVENT | kinds::UNSTORED_EVENT => match message::decode_event(body) {
                 Ok((event, Envelope { rules, after })) if self.has(rules) => {
                     self.broker
-                        .dispatch_event_after(after, event, self.replica.log_time_us());
+                        .dispatch_unlogged(after, event, self.replica.log_time_us(), kind == kinds::EVENT);
                 }
                 Ok(_) => {}
                 Err(error) => tracing::warn!(from, %error, "invalid event from a peer"),

@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::Service;
+use crate::link_name::LinkName;
 use crate::local_node::NodeHandle;
 use crate::reader::ReadError;
 
@@ -45,6 +46,12 @@ pub trait JobKind: Sync + 'static {
 
     /// Completes `change` of a job with `input` to a command.
     fn complete(input: &Self::Input, change: ChangeJob) -> Self::Command;
+
+    /// The name of such a job among the links, if it can be one.
+    #[must_use]
+    fn link_name(_: &str) -> Option<LinkName> {
+        None
+    }
 
     /// The fields that the reports of all kinds have.
     fn status(report: &mut Self::Report) -> JobStatus<'_>;

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::Service;
 use crate::counts::summary;
 use crate::jobs::JobKind;
+use crate::links::Links;
 use crate::local_node::LocalNode;
 use crate::sinks::SinkKind;
 use crate::sources::SourceKind;
@@ -39,7 +40,7 @@ const RESTORED_NAMED_MAX: usize = 10;
 /// The functions of this module for one kind of job.
 struct Duties {
     has_jobs: fn(&Definitions) -> bool,
-    assignments: fn(&Definitions, &[u64]) -> Vec<Operation>,
+    assignments: fn(&Definitions, &Links, &[u64]) -> Vec<Operation>,
     alarm_kinds: &'static [AlarmKind],
     alarms: fn(&StateSnapshot, u64) -> Vec<(AlarmKind, String)>,
     resume_commands: fn(&Definitions) -> Vec<String>,
@@ -74,7 +75,13 @@ pub(crate) async fn keep_spreading(service: Service) {
         let (index_min, definitions) = (applied.pop_front().unwrap_or(0), replica.definitions());
         if KINDS.iter().any(|kind| (kind.has_jobs)(&definitions)) && replica.is_leader() {
             let ready = ready_nodes(&service, index_min, led_since);
-            let changes = Vec::from_iter(KINDS.iter().flat_map(|kind| (kind.assignments)(&definitions, &ready)));
+            let links = Links::of(&definitions);
+            let mut changes = links.assignments(&definitions, &ready);
+            changes.extend(
+                KINDS
+                    .iter()
+                    .flat_map(|kind| (kind.assignments)(&definitions, &links, &ready)),
+            );
             join_all(changes.into_iter().map(|change| service.write(change))).await;
         }
     }
@@ -92,13 +99,13 @@ fn ready_nodes(service: &Service, index_min: u64, led_since: Instant) -> Vec<u64
     members.iter().map(|member| member.node_id).filter(is_ready).collect()
 }
 
-/// Moves the jobs whose node is not `ready`, or has two more than another.
-fn assignments<K: JobKind>(definitions: &Definitions, ready: &[u64]) -> Vec<Operation> {
+/// Moves the jobs whose node is not `ready`, or has two more than another. Links with one identifier are left to `links`.
+fn assignments<K: JobKind>(definitions: &Definitions, links: &Links, ready: &[u64]) -> Vec<Operation> {
     let active = || K::all(definitions).iter().filter(|(_, job)| !job.is_paused);
     let count_of = |node_id| active().filter(|(_, job)| job.node_id == node_id).count();
     let mut counts: BTreeMap<_, _> = ready.iter().map(|node_id| (*node_id, count_of(*node_id))).collect();
     let mut changes = Vec::new();
-    for (name, job) in active() {
+    for (name, job) in active().filter(|(name, _)| !K::link_name(name).is_some_and(|link| links.is_bound(&link))) {
         let Some((&least_busy, &least)) = counts.iter().min_by_key(|(_, count)| **count) else {
             break;
         };

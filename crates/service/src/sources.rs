@@ -11,10 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Service;
 use crate::jobs::{JobKind, JobStatus, node_of};
+use crate::link_name::LinkName;
 use crate::local_node::LocalNode;
-
-/// The publisher of a source's messages is this and its name. No client can have it ([`banyan_core::publisher`]).
-pub const PUBLISHER_PREFIX: &str = "$source/";
 
 /// The time of failures that raises the alarm, microseconds.
 const FAILING_US: u64 = 60_000_000;
@@ -30,6 +28,9 @@ pub struct SourceDefinition {
     pub has_password: bool,
     /// How often an operator has requested the source to run, which acknowledges its gap.
     pub runs: u64,
+    /// The Keep Alive if the settings name none, seconds. A link that version 0.5 has added lacks it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_keep_alive_s: Option<u16>,
 }
 
 /// [`SourceJob::report`].
@@ -43,6 +44,15 @@ pub struct SourceReport {
     pub progress: SourceProgress,
     /// The subscriptions that the session may have. They are stored before they are sent. If there are any, a missing session is a gap.
     pub filters: Vec<String>,
+    /// Whether each retained message that the source has had is recorded by its fingerprint.
+    #[serde(default)]
+    pub has_fingerprints: bool,
+    /// Whether another link has found the session missing while this source was paused.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_lost_session: bool,
+    /// The sinks whose messages have come back by this source, each as a hash that includes the source's broker and account.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub heard_sinks: Vec<u64>,
 }
 
 /// A source as the API shows it.
@@ -58,6 +68,7 @@ pub fn describe(name: &str, source: &SourceJob) -> api::Source {
         with_password: definition.has_password,
         client_id: definition.client_id,
         restored: SourceKind::is_restored(source),
+        shares_connection_with: Vec::new(),
         node: node_of(source),
         received: source.input.received,
         progress,
@@ -83,6 +94,10 @@ impl JobKind for SourceKind {
 
     fn complete(_: &SourceOffset, change: ChangeJob) -> ChangeSource {
         ChangeSource(change)
+    }
+
+    fn link_name(name: &str) -> Option<LinkName> {
+        Some(LinkName::Source(name.to_owned()))
     }
 
     fn status(SourceReport { revision, progress, .. }: &mut SourceReport) -> JobStatus<'_> {
@@ -114,13 +129,7 @@ impl JobKind for SourceKind {
         let gap = progress
             .gap
             .map(|_| (AlarmKind::SourceGap, format!("the source {name} has a gap")));
-        let displaced = progress.displaced.and_then(|displaced| displaced.explain(now_us));
-        let displaced = displaced.map(|text| {
-            (
-                AlarmKind::LinkDisplaced,
-                format!("the source {name} is displaced: {text}"),
-            )
-        });
+        let displaced = LinkName::Source(name.to_owned()).displaced(progress.displaced, now_us);
         failing.into_iter().chain(gap).chain(displaced).collect()
     }
 

@@ -11,6 +11,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::blocking;
 
 use crate::jobs::JobKind;
+use crate::links::{LinkName, Links};
 use crate::sinks::SinkKind;
 use crate::sources::SourceKind;
 use crate::{meanings, sync_jobs};
@@ -146,18 +147,29 @@ fn judge(state: &StateSnapshot, accounts: &Accounts<'_>, defined: Defined<'_>) -
             found.0 = meanings::sink_warnings(&sink, definition.route, state.feature_level);
             found.filters("filters", sink.filters.iter().map(String::as_str));
             found.subtree("dead_letters", sink.dead_letters.as_deref());
-            sink.mqtt.iter().for_each(|link| found.link(link));
+            if let Some(link) = &sink.mqtt {
+                found.link(link);
+                found.add("mqtt", Links::of(all).warnings(&LinkName::Sink(name.to_owned())));
+            }
         }
         Defined::Presence => found.add("topic", accounts.of_template(state.presence()?.topic.as_str())),
         Defined::Keep(name) => {
             let rule = &all.keeps.table.get(name)?.rule;
             found.selection(&rule.filter, &rule.skip);
             found.add("to", rule.to.iter().flat_map(|to| accounts.of_template(to.as_str())));
+            let is_shared = rule.to.as_ref().is_some_and(|to| to.is_shared_within(&rule.filter));
+            let text = "several topics of the filter can have the same copy, and the deletion of any of them deletes it. To keep \
+                        their copies apart, use each wildcard level in `to`";
+            found.add(
+                "follow_deletes",
+                (rule.follows_deletes && is_shared).then(|| text.to_owned()),
+            );
         }
         Defined::Source(name) => {
             let source = SourceKind::definition(all.sources.get(name)?).ok()?.settings;
             found.filters("filters", source.filters.iter().map(String::as_str));
             found.link(&source.mqtt);
+            found.add("mqtt", Links::of(all).warnings(&LinkName::Source(name.to_owned())));
         }
         Defined::Job(name) => {
             let job = sync_jobs::describe(name, all.jobs.get(name)?).settings;

@@ -3,8 +3,10 @@
 //! | module | responsibility |
 //! |---|---|
 //! | this one | the placeholders of a message; answers, metrics and the alarm |
+//! | [`leftovers`] | the values that a former rule has left |
 //! | `listeners` | the devices that would get a kept command again |
 
+pub mod leftovers;
 mod listeners;
 
 use std::collections::BTreeMap;
@@ -59,7 +61,7 @@ pub(crate) fn attributed(operation: Operation, rules: &KeepRules, access: &Acces
 
 /// A rule as the API shows it.
 #[must_use]
-pub fn describe(name: &str, KeepRow { rule, counts }: &KeepRow) -> Keep {
+pub fn describe(name: &str, KeepRow { rule, counts, .. }: &KeepRow) -> Keep {
     let causes = Unkept::ALL
         .into_iter()
         .zip(counts.unkept)
@@ -73,6 +75,7 @@ pub fn describe(name: &str, KeepRow { rule, counts }: &KeepRow) -> Keep {
             merge: rule.form == KeptAs::Merged,
             events: rule.form == KeptAs::Event,
             expiry_s: rule.expiry_s.and_then(|seconds| seconds.try_into().ok()),
+            follow_deletes: rule.follows_deletes,
         },
         kept: counts.kept,
         not_kept: causes.map(|(cause, count)| (cause.name().to_owned(), count)).collect(),

@@ -50,12 +50,14 @@ impl ItemKey {
 /// The unit that a sink sends: a message, or a marker.
 #[derive(Debug, Clone)]
 pub struct Item {
-    /// `None` for an event of QoS 0 that is not in the log.
+    /// `None` for an event of QoS 0 that is not in the log, and for a resent value.
     pub key: Option<ItemKey>,
     /// The message or marker.
     pub content: Content,
     /// Whether the item is a write that has lost by its timestamp.
     pub is_late: bool,
+    /// Whether the item is a value that a broker gets again. It has no key, and needs an acknowledgement nevertheless.
+    pub is_resent: bool,
     /// For the deletion of a value that has expired: the time of that, microseconds since the Unix epoch.
     pub expired_at_us: Option<u64>,
 }
@@ -81,6 +83,7 @@ impl Item {
             key,
             content,
             is_late: false,
+            is_resent: false,
             expired_at_us: None,
         }
     }

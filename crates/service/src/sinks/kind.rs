@@ -11,6 +11,7 @@ use super::stored::is_since_0_5;
 use super::{SinkDefinition, SinkReport};
 use crate::Service;
 use crate::jobs::{JobKind, JobStatus};
+use crate::link_name::LinkName;
 
 /// The wait of an item that raises the alarm, seconds.
 const BEHIND_S: u64 = 300;
@@ -24,7 +25,12 @@ impl JobKind for SinkKind {
     type Report = SinkReport;
     type Command = ChangeSink;
 
-    const ALARMS: &[AlarmKind] = &[AlarmKind::SinkBehind, AlarmKind::SinkGap, AlarmKind::LinkDisplaced];
+    const ALARMS: &[AlarmKind] = &[
+        AlarmKind::SinkBehind,
+        AlarmKind::SinkGap,
+        AlarmKind::LinkDisplaced,
+        AlarmKind::LinkLoop,
+    ];
     const RESUME_COMMAND: &str = "sink run";
 
     fn all(definitions: &Definitions) -> &Sinks {
@@ -47,6 +53,10 @@ impl JobKind for SinkKind {
         }
     }
 
+    fn link_name(name: &str) -> Option<LinkName> {
+        Some(LinkName::Sink(name.to_owned()))
+    }
+
     fn status(SinkReport { revision, progress, .. }: &mut SinkReport) -> JobStatus<'_> {
         JobStatus {
             revision,
@@ -61,12 +71,16 @@ impl JobKind for SinkKind {
         let progress = &mut report.progress;
         if is_former {
             (progress.refused, progress.displaced, progress.route) = (None, None, definition.route);
+            progress.loop_at = None;
             progress
                 .failing
                 .take_if(|item| !sink.is_paused || definition.skip.as_ref() == Some(&item.cursor));
         }
         if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
             progress.gap = None;
+            if !std::mem::take(&mut report.convergence.refused).is_empty() {
+                report.convergence.runs.clear();
+            }
         }
         if !sink.input.filters.is_empty() {
             report.offset.begin_after(sink.input.cursor);
@@ -87,14 +101,12 @@ impl JobKind for SinkKind {
             );
             (AlarmKind::SinkGap, detail)
         });
-        let displaced = progress.displaced.and_then(|displaced| displaced.explain(now_us));
-        let displaced = displaced.map(|text| {
-            (
-                AlarmKind::LinkDisplaced,
-                format!("the sink {name} is displaced: {text}"),
-            )
+        let displaced = LinkName::Sink(name.to_owned()).displaced(progress.displaced, now_us);
+        let looping = progress.has_loop(now_us).then(|| {
+            let detail = format!("the messages of the sink {name} come back, and are sent again");
+            (AlarmKind::LinkLoop, detail)
         });
-        behind.into_iter().chain(gap).chain(displaced).collect()
+        behind.into_iter().chain(gap).chain(displaced).chain(looping).collect()
     }
 
     fn is_restored(sink: &Sink) -> bool {

@@ -10,18 +10,23 @@
 //! | `item` | items, and their order |
 //! | `offset` | where a sink continues |
 //! | `reader` | reads the next items |
+//! | `repetition` | the values that a broker gets again |
 //! | `batch_size` | the number of items that a target takes at a time |
 //! | `reporter` | stores the progress |
+//! | `postponed` | reports that wait for the next log entry |
 //! | [`dead_letters`] | finds its dead letters, and those of groups |
 //! | `observe` | waiting items and metrics |
 
 mod batch_size;
 pub mod dead_letters;
+mod identity;
 mod item;
 mod kind;
 mod observe;
 mod offset;
+mod postponed;
 mod reader;
+mod repetition;
 mod reporter;
 mod secrets;
 mod stored;
@@ -35,10 +40,12 @@ use banyan_core::state::Retention;
 use parking_lot::Mutex;
 
 pub use self::batch_size::{Attempt, BatchSize};
+pub use self::identity::{CAME_FROM, is_own_id, short_id};
 pub use self::item::{Content, Item, ItemKey};
 pub use self::kind::SinkKind;
 pub use self::offset::SinkOffset;
 pub use self::reader::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Batch, ItemReader};
+pub use self::repetition::{Convergence, Repetition};
 pub use self::reporter::Reporter;
 pub use self::secrets::Secrets;
 pub(crate) use self::stored::counts_of;
@@ -62,6 +69,7 @@ pub struct Sinks {
     retention: Retention,
     /// The number of waiting messages of each sink, as last counted.
     waiting_counts: Mutex<BTreeMap<String, u64>>,
+    postponed: Mutex<BTreeMap<String, postponed::PostponedReport>>,
 }
 
 impl Sinks {
@@ -70,6 +78,7 @@ impl Sinks {
             layers: layers.clone(),
             retention,
             waiting_counts: Mutex::default(),
+            postponed: Mutex::default(),
         }
     }
 }

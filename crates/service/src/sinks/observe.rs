@@ -33,11 +33,12 @@ const COUNTED_BATCHES: usize = 64;
 /// The backlog of a sink that matters is among so many of the largest.
 const BACKLOGS_MAX: usize = 1_024;
 /// The causes for which a sink drops messages.
-const SINK_CAUSES: [DropCause; 5] = [
+const SINK_CAUSES: [DropCause; 6] = [
     DropCause::Retention,
     DropCause::Expired,
     DropCause::Late,
     DropCause::Qos0,
+    DropCause::NotStored,
     DropCause::Refused,
 ];
 
@@ -100,6 +101,7 @@ impl Sinks {
         let sinks = Vec::from_iter(SinkKind::select(snapshot.definitions(), only));
         let batches = COUNTED_BATCHES.div_ceil(sinks.len().max(1));
         let of_sink = |(name, sink): (&String, &Sink)| {
+            let sink = &self.up_to_date(name, sink);
             let (mut described, mut offset) = describe_in(snapshot, name, sink);
             let (reader, mut oldest_at) = (
                 ItemReader::new(&self.layers.broker, name, sink, &described.settings),
@@ -160,7 +162,7 @@ impl Sinks {
     pub(crate) fn gather(&self, families: &mut Families) {
         let (now_us, level) = (self.layers.replica.log_time_us(), self.layers.replica.feature_level());
         for (name, sink) in &self.layers.replica.definitions().sinks {
-            let api::Sink { progress, counts, .. } = describe(name, sink, level).0;
+            let api::Sink { progress, counts, .. } = describe(name, &self.up_to_date(name, sink), level).0;
             let waiting_count = self.waiting_counts.lock().get(name).copied().unwrap_or(0);
             let of_progress = [
                 gauge("banyan_sink_waiting", progress.state == JobState::Waiting, "1 while a sink waits after an error."),
@@ -171,6 +173,7 @@ impl Sinks {
             ];
             let of_counts = [
                 counter("banyan_sink_delivered", counts.delivered, "Messages that the target has confirmed."),
+                counter("banyan_sink_left_out", progress.left_out, "Messages that a sink has not sent back to their broker."),
                 gauge("banyan_sink_waiting_messages", waiting_count, "Messages that wait for a sink; a lower bound if they are many."),
                 counter("banyan_sink_dead_letters", counts.dead_letters, "Messages that a sink has given up."),
             ];

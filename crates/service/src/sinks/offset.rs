@@ -40,6 +40,12 @@ impl SinkOffset {
         Self { confirmed, ..next }
     }
 
+    /// No item up to this position remains to be sent.
+    #[must_use]
+    pub const fn position(&self) -> MessagePosition {
+        self.read.position()
+    }
+
     /// Lets a sink in the mode `state` begin a new pass.
     pub fn start_over(&mut self) {
         self.read = ItemKey::default();

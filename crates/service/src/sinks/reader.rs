@@ -2,18 +2,23 @@
 
 use std::sync::Arc;
 
-use banyan_api::sink::{SinkGap, SinkMode, SinkSettings};
+use banyan_api::sink::{GapReason, SinkGap, SinkMode, SinkSettings};
+use banyan_api::url::BrokerUrl;
 use banyan_broker::{Broker, ChangeWatch, Message};
 use banyan_core::feature::ADDRESSES_SINKS;
+use banyan_core::keyspace::Tombstone;
 use banyan_core::keyspace::job::{Sink, SinkQueue};
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{ByTopic, Change, ChangeKind, ChangeScan, StateSnapshot, WaitingRow};
+use banyan_core::publisher::SOURCE_PREFIX;
+use banyan_core::state::{ByTopic, Change, ChangeKind, ChangeRow, ChangeScan, StateSnapshot, WaitingRow};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
 
+use super::SinkKind;
 use super::item::{Content, Item, ItemKey};
 use super::offset::SinkOffset;
 use crate::groups::Ages;
+use crate::jobs::JobKind;
 
 /// Most items of a batch.
 pub const BATCH_ITEMS_MAX: usize = 500;
@@ -57,9 +62,15 @@ pub struct ItemReader {
     name: String,
     /// The filters of the sink, including the former ones whose messages wait.
     filters: Vec<TopicFilter>,
+    /// The filters of its settings.
+    present: Vec<TopicFilter>,
     mode: SinkMode,
     /// The revision before which all passes are void.
     first_pass: u64,
+    /// Whether the target is a broker, which ignores `reset` and `complete`.
+    is_broker: bool,
+    /// See [`SinkDefinition::deletions_after`](super::SinkDefinition::deletions_after).
+    deletions_after: Option<MessagePosition>,
     /// The positions of recent matches, so that a sink that keeps up reads no others.
     watch: ChangeWatch,
 }
@@ -69,8 +80,9 @@ impl ItemReader {
     #[must_use]
     pub fn new(broker: &Broker, name: &str, sink: &Sink, settings: &SinkSettings) -> Self {
         // They were checked when they were set.
-        let present = settings.filters.iter().filter_map(|text| TopicFilter::parse(text).ok());
-        let mut filters = Vec::from_iter(present.chain(sink.input.holders().map(|(filter, _)| filter.clone())));
+        let present = Vec::from_iter(settings.filters.iter().filter_map(|text| TopicFilter::parse(text).ok()));
+        let mut filters = present.clone();
+        filters.extend(sink.input.holders().map(|(filter, _)| filter.clone()));
         filters.sort();
         filters.dedup();
         Self {
@@ -80,8 +92,14 @@ impl ItemReader {
                 SinkMode::State => broker.watches().watch(Some(&filters)),
             },
             filters,
+            present,
             mode: settings.mode,
             first_pass: sink.pass,
+            is_broker: BrokerUrl::is_meant(&settings.to),
+            deletions_after: SinkKind::definition(sink)
+                .ok()
+                .and_then(|definition| definition.deletions_after)
+                .map(ItemKey::position),
         }
     }
 
@@ -123,6 +141,39 @@ impl ItemReader {
         Ok(batch)
     }
 
+    /// The next current values, perhaps `with_deletions`, with a position in `after..=through`, and the position up to which there are no others. One value
+    /// may exceed `bytes_max`. Blocks.
+    ///
+    /// # Errors
+    /// The store could not be read.
+    pub fn values(
+        &self,
+        snapshot: &StateSnapshot,
+        (after, through): (MessagePosition, MessagePosition),
+        (items_max, bytes_max): (usize, usize),
+        with_deletions: bool,
+        now_us: u64,
+    ) -> Result<(Vec<Item>, MessagePosition), StoreError> {
+        let changes = snapshot.changes_of(&self.present, after, CHUNK_ROWS, bytes_max.clamp(1, CHUNK_BYTES))?;
+        let (mut items, mut passed) = (Vec::new(), after);
+        for row in changes.rows.into_iter().take_while(|row| row.position <= through) {
+            if items.len() == items_max {
+                return Ok((items, passed));
+            }
+            let change = self.waiting(snapshot, row).change;
+            passed = change.position();
+            // The sink has never sent a deletion from before its first pass.
+            if (matches!(change.kind, ChangeKind::Put { .. }) || with_deletions && change.revision > self.first_pass)
+                && change.expires_at_us().is_none_or(|at_us| at_us > now_us)
+                && !change.is_letter_of_sink(&self.name)
+            {
+                let message = Arc::new(Message::of_change(&change, now_us));
+                items.push(Item::new(Some(ItemKey::new(0, passed)), Content::Message(message)));
+            }
+        }
+        Ok((items, changes.next.map_or(through, |next| next.min(through))))
+    }
+
     fn read_messages(
         &self,
         snapshot: &StateSnapshot,
@@ -161,6 +212,13 @@ impl ItemReader {
         // A pass has sent no topic that was deleted before it began.
         let needs_deletions_after = read.position().max(MessagePosition::end_of(read.pass));
         if read.pass < self.first_pass || !snapshot.has_deletions_after(needs_deletions_after) {
+            let owed_after = match read.pass < self.first_pass {
+                true => self.deletions_after,
+                false => Some(needs_deletions_after).filter(|_| self.is_broker),
+            };
+            let end = ItemKey::new(0, MessagePosition::end_of(snapshot.revision));
+            let lost_after = owed_after.filter(|after| !snapshot.has_deletions_after(*after));
+            batch.gap = lost_after.map(|after| ItemKey::new(0, after).gap_through(end, GapReason::Retention));
             batch.next = SinkOffset::at(ItemKey::new(snapshot.revision, MessagePosition::default()));
             batch.push(batch.next.read, Content::Reset);
         }
@@ -242,15 +300,41 @@ impl ItemReader {
             }
             SinkMode::State => {
                 let latest = scan.read(snapshot, &self.filters, after, rows_max, CHUNK_BYTES)?;
-                (latest.rows.into_iter().map(WaitingRow::from).collect(), latest.next)
+                (
+                    latest.rows.into_iter().map(|row| self.waiting(snapshot, row)).collect(),
+                    latest.next,
+                )
             }
         })
+    }
+
+    /// The latest change of a topic as a message. For a broker, the deletion by a source has its publisher, so that it is not sent back.
+    fn waiting(&self, snapshot: &StateSnapshot, row: ChangeRow) -> WaitingRow {
+        let source = row
+            .tombstone
+            .and_then(|tombstone| tombstone.source)
+            .filter(|_| self.is_broker);
+        let mut waiting = WaitingRow::from(row);
+        if let (Some(_), ChangeKind::Delete(deletion)) = (source, &mut waiting.change.kind) {
+            let mut publishers = snapshot
+                .definitions()
+                .sources
+                .keys()
+                .map(|name| [SOURCE_PREFIX, name].concat());
+            let publisher = publishers.find(|publisher| Tombstone::source_of(publisher.as_bytes()) == source);
+            deletion.publisher = publisher.unwrap_or_default().into();
+        }
+        waiting
     }
 
     fn is_its_message(&self, WaitingRow { change, audience, .. }: &WaitingRow, queue: &SinkQueue, pass: u64) -> bool {
         let is_selected = match self.mode {
             SinkMode::Messages => queue.matches(&change.topic, change.position()),
-            SinkMode::State => change.revision > pass || matches!(change.kind, ChangeKind::Put { .. }),
+            SinkMode::State => {
+                change.revision > pass
+                    || matches!(change.kind, ChangeKind::Put { .. })
+                    || self.deletions_after.is_some_and(|after| change.position() > after)
+            }
         };
         audience.is_some() || is_selected && !change.is_letter_of_sink(&self.name)
     }
@@ -287,6 +371,7 @@ impl Batch {
             key: Some(key),
             content: Content::Message(Arc::new(Message::of_change(change, ages.now_us))),
             is_late: audience.as_ref().is_some_and(|audience| audience.is_late),
+            is_resent: false,
             expired_at_us: match &change.kind {
                 ChangeKind::Delete(deletion) => deletion.cause.expired_at_us(),
                 _ => None,

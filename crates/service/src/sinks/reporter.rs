@@ -5,8 +5,10 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use banyan_core::command::{GiveUp, JobChange, Operation};
+use banyan_api::url::BrokerUrl;
+use banyan_core::command::{ChangeSink, GiveUp, JobChange, Operation};
 use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
 use banyan_core::feature::RESCUES_FOR_SINKS;
 use banyan_core::keyspace::job::Sink;
@@ -14,7 +16,9 @@ use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_core::store::StoreError;
 use banyan_runtime::blocking;
+use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::{SinkDefinition, SinkKind, SinkReport};
 use crate::jobs::{Assignment, JobKind, encode};
@@ -24,13 +28,18 @@ use crate::local_node::NodeHandle;
 const PASSED_MAX: usize = 8_192;
 /// Attempts to store a report between two steps of retention, below the feature level at which apply counts rescued messages.
 const CHECKED_ATTEMPTS: usize = 8;
+/// The longest time for which a report waits for the next write. After a power failure within it, the sink repeats its last batch.
+const POSTPONED_MAX: Duration = Duration::from_secs(60);
 
 /// The report of one running sink.
 pub struct Reporter {
     node: NodeHandle,
     name: String,
     sink: Sink,
+    is_for_broker: bool,
     current: Mutex<Current>,
+    /// While a report is postponed: since when, and the report that the row had then.
+    postponed: Mutex<Option<(Instant, Bytes)>>,
     /// The last report that was stored. Held while a report is proposed, so that no older one follows it.
     stored: tokio::sync::Mutex<Option<SinkReport>>,
 }
@@ -51,7 +60,9 @@ impl Reporter {
             node: Arc::clone(&job.node),
             name: job.name.clone(),
             sink: job.row.clone(),
+            is_for_broker: BrokerUrl::is_meant(&definition.settings.to),
             current: Mutex::new(Current { report, passed }),
+            postponed: Mutex::default(),
             stored: tokio::sync::Mutex::default(),
         }
     }
@@ -73,6 +84,55 @@ impl Reporter {
     /// Stores the report unless it is stored already. Returns whether it is stored now.
     pub async fn store(&self) -> bool {
         self.propose(&mut *self.stored.lock().await, None).await
+    }
+
+    /// As [`store`](Self::store), but a report that only moves the offset of a sink to a broker may wait for the next write of its node.
+    pub async fn store_soon(&self) -> bool {
+        let stored = &mut *self.stored.lock().await;
+        let row = self.follow_row(stored);
+        row.is_some_and(|row| self.postpone(stored.as_ref(), &row)) || self.propose(stored, None).await
+    }
+
+    /// Stores the report, unless the stored one has all that the target has confirmed. Returns whether it has that now.
+    pub async fn store_confirmed(&self) -> bool {
+        let stored = &mut *self.stored.lock().await;
+        self.follow_row(stored);
+        let confirmed = self.with(|report| report.offset.confirmed);
+        stored
+            .as_ref()
+            .is_some_and(|stored| stored.offset.confirmed == confirmed)
+            || self.propose(stored, None).await
+    }
+
+    /// Notes whether a postponed report has been stored. Returns the row, if reports for it may be postponed.
+    fn follow_row(&self, stored: &mut Option<SinkReport>) -> Option<Sink> {
+        if !self.is_for_broker || self.node.feature_level() < RESCUES_FOR_SINKS {
+            return None;
+        }
+        let row = self.node.definitions().sinks.get(&self.name).cloned();
+        let row = row.filter(|row| (row.revision, row.node_id) == (self.sink.revision, self.node.id()))?;
+        if self
+            .postponed
+            .lock()
+            .take_if(|(_, former)| *former != row.report)
+            .is_some()
+        {
+            *stored = serde_json::from_slice(&row.report).ok();
+            stored.iter().for_each(|stored| self.release(stored));
+        }
+        Some(row)
+    }
+
+    fn postpone(&self, stored: Option<&SinkReport>, row: &Sink) -> bool {
+        let (Current { report, passed }, mut postponed) = (self.current.lock().clone(), self.postponed.lock());
+        let since = postponed.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+        let is_postponed = since.elapsed() < POSTPONED_MAX
+            && stored.is_some_and(|stored| *stored != report && report.has_only_advanced_from(stored))
+            && self.node.postpone_report(row, self.command(&report, passed));
+        if is_postponed {
+            *postponed = Some((since, row.report.clone()));
+        }
+        is_postponed
     }
 
     /// Changes the report so that it passes a message, and stores it together with the dead letter of that message. Until that has
@@ -118,25 +178,35 @@ impl Reporter {
         if give_up.is_none() && stored.as_ref() == Some(&report) {
             return true;
         }
+        let mut change = self.command(&report, passed);
+        (change.give_up, change.seen_lost) = (give_up, seen_lost);
+        let is_stored = matches!(self.node.write(Operation::from(change)).await, Ok(Outcome::Synced));
+        if is_stored {
+            self.release(&report);
+        }
+        (*stored, *self.postponed.lock()) = (is_stored.then_some(report), None);
+        is_stored
+    }
+
+    fn command(&self, report: &SinkReport, passed: Vec<MessagePosition>) -> ChangeSink {
         let (job, level) = (
-            JobChange::Report(self.node.id(), encode(&report)),
+            JobChange::Report(self.node.id(), encode(report)),
             self.node.feature_level(),
         );
         let mut change = SinkKind::command(&self.name, &self.sink, job);
-        (change.give_up, change.seen_lost) = (give_up, seen_lost);
         if !self.sink.input.filters.is_empty() {
             change.hold.cursor = report.offset.cursor(level);
         }
         if level >= RESCUES_FOR_SINKS {
             change.passed = passed;
         }
-        let is_stored = matches!(self.node.write(Operation::from(change)).await, Ok(Outcome::Synced));
-        if is_stored {
-            let read = report.offset.read.position();
-            self.current.lock().passed.retain(|position| *position > read);
-        }
-        *stored = is_stored.then_some(report);
-        is_stored
+        change
+    }
+
+    /// Forgets the messages that the `stored` report has passed.
+    fn release(&self, stored: &SinkReport) {
+        let read = stored.offset.read.position();
+        self.current.lock().passed.retain(|position| *position > read);
     }
 
     /// Moves the passed messages that retention has dropped into the report's count of rescued ones. Returns the number of messages

@@ -3,16 +3,19 @@
 use banyan_api::counts::Counts;
 use banyan_api::meaning::Meaning;
 use banyan_api::sink::{self as api, Route, SinkCredential, SinkGap, SinkProgress, SinkSettings};
+use banyan_api::url::BrokerUrl;
 use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
 use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::meaning::Meaning as Mark;
+use banyan_core::position::MessagePosition;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::batch_size::BatchSize;
 use super::item::ItemKey;
 use super::offset::SinkOffset;
+use super::repetition::Convergence;
 use super::{BATCH_ITEMS_MAX, SinkKind};
 use crate::counts::counts;
 use crate::jobs::{JobKind, node_of};
@@ -40,6 +43,12 @@ pub struct SinkDefinition {
     /// [`SinkReport::was_run_by_0_5`] when this definition was stored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_run_by_0_5: bool,
+    /// For a broker: a former pass has sent the deletions only up to here. MQTT has no `complete` that would replace the others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletions_after: Option<ItemKey>,
+    /// The Keep Alive if the settings name none, seconds. A link that version 0.5 has added lacks it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_keep_alive_s: Option<u16>,
 }
 
 /// [`Sink::report`].
@@ -80,6 +89,9 @@ pub struct SinkReport {
     /// For another Banyan: the last item of the last batch in which it has refused one. Up to there, messages have no number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused_through: Option<ItemKey>,
+    /// For a broker: the values that it gets again.
+    #[serde(default, skip_serializing_if = "Convergence::is_empty")]
+    pub convergence: Convergence,
     /// Whether version 0.5 has run the sink. Below feature level 6 it may also have stored it, with the same bytes as 0.4. The
     /// reports of both versions lack this member.
     #[serde(default)]
@@ -135,6 +147,15 @@ impl SinkDefinition {
         self
     }
 
+    /// Its [`deletions_after`](Self::deletions_after) if `sink` begins a new pass to the same target now.
+    #[must_use]
+    pub fn unsent_deletions(&self, sink: &Sink) -> Option<ItemKey> {
+        let offset = SinkKind::shown(sink).1.offset;
+        let sent = offset.position().max(MessagePosition::end_of(offset.read.pass));
+        let own = (offset.read.pass > 0 && BrokerUrl::is_meant(&self.settings.to)).then(|| ItemKey::new(0, sent));
+        self.deletions_after.filter(|_| !offset.is_complete).or(own)
+    }
+
     /// Whether the sink presents a client certificate to a broker.
     #[must_use]
     pub fn has_certificate(&self) -> bool {
@@ -156,6 +177,16 @@ impl SinkDefinition {
 }
 
 impl SinkReport {
+    /// Whether it differs from `former` only by items that were sent or passed over as usual. No alarm depends on such a difference.
+    pub(super) fn has_only_advanced_from(&self, former: &Self) -> bool {
+        let mut rest = self.clone();
+        (rest.offset, rest.size, rest.passed.delivered) = (former.offset, former.size, former.passed.delivered);
+        let (progress, before) = (&mut rest.progress, &former.progress);
+        (progress.sent, progress.qos0_sent, progress.oldest_at) = (before.sent, before.qos0_sent, before.oldest_at);
+        progress.left_out = before.left_out;
+        rest == *former
+    }
+
     fn counts(&self, sink: &Sink) -> Counts {
         let (
             mut counters,

@@ -251,7 +251,8 @@ async fn plan_put(
             }
             .into()
         }
-        Kind::Source => sources::plan(http, &job_name()?, sources::parse(&body)?, state)?
+        Kind::Source => sources::plan(http, &job_name()?, sources::parse(&body)?, state)
+            .await?
             .0
             .into(),
         Kind::Job => jobs::plan(&job_name()?, &body, state)?.into(),

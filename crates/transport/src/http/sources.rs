@@ -9,6 +9,7 @@ use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::source::{self as api, SourceSettings};
 use banyan_core::command::{ChangeJob, ChangeSource, JobChange, OperationKind};
+use banyan_core::feature::Need;
 use banyan_core::keyspace::job::SourceJob;
 use banyan_core::limits::{SINK_FILTERS_MAX, SOURCES_MAX};
 use banyan_core::state::StateSnapshot;
@@ -16,6 +17,7 @@ use banyan_core::topic::TopicFilter;
 use banyan_outbound::sources::{Upstream, random_client_id};
 use banyan_runtime::blocking;
 use banyan_service::jobs::{JobKind, encode};
+use banyan_service::links::{KEEP_ALIVE_S, LinkName, Links};
 use banyan_service::local_node::LocalNode;
 use banyan_service::sinks::Secrets;
 use banyan_service::sources::{SourceDefinition, SourceKind, describe};
@@ -25,7 +27,7 @@ use crate::http::access::Caller;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::extract::{body, json};
 use crate::http::jobs::{self, ServedKind, answer_put, commit, find, latest};
-use crate::http::links::{refuse_key_in, take_key};
+use crate::http::links::{need_of_connection, refuse_key_in, take_key};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::require_level;
 
@@ -51,9 +53,13 @@ impl ServedKind for SourceKind {
 
     async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Source>, Failure> {
         let sources = Self::select(snapshot.definitions(), only);
-        let warned = |(name, source): (&String, _)| api::Source {
-            warnings: warnings::of(snapshot, Defined::Source(name)),
-            ..shown(http, name, source)
+        let links = Links::of(snapshot.definitions());
+        let warned = |(name, source): (&String, &SourceJob)| {
+            let mut shown = shown(http, name, source);
+            shown.shares_connection_with = links.partners(&LinkName::Source(name.clone()));
+            shown.warnings = warnings::of(snapshot, Defined::Source(name));
+            shown.warnings.extend(shown.progress.granted.warnings(source.is_paused));
+            shown
         };
         Ok(sources.map(warned).collect())
     }
@@ -63,21 +69,32 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let (is_tried, name) = (target.query()?.flag("try", true)?, &target.name(&JOB_NAME)?);
     let settings = parse(&body::read_object(&http, &headers, body).await?)?;
     require_level(&http.service, OperationKind::ChangeSource.need()).await?;
-    let (change, upstream) = plan(&http, name, settings, &latest(&http).await?)?;
+    let (change, upstream) = plan(&http, name, settings, &latest(&http).await?).await?;
     let is_tried = is_tried && matches!(change.0.change, JobChange::Put { is_paused: false, .. });
-    if is_tried {
-        let failed = |error| {
-            Failure::new(
-                ProblemKind::BrokerFailed,
-                format!("Node {} has tried it: {error}.", http.service.node_id()),
-            )
-        };
-        Box::pin(upstream.try_once()).await.map_err(failed)?;
+    let failed = |node_id, error| {
+        Failure::new(
+            ProblemKind::BrokerFailed,
+            format!("Node {node_id} has tried it: {error}."),
+        )
+    };
+    // A trial would displace the link with which the source shares its connection, so the first start takes its place.
+    let is_tried_by_start = is_tried && upstream.is_proven();
+    if is_tried && !is_tried_by_start {
+        let tried = Box::pin(upstream.try_once()).await;
+        tried.map_err(|error| failed(http.service.node_id(), error))?;
     }
     let revision = change.0.revision;
     commit::<SourceKind>(&http, change).await?;
     if is_tried {
         await_start(&http, name).await;
+    }
+    if is_tried_by_start
+        && revision == 0
+        && let Some(source) = http.service.definitions().sources.get(name).cloned()
+        && let Some(error) = describe(name, &source).progress.error
+    {
+        commit::<SourceKind>(&http, SourceKind::command(name, &source, JobChange::Delete)).await?;
+        return Err(failed(source.node_id, error));
     }
     answer_put::<SourceKind>(&http, name, revision).await
 }
@@ -87,12 +104,13 @@ pub(super) fn parse(body: &[u8]) -> Result<SourceSettings, Failure> {
 }
 
 /// The change that a `PUT` requests in `state`, and the broker, which is not contacted yet.
-pub(super) fn plan(
+pub(super) async fn plan(
     http: &Caller,
     name: &str,
     settings: SourceSettings,
     state: &StateSnapshot,
 ) -> Result<(ChangeSource, Upstream), Failure> {
+    require_level(&http.service, Need::NONE.and(need_of_connection(&settings.mqtt))).await?;
     let source = state.definitions().sources.get(name);
     let former = source.map(|source| stored(state, name, source)).transpose()?;
     let session = |definition: &SourceDefinition| (definition.settings.from.clone(), definition.client_id.clone());
@@ -180,6 +198,9 @@ fn combine(
         return Err(Failure::body(format!("filters: write 1 to {SINK_FILTERS_MAX}.")));
     }
     refuse_key_in("ca", settings.ca.as_ref())?;
+    let default_keep_alive_s = former
+        .as_ref()
+        .map_or(Some(KEEP_ALIVE_S), |(former, _)| former.default_keep_alive_s);
     let (former, stored) = former.unwrap_or_default();
     let credential = match settings.password.take() {
         Some(password) => Some(password).filter(|password| !password.is_empty()),
@@ -208,6 +229,7 @@ fn combine(
         settings,
         has_password: credential.is_some(),
         runs: former.runs,
+        default_keep_alive_s,
     };
     Ok((
         definition,

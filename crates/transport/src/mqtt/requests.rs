@@ -16,6 +16,7 @@ use banyan_mqtt::connection::effect::{
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::{Admitted, Credentials, Ended, Login, LoginError, Refused};
 use banyan_service::clients::{ClientInfo, Driver, Outbox};
+use banyan_service::events::Route;
 use banyan_service::{Completion, Connecting, ProposeError, Reply, RequestId};
 use bytes::Bytes;
 
@@ -99,17 +100,19 @@ impl Task {
     fn publish_event(&mut self, mut event: Event) {
         self.service.control_names().take_write_id(&mut event.metadata);
         let events = self.service.events();
-        if events.needs_log(&event.topic) {
-            let (token, command) = self.connection.log_event(event);
+        let route = events.route(&event.topic);
+        if route == Route::Log {
+            let (token, command) = self.connection.log_event(event.clone());
+            self.logged_events.push_back((token, event));
             return self.propose(token, command);
         }
-        if self.connection.has_pending_writes() && events.can_log() {
+        if route == Route::Direct && self.connection.has_pending_writes() && events.can_log() {
             let (token, command) = self.connection.queue_event(event);
             return self.propose(token, command);
         }
         let after = *self.events_after.get_or_insert_with(|| events.applied_revision());
         // One that the rules do not permit is dropped, and recorded.
-        if events.publish(&self.access, event, after).is_err()
+        if events.publish_by(route, &self.access, event, after).is_err()
             && let Some(driver) = self.driver.get()
         {
             driver.outbox().activity().refusals += 1;
@@ -117,9 +120,27 @@ impl Task {
         self.keep_rate();
     }
 
+    /// Delivers the event of `token` if it has certainly not entered the log. Not once the log works again: the event would follow
+    /// later ones.
+    fn deliver_unless_logged(&mut self, token: Token, reply: &Reply) {
+        let at = self.logged_events.iter().position(|(other, _)| *other == token);
+        let Some((_, event)) = at.and_then(|at| self.logged_events.remove(at)) else {
+            return;
+        };
+        if self.logged_events.is_empty() {
+            // An idle connection holds no memory for them.
+            self.logged_events.shrink_to_fit();
+        }
+        let events = self.service.events();
+        if matches!(reply, Err(ProposeError::Unavailable(_) | ProposeError::Full(_))) && events.is_log_down() {
+            let _ = events.publish_by(Route::Log, &self.access, event, events.applied_revision());
+        }
+    }
+
     /// Handles the outcome of a message that the client has published.
     pub(super) fn on_outcome(&mut self, token: Token, reply: Reply) {
         self.events_after = None;
+        self.deliver_unless_logged(token, &reply);
         let result = match reply {
             Err(ProposeError::Refused(Refused::Ended(ended))) => return self.end_access(ended),
             Err(ProposeError::Refused(refused)) => ProposeResult::Denied(refused.to_string()),
@@ -424,6 +445,7 @@ impl Task {
                 cluster_id: self.service.cluster_id(),
                 time_us: self.service.log_time_us(),
                 sequence_window: self.sequence_window(),
+                start_id: self.start_id(),
                 expires_at_us: self.access.expires_at_us(),
                 ..registered
             }

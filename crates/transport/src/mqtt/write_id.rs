@@ -1,20 +1,51 @@
-//! The user properties `write-id` and `banyan-sequence` of a PUBLISH.
+//! The user properties `write-id`, `banyan-sequence` and `banyan-came-from` of a PUBLISH.
 
 use banyan_core::command::{Command, Event, Operation, RequestKey};
 use banyan_core::control::{self, ControlError};
-use banyan_core::feature::HAS_SEQUENCES;
+use banyan_core::feature::{HAS_SEQUENCES, TELLS_COPIES_APART};
 use banyan_core::limits::SEQUENCE_WINDOW;
+use banyan_service::local_node::LocalNode;
+use banyan_service::sinks::{CAME_FROM, is_own_id};
 
 use super::task::Task;
 use crate::request::{Requester, key, write_id};
 
+/// Bounds the work for one message. Each id is a passage through this cluster or a copy of it.
+const CAME_FROM_IDS_MAX: usize = 4;
+
 impl Task {
     /// `command` with the write-id or number of its message as its key, and no longer as a property.
     pub(super) fn keyed(&self, mut command: Command) -> Result<Command, ControlError> {
+        self.refuse_own_message(&mut command.operation)?;
         let numbered = self.numbered_key(&command.operation)?;
         let id = write_id::take(&mut command.operation, self.service.control_names());
         let key = numbered.or_else(|| write_id::key_of(&self.service, &self.access, &command.operation, &id?));
         Ok(command.with_key(key))
+    }
+
+    /// The id of this start of the node, once all members can answer `banyan-came-from`.
+    pub(super) fn start_id(&self) -> Option<u64> {
+        let id = || LocalNode::snapshot(&self.service).start_id(self.service.node_id());
+        (self.service.levels().current() >= TELLS_COPIES_APART).then(id)?
+    }
+
+    /// Removes the question of another cluster's sink whether a message came from this cluster, or from a copy of it.
+    fn refuse_own_message(&self, operation: &mut Operation) -> Result<(), ControlError> {
+        let metadata = match operation {
+            Operation::Put(put) => &mut put.metadata,
+            Operation::Delete(delete) => &mut delete.metadata,
+            Operation::Event(event) => &mut event.metadata,
+            _ => return Ok(()),
+        };
+        if let Some(ids) = metadata.user_property(CAME_FROM) {
+            let state = LocalNode::snapshot(&self.service);
+            let mut ids = ids.split(',').take(CAME_FROM_IDS_MAX).filter_map(|id| id.parse().ok());
+            if let Some(id) = ids.find(|id| is_own_id(&state, *id)) {
+                return Err(ControlError::CameFromHere(id));
+            }
+            *metadata = metadata.without_user_properties(|name| name == CAME_FROM);
+        }
+        Ok(())
     }
 
     /// The number of numbered messages that a writer can have in flight.

@@ -1,11 +1,10 @@
 //! The routes of keep rules.
 
-use banyan_api::keep::{Keep, KeepList, KeepSettings, UnkeptFilters};
-use banyan_api::past::SettingChanged;
+use banyan_api::keep::{CleanRequest, Cleaned, Keep, KeepChanged, KeepList, KeepSettings, UnkeptFilters};
 use banyan_api::problem::ProblemKind::*;
 
 use super::parameters::CONSISTENCY;
-use super::{ADMIN, DELETE, GET, PUT, Route, route};
+use super::{ADMIN, DELETE, GET, POST, PUT, Route, route};
 use crate::http::access::Needs::ByHandler;
 use crate::http::openapi::Values::{Flag, Matching};
 use crate::http::openapi::{call, path, query};
@@ -19,7 +18,7 @@ pub(super) fn routes() -> Vec<Route> {
     };
     let change = |id, summary| {
         named(id, summary)
-            .returns::<SettingChanged>()
+            .returns::<KeepChanged>()
             .fails(&[UpgradeIncomplete, OutcomeUnknown])
     };
     let list = call("list_keeps", "List the keep rules and their counts")
@@ -40,11 +39,19 @@ pub(super) fn routes() -> Vec<Route> {
         .fails(&[InvalidFilter, KeepUnconfirmed, UnsafeChange]);
     let delete = change("delete_keep", "Delete a keep rule; its values stay").fails(&[KeepNotFound]);
     let unkept = call("list_unkept", "List subtrees whose messages are not stored").returns::<UnkeptFilters>();
+    let clean = call("clean_leftovers", "Delete the values that a former keep rule has left")
+        .explained(
+            "Values that a client has retained, or that a current rule would write, stay. Devices get no message.",
+        )
+        .body::<CleanRequest>(r#"{"filter":"tele/#"}"#)
+        .returns::<Cleaned>()
+        .fails(&[InvalidFilter, UpgradeIncomplete, OutcomeUnknown]);
     vec![
         route(GET, "/v1/keeps", ADMIN, keeps::list).is(list),
         route(GET, KEEP, ADMIN, keeps::get).is(get),
         route(PUT, KEEP, ADMIN, keeps::put).is(put),
         route(DELETE, KEEP, ADMIN, keeps::delete).is(delete),
+        route(POST, "/v1/leftovers", ADMIN, keeps::clean).is(clean),
         route(GET, "/v1/unkept", ByHandler, keeps::unkept).is(unkept),
     ]
 }

@@ -13,6 +13,7 @@ use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::jobs::{JobKind, encode};
+use banyan_service::links::{LinkName, Links};
 use banyan_service::sinks::{SinkDefinition, SinkKind};
 use banyan_service::warnings::{self, Defined};
 
@@ -150,6 +151,9 @@ async fn restart(
         (definition.route, definition.was_run_by_0_5) = (known.route, known.was_run_by_0_5);
         // Otherwise the sink may have yet to skip its item. It never returns to one that it has passed.
         definition.skip.take_if(|_| starts_over);
+        if starts_over {
+            definition.deletions_after = definition.unsent_deletions(sink);
+        }
         change(sink, &mut definition)?;
         let is_paused = definition.settings.paused;
         definition.settings.paused = SinkKind::stored_pause(Some(sink), is_paused);
@@ -175,7 +179,9 @@ async fn describe(http: &Caller, snapshot: &StateSnapshot, only: Option<String>)
         |topic: &mut String| !TopicName::parse(topic).is_ok_and(|topic| http.access.permissions().may_read(&topic));
     let reads_all =
         |filter: &String| TopicFilter::parse(filter).is_ok_and(|filter| http.access.among(&filter).is_none());
+    let links = Links::of(snapshot.definitions());
     for sink in &mut sinks {
+        sink.shares_connection_with = links.partners(&LinkName::Sink(sink.name.clone()));
         sink.warnings = warnings::of(snapshot, Defined::Sink(&sink.name));
         let progress = &mut sink.progress;
         // A batch has failed, which may have any item of the sink.

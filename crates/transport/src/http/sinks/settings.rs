@@ -5,7 +5,7 @@ use banyan_api::sink::{SinkCredential, SinkMode, SinkSettings};
 use banyan_api::url::BrokerUrl;
 use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::feature::{ADDRESSES_SINKS, CHANGES_MEANINGS, HAS_LINKS, MARKS_MEANINGS, Need};
+use banyan_core::feature::{ADDRESSES_SINKS, CHANGES_MEANINGS, CONVERGES_LINKS, HAS_LINKS, MARKS_MEANINGS, Need};
 use banyan_core::limits::{SINK_FILTERS_MAX, SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
@@ -13,13 +13,14 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_outbound::sinks::{PostgresUrl, Target};
 use banyan_runtime::blocking;
 use banyan_service::jobs::{JobKind, encode};
+use banyan_service::links::KEEP_ALIVE_S;
 use banyan_service::sinks::{BATCH_ITEMS_MAX, Secrets, SinkDefinition, SinkKind};
 
 use super::refused;
 use crate::http::access::Caller;
 use crate::http::extract::json;
 use crate::http::jobs::ServedKind;
-use crate::http::links::{refuse_key_in, take_key};
+use crate::http::links::{need_of_connection, refuse_key_in, take_key};
 use crate::http::respond::problem::Failure;
 use crate::request::message::refuse_reserved;
 
@@ -53,6 +54,7 @@ impl Proposal {
             true => Need::of(MARKS_MEANINGS, "a sink with this `meaning`"),
             false => need_of(&settings),
         };
+        let need = need.and(settings.mqtt.as_ref().and_then(need_of_connection));
         let former = match sink {
             Some(sink) => SinkKind::definition(sink).map_err(refused)?,
             None if snapshot.sinks().len() >= SINKS_MAX => return Err(SinkKind::too_many()),
@@ -60,6 +62,7 @@ impl Proposal {
                 settings: settings.clone(),
                 id: format!("{:016x}{:016x}", http.service.random(), http.service.random()),
                 meaning: (level >= CHANGES_MEANINGS).then_some(Meaning::V0_5),
+                default_keep_alive_s: BrokerUrl::is_meant(&settings.to).then_some(KEEP_ALIVE_S),
                 ..SinkDefinition::default()
             },
         };
@@ -92,8 +95,13 @@ impl Proposal {
                 .route
                 .filter(|_| sink.is_some() && former.settings.to == settings.to),
         };
+        let deletions_after = match sink.filter(|_| former.settings.to == settings.to) {
+            Some(sink) if starts_over => former.unsent_deletions(sink),
+            sink => sink.and(former.deletions_after),
+        };
         let definition = SinkDefinition {
             settings,
+            deletions_after,
             meaning: given.or(former.meaning),
             route,
             was_run_by_0_5: known.was_run_by_0_5,
@@ -151,6 +159,9 @@ impl Proposal {
 }
 
 fn need_of(settings: &SinkSettings) -> Need {
+    if settings.mqtt.as_ref().is_some_and(|link| link.resend_values) {
+        return Need::of(CONVERGES_LINKS, "resend_values");
+    }
     if BrokerUrl::is_meant(&settings.to) {
         return Need::of(HAS_LINKS, "a sink to a broker");
     }
@@ -178,6 +189,15 @@ fn check_options(http: &Caller, name: &str, settings: &SinkSettings) -> Result<(
     if settings.send_late && settings.mode == SinkMode::State {
         return Err(Failure::body(
             "send_late: a late write is never the state of its topic; omit it, or use the mode messages.",
+        ));
+    }
+    if settings
+        .mqtt
+        .as_ref()
+        .is_some_and(|link| link.resend_values && link.clear_retain)
+    {
+        return Err(Failure::body(
+            "resend_values: with clear_retain, each connect would repeat old values as new events; omit one of them.",
         ));
     }
     if let Some(root) = &settings.dead_letters {

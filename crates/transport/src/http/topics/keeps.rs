@@ -2,14 +2,18 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
-use banyan_api::keep::{KeepList, KeepSettings, UnkeptFilters};
+use banyan_api::keep::{CleanRequest, Cleaned, KeepChanged, KeepList, KeepSettings, LeftValues, UnkeptFilters};
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::{OperationKind, SetKeep};
-use banyan_core::keep::{KeepRule, KeptAs, TopicTemplate};
+use banyan_core::command::{OperationKind, SetKeep, Withdraw};
+use banyan_core::feature::MARKS_KEPT_VALUES;
+use banyan_core::keep::{FormerRule, KeepRule, KeptAs, TopicTemplate};
 use banyan_core::limits::KEEP_SKIPS_MAX;
 use banyan_core::security::{Placeholder, is_name, meet};
-use banyan_core::topic::TopicFilter;
+use banyan_core::state::Outcome;
+use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::keeps::describe;
+use banyan_service::keeps::leftovers::{self, Search};
+use banyan_service::reader::Consistency;
 use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
@@ -18,6 +22,10 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::require_level;
+
+/// The leftovers that the answer to a change names, and those that one request deletes.
+const NAMED_MAX: usize = 10;
+const CLEANED_MAX: usize = 1_000;
 
 pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
     consistency::respond(&http, &target, |snapshot| {
@@ -68,14 +76,94 @@ pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {
 }
 
 async fn set(http: &Caller, name: String, rule: Option<KeepRule>) -> Answer {
+    // If no leader answers, the write reports that.
+    let before = http.service.reader().read(Consistency::Linearizable).await;
+    let before = before.unwrap_or_else(|_| http.service.reader().local());
+    let former = before.definitions().keeps.table.get(&name);
+    let former = former.filter(|row| row.rule.form != KeptAs::Event).cloned();
+    let has_marks = before.feature_level >= MARKS_KEPT_VALUES;
+    drop(before);
     let change = SetKeep {
         name: name.clone(),
         rule,
     };
-    Ok(http
-        .define(change, Defined::Keep(&name), not_found)
-        .await?
-        .into_response())
+    let Json(changed) = http.define(change, Defined::Keep(&name), not_found).await?;
+    let mut answer = KeepChanged {
+        revision: changed.revision,
+        warnings: changed.warnings,
+        left: None,
+    };
+    if let Some(row) = former {
+        let former = FormerRule {
+            filter: row.rule.filter.clone(),
+            skip: row.rule.skip.clone(),
+            to: row.rule.to.clone(),
+            unmarked_through: if has_marks {
+                row.unmarked_through
+            } else {
+                changed.revision
+            },
+        };
+        answer.left = left_by(http, former).await?;
+    }
+    Ok(Json(answer).into_response())
+}
+
+async fn left_by(http: &Caller, former: FormerRule) -> Result<Option<LeftValues>, Failure> {
+    let clean = CleanRequest {
+        filter: former.filter.to_string(),
+        skip: former.skip.iter().map(ToString::to_string).collect(),
+        to: former.to.as_ref().map(|to| to.as_str().to_owned()),
+        unmarked_through: former.unmarked_through,
+        ..CleanRequest::default()
+    };
+    let found = leftovers::find(http.service.reader().local(), former, None, Search::Count(NAMED_MAX)).await?;
+    Ok((found.count > 0 || found.is_partial).then(|| LeftValues {
+        count: found.count,
+        is_partial: found.is_partial,
+        uncertain: found.unmarked_count,
+        topics: found.values.iter().map(|(topic, _)| topic.to_string()).collect(),
+        clean,
+    }))
+}
+
+pub(crate) async fn clean(http: Caller, body: JsonBody<CleanRequest>) -> Answer {
+    let request = body.read_with_advice(r#"{"filter":"tele/#"}"#).await?;
+    if request.skip.len() > KEEP_SKIPS_MAX {
+        return Err(Failure::body(format!("skip: write at most {KEEP_SKIPS_MAX} filters.")));
+    }
+    let (skip, to) = (request.skip.iter(), request.to.as_deref().map(TopicTemplate::parse));
+    let former = FormerRule {
+        filter: TopicFilter::parse(&request.filter)?,
+        skip: skip.map(|text| TopicFilter::parse(text)).collect::<Result<_, _>>()?,
+        to: to.transpose().map_err(|error| Failure::body(format!("to: {error}.")))?,
+        unmarked_through: request.unmarked_through,
+    };
+    let after = request.after.as_deref().map(TopicName::parse).transpose();
+    let after = after.map_err(|error| Failure::body(format!("after: {error}.")))?;
+    let snapshot = http.service.reader().read(Consistency::Linearizable).await?;
+    let found = leftovers::find(snapshot, former, after, Search::Page(CLEANED_MAX)).await?;
+    let mut cleaned = Cleaned {
+        topics: found.values.iter().map(|(topic, _)| topic.to_string()).collect(),
+        deleted: 0,
+        next: found.last.filter(|_| found.is_partial).map(|topic| topic.to_string()),
+    };
+    let mut values = if request.dry_run { Vec::new() } else { found.values };
+    while !values.is_empty() {
+        let withdraw = Withdraw {
+            publisher: http.publisher(),
+            values: values.clone(),
+        };
+        // The request is idempotent by itself.
+        match http.write_with_key(withdraw.into(), None).await? {
+            Outcome::DeletedMany { count, kept, .. } => {
+                cleaned.deleted += u64::from(count);
+                values.drain(..values.len().min(count as usize + kept as usize));
+            }
+            other => return Err(Failure::of_outcome(&other)),
+        }
+    }
+    Ok(Json(cleaned).into_response())
 }
 
 async fn refuse_listeners(http: &Caller, rule: &KeepRule) -> Result<(), Failure> {
@@ -117,8 +205,11 @@ fn parse(http: &Caller, settings: &KeepSettings) -> Result<KeepRule, Failure> {
             }
         },
         expiry_s: settings.expiry_s.map(Into::into),
+        follows_deletes: settings.follow_deletes,
     };
-    mistake_in(http, &rule).map_or(Ok(rule), |mistake| Err(Failure::body(mistake)))
+    mistake_in(http, &rule)
+        .or_else(|| mistake_in_following(&rule))
+        .map_or(Ok(rule), |mistake| Err(Failure::body(mistake)))
 }
 
 fn mistake_in(http: &Caller, KeepRule { filter, skip, to, .. }: &KeepRule) -> Option<String> {
@@ -146,6 +237,19 @@ fn mistake_in(http: &Caller, KeepRule { filter, skip, to, .. }: &KeepRule) -> Op
     } else {
         (to.as_str() == "%t").then(|| "to: that is the topic of the message itself; omit it.".to_owned())
     }
+}
+
+fn mistake_in_following(rule: &KeepRule) -> Option<String> {
+    let mistake = match &rule.to {
+        _ if !rule.follows_deletes => return None,
+        None => "only a rule with `to` has copies; without it, a deletion deletes the value itself",
+        Some(_) if rule.form == KeptAs::Event => "events leave no copy to delete; omit one of them",
+        Some(to) if to.placeholders().next().is_some() => {
+            "the topic of the copy depends on the publisher, and another client may delete the original; write `to` with %1, %2, … or %t"
+        }
+        Some(_) => return None,
+    };
+    Some(format!("follow_deletes: {mistake}."))
 }
 
 fn not_found() -> Failure {

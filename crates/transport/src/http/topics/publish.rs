@@ -8,6 +8,7 @@ use banyan_api::publish::{EVENTS_MAX, Publish, PublishAnswer, PublishResult};
 use banyan_core::command::{Condition, Operation, RequestKey, Transaction};
 use banyan_core::state::Outcome;
 use banyan_core::timestamp::{Author, parse_json_time_us};
+use banyan_service::events::Route;
 use futures_util::future::join_all;
 
 use crate::http::access::Caller;
@@ -57,7 +58,8 @@ pub(crate) async fn post(http: Caller, headers: HeaderMap, body: Body) -> Answer
     // The futures are polled in order, and each proposes its command when first polled: so this node orders the
     // messages as in the array.
     let key_of = |index| http.key.map(|whole| key::of_part(whole, index));
-    let is_logged = |message: &Translated| message.write_id.is_some() || !bypasses_log(&http, &message.operation);
+    let is_logged =
+        |message: &Translated| message.write_id.is_some() || route_of(&http, &message.operation) == Route::Log;
     let first_logged = translated
         .iter()
         .position(|message| message.as_ref().is_ok_and(is_logged));
@@ -153,8 +155,11 @@ async fn claim_key(http: &Caller, messages: &[Result<Translated, Failure>]) -> R
     }
 }
 
-fn bypasses_log(http: &Caller, operation: &Operation) -> bool {
-    matches!(operation, Operation::Event(event) if event.qos == 0 && !http.service.events().needs_log(&event.topic))
+fn route_of(http: &Caller, operation: &Operation) -> Route {
+    match operation {
+        Operation::Event(event) if event.qos == 0 => http.service.events().route(&event.topic),
+        _ => Route::Log,
+    }
 }
 
 /// If the message `is_behind` one that goes through the log, it takes the same way.
@@ -176,10 +181,11 @@ async fn publish(
     }
     let key = of_request.or(own);
     // A key needs the log.
-    let is_direct = key.is_none() && !is_behind && bypasses_log(http, &operation);
+    let route = route_of(http, &operation);
+    let is_direct = key.is_none() && !is_behind && route != Route::Log;
     let (revision, superseded_by) = match operation {
         Operation::Event(event) if is_direct => {
-            let published = http.service.events().publish(&http.access, event, 0);
+            let published = http.service.events().publish_by(route, &http.access, event, 0);
             published.map_err(|refused| Failure::refused(&http.access, &refused))?;
             (None, None)
         }

@@ -114,16 +114,21 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
         }),
         Operation::SetKeep(set) => match &set.rule {
             Some(rule) => setting(format!(
-                "keep rule {} set: skip {}, to {}, as {:?}, expiry_s {}",
+                "keep rule {} set: skip {}, to {}, as {:?}, expiry_s {}{}",
                 set.name,
                 list(&rule.skip),
                 or_none(rule.to.as_ref().map(TopicTemplate::as_str)),
                 rule.form,
-                or_none(rule.expiry_s)
+                or_none(rule.expiry_s),
+                if rule.follows_deletes { ", follows deletes" } else { "" }
             ))
             .with_filter(&rule.filter),
             None => setting(format!("keep rule {} deleted", set.name)),
         },
+        Operation::Withdraw(withdraw) => Intent::new(
+            "leftovers deleted",
+            format!("up to {} values of a former keep rule deleted", withdraw.values.len()),
+        ),
         Operation::ChangeView(view) => setting(match view.change {
             ViewChange::Delete => format!("view {} deleted", view.name),
             _ => format!("view {} set", view.name),
