@@ -2,13 +2,15 @@
 
 use std::num::NonZeroU32;
 
-use banyan_api::keep::{Keep, KeepList, KeepSettings, UnkeptFilters};
+use banyan_api::keep::{Keep, KeepChanged, KeepList, KeepSettings, UnkeptFilters};
 use banyan_api::url::encode;
 use banyan_core::security::meet;
 use banyan_core::topic::TopicFilter;
 use clap::{Args, Subcommand};
 
-use super::change_setting;
+use ureq::http::Method;
+
+use super::leftovers::{self, Clean};
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, count_text, duration, or_dash, printable};
@@ -21,6 +23,8 @@ pub(crate) enum Commands {
     List,
     /// Treat matching messages as if they had retain and QoS 1; replaces a rule of this name
     Set(Set),
+    /// Delete the values that a former rule has left, without a message to devices; `keep set` and `keep delete` print this command
+    Clean(Clean),
     /// Remove a rule; its values stay
     Delete {
         /// The name of the rule
@@ -50,6 +54,9 @@ pub(crate) struct Set {
     /// The expiry of a message that has none, such as 3600 or 7d
     #[arg(long, value_name = "DURATION", value_parser = expiry_s)]
     expiry: Option<NonZeroU32>,
+    /// With --to: delete the copy when its original is deleted, or gets an empty retained message
+    #[arg(long, requires = "to", conflicts_with = "events")]
+    follow_deletes: bool,
     /// Do not ask if devices seem to subscribe to these topics
     #[arg(long, short)]
     yes: bool,
@@ -77,7 +84,15 @@ impl Commands {
                 }
                 sent => sent,
             },
-            Self::Delete { name } => change_setting(client, Call::get(&path(name)), None::<&()>, output),
+            Self::Clean(clean) => clean.run(client, output),
+            Self::Delete { name } => {
+                let path = path(name);
+                let call = Call {
+                    method: Method::DELETE,
+                    ..Call::get(&path)
+                };
+                change(client, name, &call, output)
+            }
         }
     }
 }
@@ -91,12 +106,25 @@ impl Set {
             merge: self.merge,
             events: self.events,
             expiry_s: self.expiry,
+            follow_deletes: self.follow_deletes,
         };
         let path = path(&self.name);
         let mut call = Call::get(&path);
         call.query.push(("confirm", is_confirmed.then(|| "true".to_owned())));
-        change_setting(client, call, Some(&settings), output)
+        (call.method, call.body) = (Method::PUT, serde_json::to_vec(&settings)?);
+        call.headers.push(("Content-Type", Some("application/json".to_owned())));
+        change(client, &self.name, &call, output)
     }
+}
+
+fn change(client: &Client, name: &str, call: &Call<'_>, output: &mut Output<'_>) -> Result<(), CliError> {
+    let changed: KeepChanged = client.fetch(call)?;
+    crate::warnings::print(&changed.warnings);
+    changed.left.iter().for_each(|left| leftovers::report(name, left));
+    if output.is_json() {
+        return output.json(&changed);
+    }
+    output.line(&format!("revision {}", changed.revision))
 }
 
 /// Explains an empty list of `filter`, if messages flow there.
@@ -109,7 +137,7 @@ pub(super) fn offer_rule(client: &Client, filter: &str) {
         .iter()
         .filter_map(|text| meet(&text.parse().ok()?, listed.as_ref()?));
     // The advice is pasted into a shell.
-    let texts = Vec::from_iter(common.map(|filter| format!("'{}'", filter.as_str().replace('\'', r"'\''"))));
+    let texts = Vec::from_iter(common.map(|filter| leftovers::quoted(filter.as_str())));
     if let Some(first) = texts.first() {
         complain(&printable(&format!(
             "note: messages arrive at {} without retain, so they are not stored. To store them: banyanctl keep set readings {first}",
@@ -136,6 +164,7 @@ fn print(keeps: &KeepList, output: &mut Output<'_>) -> Result<(), CliError> {
         };
         let skip = settings.skip.iter().map(|skip| format!(", not {skip}"));
         let to = settings.to.iter().map(|to| format!(" at {to}"));
+        let to = to.chain(settings.follow_deletes.then(|| ", deleted with originals".to_owned()));
         let expiry = settings
             .expiry_s
             .map(|seconds| format!(" for {}", duration(seconds.get().into())));

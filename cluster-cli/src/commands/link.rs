@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use banyan_api::link::{Displacement, LinkSettings, MqttVersion};
+use banyan_api::link::{Displacement, LinkSettings, LinkWill, MqttVersion};
 use banyan_api::record::encode_base64;
 use banyan_api::url::BrokerUrl;
 use banyan_runtime::files::pem;
@@ -15,7 +15,7 @@ use crate::error::CliError;
 
 const HEADING: &str = "For an MQTT broker";
 /// Leaves room for the other settings in the largest body that a node accepts.
-const CA_BYTES_MAX: usize = 48 * 1024;
+pub(super) const CA_BYTES_MAX: usize = 48 * 1024;
 
 /// How to connect to another broker, and how to rename topics.
 #[derive(Debug, Args)]
@@ -38,6 +38,21 @@ pub(crate) struct LinkOptions {
     /// Pass values on as events, without the retain flag
     #[arg(long, help_heading = HEADING)]
     clear_retain: bool,
+    /// Ping the broker after so many seconds without traffic [default: 60]
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u16).range(1..), help_heading = HEADING)]
+    keep_alive: Option<u16>,
+    /// The protocol to name in the TLS handshake, such as x-amzn-mqtt-ca
+    #[arg(long, value_name = "PROTOCOL", help_heading = HEADING)]
+    alpn: Option<String>,
+    /// A topic at the broker whose retained value shows whether the link is connected
+    #[arg(long, value_name = "TOPIC", help_heading = HEADING)]
+    will_topic: Option<String>,
+    /// Its value while the link is not connected [default: offline]
+    #[arg(long, value_name = "TEXT", requires = "will_topic", help_heading = HEADING)]
+    will_payload: Option<String>,
+    /// Its value while the link is connected [default: online]
+    #[arg(long, value_name = "TEXT", requires = "will_topic", help_heading = HEADING)]
+    birth_payload: Option<String>,
     /// File with the client certificate for the broker, in PEM
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     cert_file: Option<PathBuf>,
@@ -64,6 +79,17 @@ impl LinkOptions {
             prefix: self.prefix.clone(),
             clear_retain: self.clear_retain,
             rate: None,
+            keep_alive_s: self.keep_alive,
+            alpn: self.alpn.clone(),
+            will: self.will_topic.clone().map(|topic| LinkWill {
+                topic,
+                payload: self.will_payload.clone().unwrap_or_else(LinkWill::default_payload),
+                birth_payload: self
+                    .birth_payload
+                    .clone()
+                    .unwrap_or_else(LinkWill::default_birth_payload),
+            }),
+            resend_values: false,
             certificate: self.cert_file.as_deref().map(read_authorities).transpose()?,
             key: self.key_file.as_deref().map(read_key).transpose()?,
         })
@@ -76,10 +102,14 @@ pub(super) fn summary(link: &LinkSettings) -> Option<String> {
         link.user.as_ref().map(|user| format!("user {user}")),
         link.certificate.as_ref().map(|_| "a client certificate".to_owned()),
         link.version.map(|version| format!("MQTT {version}")),
+        link.keep_alive_s.map(|seconds| format!("keep-alive {seconds} s")),
+        link.alpn.as_ref().map(|protocol| format!("ALPN {protocol}")),
+        link.will.as_ref().map(|will| format!("a will on {}", will.topic)),
         link.strip.as_ref().map(|strip| format!("strip {strip}")),
         link.prefix.as_ref().map(|prefix| format!("prefix {prefix}")),
         link.clear_retain.then(|| "without retain".to_owned()),
         link.rate.map(|rate| format!("{rate} messages per second")),
+        link.resend_values.then(|| "resends values".to_owned()),
     ];
     Some(Vec::from_iter(parts.into_iter().flatten()).join(", ")).filter(|text| !text.is_empty())
 }
@@ -135,6 +165,11 @@ pub(super) fn read(file: Option<&Path>, parse: fn(&Path) -> io::Result<String>) 
         Ok(text) => Ok(Some(text)),
         Err(error) => Err(CliError::Usage(format!("{}: {error}", file.display()))),
     }
+}
+
+/// The line of `show` for a link that shares its connection with `others`.
+pub(super) fn shared(others: &[String]) -> Option<String> {
+    (!others.is_empty()).then(|| format!("shared with the {}", others.join(", the ")))
 }
 
 /// The line of `show` for a link that another client displaces.

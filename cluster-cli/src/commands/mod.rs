@@ -19,6 +19,7 @@ mod json_members;
 mod json_mistake;
 mod keep;
 mod leader;
+mod leftovers;
 mod link;
 mod list;
 mod man;

@@ -157,12 +157,20 @@ fn show(source: &Source, now: u64, output: &mut Output<'_>) -> Result<(), CliErr
         .connected
         .map(|version| format!(" with MQTT {version}"))
         .unwrap_or_default();
+    let granted = &progress.granted;
+    let qos0 = (!granted.qos0_filters.is_empty()).then(|| format!("only QoS 0 for {}", granted.qos0_filters.join(" ")));
+    let expiry = granted
+        .session_expiry_s
+        .map(|seconds| format!("expires {} after its connection", duration(seconds.into())));
     let lines = [
         ("receives", Some(settings.filters.join(" "))),
         ("from", Some(settings.from.clone())),
         ("with", link::summary(&settings.mqtt)),
         ("client id", Some(source.client_id.clone())),
+        ("connection", link::shared(&source.shares_connection_with)),
         ("state", Some(format!("{}{version}", state(source)))),
+        ("granted", qos0),
+        ("session", expiry),
         ("node", source.node.map(|node| node.to_string())),
         ("restored", link::restored(source.restored, "source")),
         ("error", progress.error.clone()),

@@ -13,6 +13,7 @@ const CAUSES = new Map([
   ['expired', 'expired before delivery'],
   ['late', 'had an older timestamp than the stored value'],
   ['qos0', 'had QoS 0 while no receiver was ready'],
+  ['not-stored', 'had QoS 0 while the cluster could not store them'],
   ['too-large', 'exceeded the client’s maximum packet size'],
   ['refused', 'refused by the receiver'],
   ['not-authorized', 'had a topic that the client may no longer read'],

@@ -3,7 +3,7 @@
 import { get, Problem, send } from '../net/api.js'
 import { ask, confirm } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
-import { beside, field, lines } from '../ui/form.js'
+import { beside, checkbox, field, lines } from '../ui/form.js'
 import * as format from '../ui/format.js'
 import { heading, live, table } from '../ui/page.js'
 import { warningsOf } from '../ui/warnings.js'
@@ -19,8 +19,8 @@ const formOf = (rule) => (rule?.merge ? 'merge' : rule?.events ? 'events' : 'val
 export function open(root, _, signal) {
   /** @param {Api['Keep']} rule */
   const remove = ({ name }) =>
-    confirm(`Delete the rule ${name}?`, 'Its values stay. New messages are only delivered.', 'Delete', () =>
-      send('delete', '/v1/keeps/{name}', { name }),
+    confirm(`Delete the rule ${name}?`, 'Its values stay. New messages are only delivered.', 'Delete', async () =>
+      reportLeftovers(name, await send('delete', '/v1/keeps/{name}', { name })),
     )
   const list = live(signal, async () => [
     (await get('/v1/unkept', {}, signal)).filters.map(offer),
@@ -49,6 +49,31 @@ export function open(root, _, signal) {
   )
 }
 
+/** @type {(name: string, changed: Api['KeepChanged']) => void} */
+function reportLeftovers(name, { left }) {
+  if (!left) return
+  const count = `${left.is_partial ? 'at least ' : ''}${format.number(left.count)} ${left.count === 1 ? 'value' : 'values'}`
+  const effect = [
+    'No rule would write them any more. Devices get no message about their deletion.',
+    left.uncertain > 0 && ` A client may have retained ${format.number(left.uncertain)} of them itself, before version 0.6.`,
+    left.topics.map((topic) => h('div', 'mono', topic)),
+    (left.is_partial || left.count > left.topics.length) && h('div', '', '…'),
+  ]
+  async function clean() {
+    let after
+    do {
+      /** @type {Api['Cleaned']} */
+      const part = await send('post', '/v1/leftovers', {}, { body: { ...left?.clean, filter, after }, isIdempotent: true })
+      after = part.next
+    } while (after)
+    notice.remove()
+  }
+  const { filter } = left.clean
+  const review = () => confirm(`Delete ${count}?`, effect, 'Delete', clean, 'Deleted the values.')
+  const text = `The former rule ${name} has left ${count}, which new subscribers still get.`
+  const notice = notify('warn', text, button('Review…', review, ADMIN))
+}
+
 /** @param {string} filter */
 const offer = (filter) =>
   h(
@@ -63,6 +88,7 @@ const describeForm = (rule) => [
   FORMS[formOf(rule)],
   rule.expiry_s && ` for ${format.seconds(rule.expiry_s)}`,
   rule.to && h('div', 'hint mono', `at ${rule.to}`),
+  rule.follow_deletes && h('div', 'hint', 'deleted with originals'),
 ]
 
 /** @param {Api['Keep']} rule */
@@ -94,9 +120,10 @@ function edit(rule) {
       class: 'mono',
       hint: 'Leaves the message as it is. A level may be %1, %2, … or %t of its topic, or %u, %c or %{NAME}.',
     }),
+    checkbox('Delete the copy when its original is deleted', 'follow_deletes', rule?.follow_deletes),
   ]
   /** @param {import('../ui/form.js').Values} values */
-  async function action({ name, filter, skip, form, expiry_s, to }) {
+  async function action({ name, filter, skip, form, expiry_s, to, follow_deletes }) {
     if (isNew && (await get('/v1/keeps', {})).items.some((other) => other.name === name))
       throw new Problem({ field: 'name', detail: 'A rule of this name exists. Choose another name, or edit it.' })
     const body = {
@@ -106,8 +133,10 @@ function edit(rule) {
       merge: form === 'merge',
       events: form === 'events',
       expiry_s: Number(expiry_s) || undefined,
+      follow_deletes: follow_deletes ? true : undefined,
     }
-    const save = (/** @type {boolean} */ isConfirmed) => send('put', '/v1/keeps/{name}', { name, confirm: isConfirmed }, { body })
+    const save = async (/** @type {boolean} */ isConfirmed) =>
+      reportLeftovers(name, await send('put', '/v1/keeps/{name}', { name, confirm: isConfirmed }, { body }))
     const done = `Saved the rule ${name}.`
     try {
       await save(false)

@@ -20,6 +20,9 @@ const CREDENTIALS = { secret: 'Key of signatures', token: 'Bearer token', passwo
 /** The size of a batch unless a sink has its own. */
 const BATCH_ITEMS = 500
 
+/** @type {(url?: string) => boolean} */
+const takesOnlyPassword = (url = '') => /^(postgres|mqtt)/.test(url)
+
 /** @type {OpenScreen} */
 export function open(root, _, signal) {
   const list = live(signal, async () => {
@@ -61,12 +64,14 @@ function describe(sink, now) {
       ['Headers', Object.keys(sink.headers ?? {}).join(', ')],
       ['Trusts', sink.ca && format.counted(sink.ca.split('-----BEGIN').length - 1, 'certificate')],
       ['Options', optionsOf(sink)],
+      ['Shares its connection with', sink.shares_connection_with?.join(', ')],
       ['Runs at', sink.node && `node ${sink.node}`],
       [sink.refused ? 'Refused' : 'Failing', failing && h('span', 'mono', failing.topic ?? failing.cursor)],
       ['Next batch', isReduced && `up to ${format.counted(batch, 'item')}, reduced after failures`],
       ['Next try', sink.next_try_at && format.time(sink.next_try_at)],
       ['Time left', typeof sink.left_s === 'number' && `about ${format.seconds(sink.left_s)} until messages are dropped`],
       ...countFacts(sink.counts, waiting, lettersOf(sink)),
+      ['Left out', sink.left_out > 0 && `${format.counted(sink.left_out, 'message')} that would circle`],
       ['Sent', format.counted(sink.sent, 'item')],
     ]),
   )
@@ -186,7 +191,9 @@ function edit(sink) {
       field('Table', 'table', sink?.table, { hint: 'For PostgreSQL. It is created if it is missing.' }),
     ),
     beside(
-      field('Kind of credential', 'kind', sink?.credential ?? 'secret', { options: CREDENTIALS }),
+      field('Kind of credential', 'kind', sink?.credential ?? (takesOnlyPassword(sink?.to) ? 'password' : 'secret'), {
+        options: CREDENTIALS,
+      }),
       field('Credential', 'credential', '', {
         type: 'password',
         autocomplete: 'new-password',
@@ -209,6 +216,7 @@ function edit(sink) {
         'stack',
         linkFields(sink?.mqtt),
         field('Messages per second', 'rate', sink?.mqtt?.rate, { type: 'number', min: 1, placeholder: 'no limit' }),
+        checkbox('Also send the current values after each connect', 'resend_values', sink?.mqtt?.resend_values),
       ),
     ),
   ]
@@ -238,7 +246,7 @@ function edit(sink) {
       meaning: /** @type {Api['Meaning']} */ (values.meaning) || undefined,
     })
     // Whatever the list shows, PostgreSQL and brokers take only a password.
-    const body = { ...settings, [/^(postgres|mqtt)/.test(to) ? 'password' : kind]: credential || undefined }
+    const body = { ...settings, [takesOnlyPassword(to) ? 'password' : kind]: credential || undefined }
     await send('put', '/v1/sinks/{name}', { name }, { body })
     notify('good', `Saved the sink ${name}.`)
   }

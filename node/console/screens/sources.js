@@ -36,7 +36,7 @@ function stateOf({ state, connected }) {
 
 /** @param {Api['Source']} source */
 function describe(source) {
-  const { name, gap } = source
+  const { name, gap, granted } = source
   return h(
     'div',
     'card stack',
@@ -49,6 +49,9 @@ function describe(source) {
       ['From', [source.from, source.connected && `, with MQTT ${source.connected}`]],
       ['Options', describeLink(source.mqtt)],
       ['Client identifier', h('span', 'mono', source.client_id)],
+      ['Only QoS 0 for', granted?.qos0_filters?.join(', ')],
+      ['Session expires after', typeof granted?.session_expiry_s === 'number' && format.seconds(granted.session_expiry_s)],
+      ['Shares its connection with', source.shares_connection_with?.join(', ')],
       ['Runs at', source.node && `node ${source.node}`],
       ['Next try', source.next_try_at && format.time(source.next_try_at)],
       ['Received', format.counted(source.received, 'message')],
@@ -89,19 +92,19 @@ function edit(source) {
       class: 'mono',
       hint: 'One in each line, as the broker has its topics.',
     }),
-    linkFields(source?.mqtt),
-    beside(
+    linkFields(
+      source?.mqtt,
       field('Password', 'password', '', {
         type: 'password',
         autocomplete: 'new-password',
         hint: source?.with_password ? 'The stored one stays, unless you change the URL.' : undefined,
       }),
-      field('CA certificates', 'ca', source?.ca, {
-        rows: 2,
-        class: 'mono',
-        hint: 'As PEM. They replace those that the node trusts.',
-      }),
     ),
+    field('CA certificates', 'ca', source?.ca, {
+      rows: 2,
+      class: 'mono',
+      hint: 'As PEM. They replace those that the node trusts.',
+    }),
   ]
   /** @param {import('../ui/form.js').Values} values */
   async function action(values) {

@@ -21,6 +21,7 @@ use super::session::Session;
 use super::stored::Stored;
 use super::widening::Comparison;
 use crate::client::Call;
+use crate::commands::leftovers;
 use crate::commands::paused::Paused;
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
@@ -124,6 +125,13 @@ fn warn_of<'a>(text: &str, ids: impl Iterator<Item = &'a Id>) {
     if !names.is_empty() {
         let names = first_of(names.into_iter(), NAMED_MAX, ", ");
         complain(&format_args!("warning: {text}: {}", printable(&names)));
+    }
+}
+
+/// Names the values that the change of a keep rule has left.
+fn report_leftovers(id: &Id, answer: &Value) {
+    if let (Kind::Keeps, Ok(left)) = (id.kind, serde_json::from_value(answer["left"].clone())) {
+        leftovers::report(&id.name, &left);
     }
 }
 
@@ -351,7 +359,9 @@ impl Run<'_> {
             method: Method::DELETE,
             ..id.call(&path)
         };
-        let problem = self.session.send(&call)?.err().filter(|problem| problem.status != 404);
+        let answer = self.session.send(&call)?;
+        answer.iter().for_each(|answer| report_leftovers(id, answer));
+        let problem = answer.err().filter(|problem| problem.status != 404);
         problem.map_or(Ok(()), |problem| Err(CliError::Failed(self.refusal(id, &problem))))
     }
 
@@ -401,6 +411,7 @@ impl Run<'_> {
             answer => answer,
         };
         let answer = answer.map_err(refused)?;
+        report_leftovers(id, &answer);
         // The other warnings of an answer may be about a state in the middle of the run.
         let is_news = |text: &&str| {
             self.warnings.as_ref().is_none_or(|known| {

@@ -69,6 +69,9 @@ pub(crate) struct Add {
     /// For a broker: send at most this many messages per second
     #[arg(long, value_name = "COUNT")]
     rate: Option<NonZeroU32>,
+    /// For a broker: also send the current values after each connect, as --state does
+    #[arg(long)]
+    resend_values: bool,
     /// The version whose rules apply: 0.4, or 0.5 for the present ones; otherwise a sink keeps its own
     #[arg(long, value_name = "VERSION")]
     meaning: Option<Meaning>,
@@ -83,6 +86,7 @@ impl Add {
     pub(super) fn send(&self, client: &Client) -> Result<Sink, CliError> {
         let link = LinkSettings {
             rate: self.rate,
+            resend_values: self.resend_values,
             ..self.link.settings()?
         };
         let settings = SinkSettings {

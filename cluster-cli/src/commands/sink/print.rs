@@ -54,6 +54,10 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
     };
     let gap = progress.gap.map(|gap| {
         let cause = match gap.reason {
+            GapReason::Target if settings.table.is_none() => "the other cluster was replaced, and may have lost them",
+            GapReason::Retention if settings.mode == SinkMode::State => {
+                "their deletions waited too long, so the broker may keep deleted values"
+            }
             GapReason::Target => "the table has lost them",
             GapReason::Refused => "they were skipped, and the target has not accepted their gap",
             GapReason::Retention => "they waited too long",
@@ -76,6 +80,7 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
         ("route", progress.route.map(|route| route_text(route).to_owned())),
         ("table", settings.table.clone()),
         ("with", settings.mqtt.as_ref().and_then(link::summary)),
+        ("connection", link::shared(&sink.shares_connection_with)),
         (
             "headers",
             (!settings.headers.is_empty())
@@ -133,10 +138,18 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
         ),
         ("gap", gap),
         ("delivered", Some(count_text(sink.counts.delivered))),
+        ("left out", counted(progress.left_out)),
+        (
+            "loop",
+            progress
+                .has_loop(now)
+                .then(|| "messages come back, and are sent again".to_owned()),
+        ),
         ("given up", Some(count_text(sink.counts.dead_letters))),
         ("dropped", Some(dropped(&sink.counts))),
         ("dead letters", Some(letters).filter(|_| sink.stored_letters > 0)),
         ("sent", Some(count_text(progress.sent))),
+        ("resent", counted(progress.resent)),
         ("skipped", counted(progress.skipped)),
         ("QoS 0 sent", counted(progress.qos0_sent)),
         ("QoS 0 dropped", counted(progress.qos0_dropped)),

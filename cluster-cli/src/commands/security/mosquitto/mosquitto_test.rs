@@ -191,3 +191,92 @@ fn a_right_to_join_a_group_becomes_a_right_to_read() {
     .unwrap();
     assert_eq!(rules_of_ann(&plan), ["allow read jobs/#"]);
 }
+
+/// The links and the differences for a section with these further `lines`.
+fn bridge(lines: &str) -> (Vec<bridges::Link>, String) {
+    let config =
+        format!("connection edge\naddress broker.example:8883\nremote_username u\nremote_password secret\n{lines}");
+    let plan = plan(&[("m.conf", &config)], Mosquitto::default()).unwrap();
+    let differences = Vec::from_iter(plan.differences.lines()).join("\n");
+    (plan.links, differences)
+}
+
+#[test]
+fn no_link_starts_with_less_protection_than_its_bridge() {
+    for lines in ["bridge_psk 0a0b\nbridge_identity edge", "bridge_identity edge"] {
+        let (links, differences) = bridge(&format!("topic a/# out\n{lines}"));
+        assert!(links.is_empty() && differences.contains("left out: a link cannot encrypt with a pre-shared key"));
+    }
+    for (line, is_paused) in [
+        ("bridge_capath conf.d", true),
+        ("bridge_capath /gone", true),
+        ("bridge_capath /etc/ssl/certs/", false),
+        ("bridge_bind_address 10.8.0.2", true),
+        ("bridge_require_ocsp true", true),
+        ("bridge_require_ocsp false", false),
+    ] {
+        let (links, differences) = bridge(&format!("topic a/# out\n{line}"));
+        let is_named = differences.contains("so it is paused");
+        assert_eq!((links[0].paused, is_named), (is_paused, is_paused), "{line}");
+    }
+}
+
+#[test]
+fn each_dropped_setting_of_a_bridge_is_named() {
+    for line in [
+        "cleansession true",
+        "start_type lazy",
+        "start_type manual",
+        "restart_timeout 300",
+        "round_robin true",
+        "try_private false",
+        "bridge_attempt_unsubscribe true",
+        "bridge_fatal_sub_errors false",
+        "bridge_insecure true",
+        "bridge_tls_version tlsv1.3",
+        "bridge_alpn mqtt",
+        "keepalive_interval 100000",
+        "local_username edge",
+        "topic b/# out 2",
+    ] {
+        let (links, differences) = bridge(&format!("notifications false\ntopic a/# out\n{line}"));
+        let name = line.split(' ').next().unwrap();
+        assert!(
+            links.len() == 1 && differences.contains(&format!("m.conf:7: {name}:")),
+            "{line}: {differences}"
+        );
+    }
+    assert!(
+        bridge("topic a/# out")
+            .1
+            .contains("m.conf:1: connection: a link publishes its state only with")
+    );
+}
+
+#[test]
+fn links_keep_the_connection_of_their_bridge() {
+    let connection = "remote_clientid site-7\nbridge_tls_use_os_certs true\nbridge_alpn x\nkeepalive_interval 300\n\
+                      notification_topic state/7\nbridge_protocol_version mqttv311";
+    let (links, differences) = bridge(&format!("{connection}\ntopic # out 1 a/ up/\ntopic # in 1 a/ down/"));
+    let mut expected = json!({
+        "user": "u", "client_id": "site-7", "version": "3.1.1", "strip": "down", "prefix": "a", "keep_alive_s": 300, "alpn": "x",
+        "will": { "topic": "state/7", "payload": "0", "birth_payload": "1" },
+    });
+    assert_eq!(json!(links[1].mqtt), expected);
+    (expected["strip"], expected["prefix"], expected["resend_values"]) = (json!("a"), json!("up"), json!(true));
+    assert_eq!(json!(links[0].mqtt), expected);
+    assert!(links.iter().all(|link| link.paused));
+    assert!(differences.contains("`banyanctl source run edge-in`, `banyanctl sink run edge-out`"));
+
+    for topics in [
+        "topic a/# both",
+        "topic # out 1 a/ far/\ntopic far/+ in",
+        "topic \"\" both 1 a far",
+    ] {
+        let (links, differences) = bridge(&format!("{connection}\n{topics}"));
+        assert!(
+            links[0].mqtt.version.is_none() && differences.contains("topics go both ways"),
+            "{topics}"
+        );
+    }
+}
