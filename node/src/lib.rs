@@ -3,9 +3,11 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`server`] | wiring, ordered start and stop |
+//! | [`allocator`] | the global allocator, as the accounting of memory sees it |
 //! | [`logging`] | log lines on standard error |
 //! | [`playground`] | a cluster of child processes on this machine |
 
+pub mod allocator;
 pub mod logging;
 pub mod playground;
 pub mod server;

@@ -26,7 +26,7 @@ use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::files::private;
 use banyan_runtime::net::Tcp;
 use banyan_runtime::random::{Random, SystemRandom};
-use banyan_runtime::{blocking, log_queue, tasks};
+use banyan_runtime::{blocking, log_queue, memory, processors, tasks};
 use banyan_service::components::Components;
 use banyan_settings::{Settings, flags};
 use banyan_storage::data_dir::DataDir;
@@ -45,6 +45,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const WORKER_THREADS: &str = "TOKIO_WORKER_THREADS";
 /// Time for tasks that are still running after the shutdown.
 const LAST_TASKS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The indexes of views share a cache of half the size of that of the state, up to this.
+const INDEX_CACHE_BYTES_MAX: u64 = 256 << 20;
 
 const USAGE: u8 = 2;
 
@@ -167,14 +169,18 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     if server::stored_id_counts(&settings, &SystemDisk) {
         settings.node_id = data_dir.node_id().unwrap_or(given_id);
     }
+    processors::limit_by_memory(settings.memory_bytes.into_iter().chain(memory::available_bytes()).min());
     let components = Components {
         clock: Arc::new(SystemClock),
         random: Arc::new(SystemRandom),
         net: Arc::new(Tcp),
         disk: Arc::new(SystemDisk),
         stores: Arc::new(LsmStores),
-        indexes: Arc::new(LsmIndexStores::default()),
+        indexes: Arc::new(LsmIndexStores::new(
+            INDEX_CACHE_BYTES_MAX.min(settings.block_cache_bytes / 2),
+        )),
         functions: Arc::new(ChildProcesses::of_this_program()),
+        allocator: Some(Arc::new(banyan_node::allocator::MiMalloc::default())),
         tombstone_bounds: TombstoneBounds::default(),
     };
 
@@ -187,7 +193,7 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     // The log, checkpoints and hashes have threads of their own, and a task that moves between cores costs more: on two cores, a
     // second worker makes each message of a fleet a fifth more expensive.
     if std::env::var_os(WORKER_THREADS).is_none() {
-        runtime.worker_threads(banyan_runtime::processors::count().saturating_sub(1).max(1));
+        runtime.worker_threads(processors::count().saturating_sub(1).max(1));
     }
     let no_threads = |error: std::io::Error| {
         let remedy = remedy_in(&error.to_string());
@@ -195,6 +201,8 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     };
     let runtime = runtime.enable_all().build().map_err(no_threads)?;
     blocking::start_aside().map_err(no_threads)?;
+    // Before the data is opened.
+    let _ = memory::Resident::at_start();
     // Now, because an upgrade may replace the file while the node runs.
     let program = std::env::current_exe().unwrap_or_else(|_| "banyan".into());
     let result = runtime.block_on(async {

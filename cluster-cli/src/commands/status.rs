@@ -1,15 +1,19 @@
 //! `banyanctl status`: the cluster on one screen.
 
+use std::cmp::Reverse;
+
 use banyan_api::cluster::{ClusterStatus, Health, Member};
 
 use super::concern::{self, digests_differ, is_voter};
 use super::plural::plural;
 use crate::client::{Call, Client};
 use crate::error::CliError;
-use crate::output::{Output, bytes_text, duration, or_dash, shorten};
+use crate::output::{Output, bytes_text, duration, or_dash, printable, shorten};
 
 /// Characters of a digest that are shown; the JSON output has all of them.
 const DIGEST_CHARACTERS: usize = 9;
+/// Parts of a member's memory that are named; the JSON output has all of them.
+const MEMORY_PARTS: usize = 4;
 
 /// Requests the cluster status from any node and prints it. Fails as unavailable without a quorum.
 pub(super) fn run(client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
@@ -61,14 +65,42 @@ fn print(status: &ClusterStatus, output: &mut Output<'_>) -> Result<(), CliError
     let committed = status.members.iter().filter_map(|member| member.committed_index).max();
     let rows = status.members.iter().map(|member| row(member, committed)).collect();
     output.table(header, rows)?;
-    let concerns = concern::all(status);
-    if !concerns.is_empty() {
-        output.line("")?;
-    }
-    for concern in concerns {
-        output.line(&format!("! {}", concern.text))?;
+    // Not further columns or rows, because scripts read the table by position.
+    let memory: Vec<_> = status.members.iter().filter_map(memory_line).collect();
+    let concerns = concern::all(status)
+        .into_iter()
+        .map(|concern| format!("! {}", concern.text));
+    for lines in [memory, concerns.collect()] {
+        if !lines.is_empty() {
+            output.line("")?;
+        }
+        lines.iter().try_for_each(|line| output.line(line))?;
     }
     Ok(())
+}
+
+/// A member's memory with its largest parts. Nodes before 0.6 do not report it.
+fn memory_line(member: &Member) -> Option<String> {
+    let memory = member.memory.as_ref()?;
+    let mut parts: Vec<_> = memory.parts.iter().filter(|(_, bytes)| **bytes > 0).collect();
+    parts.sort_by_key(|(_, bytes)| Reverse(**bytes));
+    let (largest, rest) = parts.split_at(parts.len().min(MEMORY_PARTS));
+    let mut texts = vec![format!(
+        "memory of node {}: {} of {}",
+        member.id,
+        bytes_text(memory.used_bytes),
+        bytes_text(memory.limit_bytes)
+    )];
+    texts.extend(
+        largest
+            .iter()
+            .map(|(name, bytes)| format!("{} {}", printable(name), bytes_text(**bytes))),
+    );
+    if !rest.is_empty() {
+        let bytes = rest.iter().map(|(_, bytes)| **bytes).fold(0, u64::saturating_add);
+        texts.push(format!("{} more {}", rest.len(), bytes_text(bytes)));
+    }
+    Some(texts.join("  "))
 }
 
 /// Summary of the cluster in one line.
@@ -253,6 +285,32 @@ mod tests {
         );
         let json = printed(Format::Json, |output| print(&status, output));
         assert_eq!(serde_json::from_str::<ClusterStatus>(&json).unwrap(), status);
+    }
+
+    #[test]
+    fn memory_is_shown_with_its_largest_parts() {
+        let with = |parts: &[(&str, u64)]| {
+            let parts = parts.iter().map(|(name, mib)| ((*name).to_owned(), mib << 20));
+            let memory = banyan_api::cluster::MemberMemory {
+                limit_bytes: 512 << 20,
+                used_bytes: 130 << 20,
+                parts: parts.collect(),
+            };
+            Member {
+                memory: Some(memory),
+                ..member(2, 9, "a")
+            }
+        };
+        let many = with(&[("a", 1), ("b", 60), ("c", 2), ("d", 30), ("e", 20), ("f", 10), ("g", 0)]);
+        assert_eq!(
+            memory_line(&many).unwrap(),
+            "memory of node 2: 130.0 MiB of 512.0 MiB  b 60.0 MiB  d 30.0 MiB  e 20.0 MiB  f 10.0 MiB  2 more 3.0 MiB"
+        );
+        assert_eq!(
+            memory_line(&with(&[("a", 1), ("b", 0)])).unwrap(),
+            "memory of node 2: 130.0 MiB of 512.0 MiB  a 1.0 MiB"
+        );
+        assert_eq!(memory_line(&member(1, 9, "a")), None);
     }
 
     #[test]

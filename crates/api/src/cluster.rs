@@ -49,7 +49,7 @@ pub struct Alarm {
     /// `no-quorum`, `writes-refused`, `divergence`, `disk-space`, `disk-slow`, `network-slow`, `clock-skew`, `lagging`,
     /// `unreachable`, `insecure-peers`, `view-behind`, `time-ahead`, `expiring`, `group-stuck`, `sink-behind`, `sink-gap`,
     /// `messages-dropped`, `dead-letters`, `damaged`, `running-out`, `settings-differ`, `login-service`, `takeovers`,
-    /// `not-kept`, `link-displaced`, `source-gap`, `source-failing` or `other-cluster`; later versions may have more.
+    /// `not-kept`, `link-displaced`, `link-loop`, `source-gap`, `source-failing` or `other-cluster`; later versions may have more.
     pub kind: String,
     /// The node that the alarm concerns.
     pub node_id: u64,
@@ -234,11 +234,25 @@ pub struct Member {
     /// Memory that its process uses, bytes.
     #[serde(default)]
     pub memory_bytes: Option<u64>,
+    /// Its limit of memory, and the parts; absent for a version before 0.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<MemberMemory>,
     /// Time since it started, seconds.
     #[serde(default)]
     pub uptime_s: Option<u64>,
     /// The reason why it is not ready; absent if it is ready.
     pub not_ready: Option<String>,
+}
+
+/// The memory of a member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberMemory {
+    /// Its setting `memory_bytes`.
+    pub limit_bytes: u64,
+    /// The resident memory of the node and of the processes that run its functions.
+    pub used_bytes: u64,
+    /// The bytes of each use, as in the metric `banyan_memory_bytes`.
+    pub parts: std::collections::BTreeMap<String, u64>,
 }
 
 /// Answer to `/health/live` and `/health/ready`.

@@ -29,7 +29,8 @@ pub struct Budget(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    bytes_max: usize,
+    /// Its size without a [restriction](Budget::restrict).
+    full_bytes: usize,
     tiny_bytes_max: usize,
     order: Order,
     state: Mutex<State>,
@@ -40,6 +41,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct State {
     used: usize,
+    bytes_max: usize,
     /// The small and the large reservations that wait.
     queues: [Queue<(usize, oneshot::Sender<Reservation>)>; 2],
     last_number: u64,
@@ -82,10 +84,13 @@ impl Budget {
     /// As [`new`](Self::new); reservations up to `tiny_bytes_max` are always granted, and others wait in `order`.
     pub(crate) fn with_queue(bytes_max: usize, tiny_bytes_max: usize, order: Order) -> Self {
         Self(Arc::new(Shared {
-            bytes_max,
+            full_bytes: bytes_max,
             tiny_bytes_max,
             order,
-            state: Mutex::default(),
+            state: Mutex::new(State {
+                bytes_max,
+                ..State::default()
+            }),
             contention: Notify::new(),
         }))
     }
@@ -102,7 +107,7 @@ impl Budget {
     #[must_use]
     pub fn try_reserve(&self, bytes: usize) -> Option<Reservation> {
         self.take_if(bytes, |state| {
-            state.queues[queue_of(bytes)].entries.is_empty() && self.fits(state.used, bytes)
+            state.queues[queue_of(bytes)].entries.is_empty() && self.fits(state.used, state.bytes_max, bytes)
         })
     }
 
@@ -121,7 +126,7 @@ impl Budget {
     #[must_use]
     pub fn try_reserve_urgently(&self, bytes: usize) -> Option<Reservation> {
         self.take_if(bytes, |state| {
-            self.fits(state.used, bytes) || state.used + bytes <= self.0.bytes_max / 8 * 7
+            self.fits(state.used, state.bytes_max, bytes) || state.used + bytes <= state.bytes_max / 8 * 7
         })
     }
 
@@ -158,9 +163,23 @@ impl Budget {
     #[must_use]
     pub fn is_contended(&self) -> bool {
         let state = self.0.state.lock();
-        state.used > self.0.bytes_max
+        state.used > state.bytes_max
             || state.has_waiting()
             || state.refused_at.is_some_and(|at| at.elapsed() < REFUSAL_LASTS)
+    }
+
+    /// The bytes that are reserved or counted.
+    #[must_use]
+    pub fn used_bytes(&self) -> usize {
+        self.0.state.lock().used
+    }
+
+    /// Makes it no larger than `bytes_max`; `None` restores its size. Existing reservations stay.
+    pub(crate) fn restrict(&self, bytes_max: Option<usize>) {
+        self.change(|state| state.bytes_max = self.0.full_bytes.min(bytes_max.unwrap_or(usize::MAX)));
+        if bytes_max.is_some() && self.is_overdrawn() {
+            self.0.contention.notify_waiters();
+        }
     }
 
     /// Whether a client waits for room.
@@ -172,7 +191,8 @@ impl Budget {
     /// Whether more is counted than the budget has.
     #[must_use]
     pub fn is_overdrawn(&self) -> bool {
-        self.0.state.lock().used > self.0.bytes_max
+        let state = self.0.state.lock();
+        state.used > state.bytes_max
     }
 
     /// Makes the budget contended for a while, because a client was refused something that stalled clients may hold.
@@ -200,8 +220,7 @@ impl Budget {
         }
     }
 
-    fn fits(&self, used: usize, bytes: usize) -> bool {
-        let bytes_max = self.0.bytes_max;
+    fn fits(&self, used: usize, bytes_max: usize, bytes: usize) -> bool {
         match bytes > SMALL_BYTES_MAX {
             true => used + bytes.min(bytes_max / 2) <= bytes_max / 4 * 3,
             false => used + bytes <= bytes_max || bytes <= self.0.tiny_bytes_max,
@@ -225,10 +244,15 @@ impl Budget {
         let mut state = self.0.state.lock();
         let used_before = state.used;
         change(&mut state);
-        let State { used, queues, .. } = &mut *state;
-        let is_overdrawn = *used > used_before.max(self.0.bytes_max);
+        let State {
+            used,
+            bytes_max,
+            queues,
+            ..
+        } = &mut *state;
+        let is_overdrawn = *used > used_before.max(*bytes_max);
         for queue in queues {
-            while let Some(entry) = queue.serve(self.0.order, |(bytes, _)| self.fits(*used, *bytes)) {
+            while let Some(entry) = queue.serve(self.0.order, |(bytes, _)| self.fits(*used, *bytes_max, *bytes)) {
                 *used += entry.0;
                 granted.push(entry);
             }

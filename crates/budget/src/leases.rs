@@ -1,4 +1,4 @@
-//! The snapshots that cursors read: kept for some time after their last use, and limited in number.
+//! The snapshots that cursors read: kept for some time after their last use, and limited in number and by the memory of the node.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,8 +11,23 @@ use banyan_runtime::tasks;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::Memory;
+
+/// The most first pages that are recorded for one snapshot.
+const FIRST_PAGES_MAX: usize = 8;
 /// The most parties that are recorded for one snapshot.
 const HOLDERS_MAX: usize = 8;
+
+/// How likely a snapshot is to be read again, the least first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Claim {
+    /// It has served only first pages, and their parties have requested the same ones again, as a dashboard does.
+    Repeated,
+    /// It has served only first pages.
+    First,
+    /// A client has continued a cursor.
+    Continued,
+}
 
 /// Snapshots by key. Cheap to clone; clones share them.
 ///
@@ -22,6 +37,8 @@ const HOLDERS_MAX: usize = 8;
 pub struct Leases<K, V> {
     idle: Duration,
     count_max: usize,
+    /// The memory that a snapshot keeps alive.
+    outdated_bytes: fn(&V) -> usize,
     table: Arc<Mutex<Table<K, V>>>,
 }
 
@@ -36,6 +53,19 @@ struct Lease<V> {
     used_at: Instant,
     /// The latest parties that have kept the snapshot. It is dropped when the last of them gives way.
     holders: Vec<Party>,
+    /// The first pages that were not requested again. A full list no longer changes, since it may be incomplete.
+    first_pages: Vec<(Party, u64)>,
+    is_continued: bool,
+}
+
+impl<V> Lease<V> {
+    const fn claim(&self) -> Claim {
+        match (self.is_continued, self.first_pages.is_empty()) {
+            (true, _) => Claim::Continued,
+            (false, false) => Claim::First,
+            (false, true) => Claim::Repeated,
+        }
+    }
 }
 
 impl<K: Ord + Copy, V> Table<K, V> {
@@ -66,7 +96,7 @@ impl<K: Ord + Copy, V> Table<K, V> {
 
 impl<K: Ord + Copy + Send + 'static, V: Clone + Send + 'static> Leases<K, V> {
     /// Keeps at most `count_max` values, each until it was not used for `idle`.
-    pub fn new(idle: Duration, count_max: usize) -> Self {
+    pub fn new(idle: Duration, count_max: usize, outdated_bytes: fn(&V) -> usize) -> Self {
         let table = Table {
             kept: BTreeMap::new(),
             sweeping: false,
@@ -74,26 +104,35 @@ impl<K: Ord + Copy + Send + 'static, V: Clone + Send + 'static> Leases<K, V> {
         Self {
             idle,
             count_max,
+            outdated_bytes,
             table: Arc::new(Mutex::new(table)),
         }
     }
 
-    /// Keeps a snapshot, so that cursors of `party` can name `key`.
-    pub fn keep(&self, key: K, snapshot: V, party: Party) {
+    /// Keeps a snapshot, so that cursors of `party` can name `key`. `page` is the same for each request of the same page.
+    pub fn keep(&self, key: K, snapshot: V, party: Party, page: u64) {
         let mut table = self.table.lock();
-        let mut holders = table.kept.remove(&key).map(|lease| lease.holders).unwrap_or_default();
-        holders.retain(|holder| *holder != party);
-        holders.insert(0, party);
-        holders.truncate(HOLDERS_MAX);
-        let used_at = Instant::now();
-        table.kept.insert(
-            key,
-            Lease {
-                snapshot,
-                used_at,
-                holders,
-            },
-        );
+        let mut lease = table.kept.remove(&key).unwrap_or_else(|| Lease {
+            snapshot,
+            used_at: Instant::now(),
+            holders: Vec::new(),
+            first_pages: Vec::new(),
+            is_continued: false,
+        });
+        lease.used_at = Instant::now();
+        lease.holders.retain(|holder| *holder != party);
+        lease.holders.insert(0, party);
+        lease.holders.truncate(HOLDERS_MAX);
+        if !lease.is_continued {
+            for other in table.kept.values_mut().chain([&mut lease]) {
+                if other.first_pages.len() < FIRST_PAGES_MAX {
+                    other.first_pages.retain(|first| *first != (party, page));
+                }
+            }
+            lease.first_pages.push((party, page));
+            lease.first_pages.truncate(FIRST_PAGES_MAX);
+        }
+        table.kept.insert(key, lease);
         while table.kept.len() > self.count_max && table.give_way(key) {}
         if !std::mem::replace(&mut table.sweeping, true) {
             tasks::spawn(self.clone().sweep());
@@ -104,8 +143,30 @@ impl<K: Ord + Copy + Send + 'static, V: Clone + Send + 'static> Leases<K, V> {
     pub fn get(&self, key: K) -> Option<V> {
         let mut table = self.table.lock();
         let lease = table.kept.get_mut(&key)?;
-        lease.used_at = Instant::now();
+        (lease.used_at, lease.is_continued) = (Instant::now(), true);
         Some(lease.snapshot.clone())
+    }
+
+    /// Drops the least recently used snapshot that keeps memory alive, has at most `claim`, and was not used within `grace`. Returns
+    /// whether there was one. Freeing it can take milliseconds.
+    pub fn end_oldest(&self, claim: Claim, grace: Duration) -> bool {
+        let mut table = self.table.lock();
+        let candidates = table.kept.iter().filter(|(_, lease)| {
+            lease.claim() <= claim && lease.used_at.elapsed() >= grace && (self.outdated_bytes)(&lease.snapshot) > 0
+        });
+        let oldest = candidates.min_by_key(|(_, lease)| lease.used_at).map(|(key, _)| *key);
+        let ended = oldest.and_then(|key| table.kept.remove(&key));
+        drop(table);
+        ended.is_some()
+    }
+
+    /// Drops the snapshots that `memory` [recalls](Memory::recalls).
+    pub fn end_recalled(&self, memory: &Memory) {
+        let is_recalled = |_: &K, lease: &mut Lease<V>| {
+            memory.recalls((self.outdated_bytes)(&lease.snapshot), lease.used_at.elapsed())
+        };
+        // They are freed without the lock.
+        let _ended = Vec::from_iter(self.table.lock().kept.extract_if(.., is_recalled));
     }
 
     /// Drops the snapshots whose key is not `kept`.
@@ -139,26 +200,26 @@ mod tests {
 
     #[tokio::test]
     async fn the_least_recently_used_goes_first() {
-        let snapshots = Leases::new(Duration::from_secs(3600), 2);
-        snapshots.keep(1, (), Party::User(1));
-        snapshots.keep(2, (), Party::User(1));
+        let snapshots = Leases::new(Duration::from_secs(3600), 2, |()| 0);
+        snapshots.keep(1, (), Party::User(1), 0);
+        snapshots.keep(2, (), Party::User(1), 0);
         assert!(snapshots.get(1).is_some());
-        snapshots.keep(3, (), Party::User(1));
+        snapshots.keep(3, (), Party::User(1), 0);
         assert!(snapshots.get(2).is_none());
         assert!(snapshots.get(1).is_some() && snapshots.get(3).is_some());
-        snapshots.keep(3, (), Party::User(1));
+        snapshots.keep(3, (), Party::User(1), 0);
         assert_eq!(snapshots.count(), 2, "one view per revision");
     }
 
     #[tokio::test]
     async fn the_party_with_most_gives_way() {
-        let snapshots = Leases::new(Duration::from_secs(3600), 6);
+        let snapshots = Leases::new(Duration::from_secs(3600), 6, |()| 0);
         let (modest, greedy) = (Party::User(1), Party::User(2));
-        (0..3).for_each(|key| snapshots.keep(key, (), Party::Administrator));
+        (0..3).for_each(|key| snapshots.keep(key, (), Party::Administrator, 0));
         for (key, party) in [(3, modest), (4, greedy), (3, greedy)] {
-            snapshots.keep(key, (), party);
+            snapshots.keep(key, (), party, 0);
         }
-        (5..70).for_each(|key| snapshots.keep(key, (), greedy));
+        (5..70).for_each(|key| snapshots.keep(key, (), greedy, 0));
         assert_eq!(
             Vec::from_iter((0..70).filter(|key| snapshots.get(*key).is_some())),
             [0, 1, 2, 3, 68, 69]
@@ -167,18 +228,46 @@ mod tests {
 
     #[tokio::test]
     async fn a_snapshot_of_two_parties_outlasts_the_one_that_gives_way() {
-        let snapshots = Leases::new(Duration::from_secs(3600), 6);
+        let snapshots = Leases::new(Duration::from_secs(3600), 6, |()| 0);
         let (slow, fast) = (Party::User(1), Party::User(2));
-        (0..4).for_each(|key| snapshots.keep(key, (), slow));
-        (3..70).for_each(|key| snapshots.keep(key, (), fast));
+        (0..4).for_each(|key| snapshots.keep(key, (), slow, 0));
+        (3..70).for_each(|key| snapshots.keep(key, (), fast, 0));
         assert!(snapshots.get(3).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn repeated_first_pages_give_way_first_and_continued_lists_last() {
+        let (snapshots, party) = (
+            Leases::new(Duration::from_secs(3600), 9, |bytes| *bytes),
+            Party::User(1),
+        );
+        let (list, other_list, dashboard) = (1, 2, 3);
+        let pages = [
+            (list, 1),
+            (other_list, 1),
+            (dashboard, 0),
+            (dashboard, 1),
+            (dashboard, 1),
+        ];
+        for (key, (page, bytes)) in pages.into_iter().enumerate() {
+            snapshots.keep(key, bytes, party, page);
+            assert!(snapshots.get(0).is_some());
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+        let after = |claim, grace_s| {
+            while snapshots.end_oldest(claim, Duration::from_secs(grace_s)) {}
+            Vec::from_iter(snapshots.table.lock().kept.keys().copied())
+        };
+        assert_eq!(after(Claim::Repeated, 0), [0, 1, 2, 4], "one keeps nothing alive");
+        assert_eq!(after(Claim::First, 2), [0, 2, 4]);
+        assert_eq!(after(Claim::First, 0), [0, 2]);
     }
 
     #[tokio::test]
     async fn idle_snapshots_are_dropped_without_being_asked_for() {
-        let snapshots = Leases::new(Duration::ZERO, 2);
+        let snapshots = Leases::new(Duration::ZERO, 2, |()| 0);
         for revision in 1..3 {
-            snapshots.keep(revision, (), Party::User(1));
+            snapshots.keep(revision, (), Party::User(1), 0);
             while snapshots.count() > 0 {
                 tokio::task::yield_now().await;
             }

@@ -5,6 +5,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
+//! | `memory` | the [`Memory`] of the node: its parts, and the pressure by which they give way |
 //! | `bytes` | a [`Budget`] of bytes |
 //! | `queue` | the order in which waiting clients are served |
 //! | `permit_pool` | a [`PermitPool`] for streams, which do not wait |
@@ -16,6 +17,7 @@
 mod bytes;
 mod conditions;
 mod leases;
+mod memory;
 mod pace;
 mod permit_pool;
 mod queue;
@@ -30,7 +32,8 @@ use banyan_runtime::processors;
 
 pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
 pub use self::conditions::{ConditionError, Conditions};
-pub use self::leases::Leases;
+pub use self::leases::{Claim, Leases};
+pub use self::memory::{Memory, MemoryUsage, Part, Pressure};
 pub use self::pace::TransferPace;
 pub use self::permit_pool::{PermitPool, PoolPermit};
 pub use self::semaphore::{Busy, FairSemaphore, Permit};
@@ -43,6 +46,8 @@ const BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// The budgets of one node.
 pub struct Budgets {
+    /// The memory of the whole node.
+    pub memory: Memory,
     /// Packets and request bodies that are being received.
     pub input: Budget,
     /// Encoded packets and responses that wait for their client.
@@ -72,10 +77,17 @@ pub struct Budgets {
 impl Default for Budgets {
     fn default() -> Self {
         let permits = (2 * processors::count()).clamp(4, 16);
+        let memory = Memory::default();
+        let [input, output, parameters] = [(); 3].map(|()| {
+            let budget = Budget::new(BYTES_MAX);
+            memory.adopt(&budget);
+            budget
+        });
         Self {
-            input: Budget::new(BYTES_MAX),
-            output: Budget::new(BYTES_MAX),
-            parameters: Budget::new(BYTES_MAX),
+            memory,
+            input,
+            output,
+            parameters,
             parameters_reserve: PermitPool::reserve_of(BYTES_MAX),
             pages: FairSemaphore::new(permits),
             feeds: FairSemaphore::new(permits),

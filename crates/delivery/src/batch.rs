@@ -88,7 +88,8 @@ impl Outgoing {
             subscription_ids,
             ..
         } = &delivery;
-        let Some(outgoing) = message.outgoing(*qos, *retain, subscription_ids, log_time_us) else {
+        let outgoing = message.outgoing(*qos, *retain, subscription_ids, log_time_us);
+        let Some(outgoing) = outgoing.filter(|_| message.is_for(connection)) else {
             // The message has expired. A reset removes its topic from the copy without a message.
             let is_of_reset = retained.flatten().is_some();
             if !delivery.shared && !is_of_reset {

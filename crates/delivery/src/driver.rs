@@ -188,7 +188,7 @@ impl Driver {
 
     /// Drops snapshots that were not read for the duration of their lease.
     pub fn end_leases(&mut self, now: Instant) {
-        self.replays.end_leases(now);
+        self.replays.end_leases(now, &self.context.broker.budgets().memory);
     }
 
     /// Writes the messages that can be sent now to `out`, up to `bytes_target`.
@@ -404,7 +404,8 @@ impl Driver {
             self.next.pass(position);
         }
         let log_time_us = || self.context.state.log_time_us();
-        let Some(outgoing) = message.outgoing(*qos, *retain, subscription_ids, log_time_us) else {
+        let outgoing = message.outgoing(*qos, *retain, subscription_ids, log_time_us);
+        let Some(outgoing) = outgoing.filter(|_| message.is_for(connection)) else {
             // The message has expired.
             match assigned {
                 Some(position) => self.drop_assigned(position, DropCause::Expired),

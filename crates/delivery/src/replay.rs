@@ -3,7 +3,7 @@
 //!
 //! A replay reads its snapshot in chunks, so its memory use does not depend on the number of messages. Changes after the
 //! moment wait in the outbox. A snapshot that is unused for the duration of its lease is dropped, because it prevents old data
-//! from being reclaimed. Then a replay whose progress is in the replicated state continues in a newer snapshot, where it skips
+//! from being reclaimed; so is one that a node under pressure [recalls](Memory::recalls). Then a replay whose progress is in the replicated state continues in a newer snapshot, where it skips
 //! what has changed since: those values follow as messages. Any other replay starts again at a newer moment, and reports
 //! it to clients that keep track (`reset=on`).
 
@@ -11,6 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use banyan_broker::{Marker, Message};
+use banyan_budget::Memory;
 use banyan_core::command::ReplayFrom;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
@@ -24,6 +25,8 @@ use tokio::time::Instant;
 
 use crate::rows::Rows;
 
+/// Interval at which the holder of a snapshot looks whether the node needs its memory.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Chunks read before the task yields to others.
 const CHUNKS_MAX: usize = 16;
 
@@ -54,6 +57,8 @@ pub struct Replay {
     lease: Duration,
     /// When the snapshot was last read.
     read_at: Instant,
+    /// When the lease was last checked.
+    checked_at: Instant,
     rows: Option<Rows>,
     /// The QoS of the next message, if it was [put back](Self::put_back).
     put_back_qos: Option<QoS>,
@@ -137,6 +142,7 @@ impl Replay {
             snapshot,
             lease,
             read_at: Instant::now(),
+            checked_at: Instant::now(),
             rows: None,
             put_back_qos: None,
             is_reset: false,
@@ -167,15 +173,19 @@ impl Replay {
         })
     }
 
-    /// When the lease of the snapshot ends if it is not read before.
+    /// When the lease of the snapshot must be checked.
     #[must_use]
-    pub fn lease_end(&self) -> Option<Instant> {
-        self.snapshot.as_ref().map(|_| self.read_at + self.lease)
+    pub fn lease_check(&self) -> Option<Instant> {
+        self.snapshot.as_ref().map(|_| self.checked_at + CHECK_INTERVAL)
     }
 
-    /// Drops the snapshot if its lease has ended.
-    pub fn end_lease(&mut self, now: Instant) {
-        if self.lease_end().is_some_and(|end| end <= now) {
+    /// Drops the snapshot if its lease has ended, or the node needs its `memory`.
+    pub fn end_lease(&mut self, now: Instant, memory: &Memory) {
+        let pause = now.saturating_duration_since(self.read_at);
+        let has_ended =
+            |snapshot: &StateSnapshot| pause >= self.lease || memory.recalls(snapshot.outdated_bytes(), pause);
+        self.checked_at = now;
+        if self.snapshot.as_ref().is_some_and(has_ended) {
             self.snapshot = None;
             self.rows = None;
         }

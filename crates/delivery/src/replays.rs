@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use banyan_budget::Memory;
 use banyan_core::topic::TopicFilter;
 use banyan_security::Access;
 use tokio::time::Instant;
@@ -68,9 +69,9 @@ impl Replays {
         self.all().for_each(|replay| replay.narrow(access));
     }
 
-    /// Drops snapshots that were not read for the duration of their lease.
-    pub(crate) fn end_leases(&mut self, now: Instant) {
-        self.all().for_each(|replay| replay.end_lease(now));
+    /// Drops snapshots that were not read for the duration of their lease, or whose `memory` the node needs.
+    pub(crate) fn end_leases(&mut self, now: Instant, memory: &Memory) {
+        self.all().for_each(|replay| replay.end_lease(now, memory));
     }
 
     fn all(&mut self) -> impl Iterator<Item = &mut Replay> {
@@ -78,10 +79,10 @@ impl Replays {
         all.map(|replay| &mut **replay)
     }
 
-    /// When a lease ends or the rate allows to continue.
+    /// When a lease must be checked, or the rate allows to continue.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let all = self.waiting.values().chain(&self.current);
-        let leases = all.filter_map(|replay| replay.lease_end());
+        let leases = all.filter_map(|replay| replay.lease_check());
         leases.chain(self.pace.deadline()).min()
     }
 

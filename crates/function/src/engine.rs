@@ -13,6 +13,11 @@ pub trait Engine: Send + Sync {
     /// # Errors
     /// Any [`EngineError`].
     fn start(&self, source: &str, purpose: Purpose) -> Result<Box<dyn Function>, EngineError>;
+
+    /// The ids of the processes that run its functions.
+    fn process_ids(&self) -> Vec<u32> {
+        Vec::new()
+    }
 }
 
 /// A compiled function. Dropping it ends and reaps its process.

@@ -3,6 +3,7 @@
 
 use std::any::Any;
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{LazyLock, OnceLock};
 
 use futures_util::FutureExt;
@@ -37,14 +38,35 @@ pub async fn run_in_background<T: Send + 'static>(work: impl FnOnce() -> T + Sen
 
 /// Runs `read` on this thread. If it `may_block`, the other tasks of this thread continue on another one; otherwise
 /// there is no overhead. `read` must not wait for other clients: each call holds a thread, of which consensus needs one.
+///
+/// On a busy processor, thousands of clients would start a thread each. So beyond as many as the memory affords, the other tasks wait.
 pub fn read<T>(may_block: bool, read: impl FnOnce() -> T) -> T {
     let has_other_threads = || {
         let runtime = Handle::try_current();
         runtime.is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
     };
-    match may_block && has_other_threads() {
-        true => tokio::task::block_in_place(read),
-        false => read(),
+    match (may_block && has_other_threads()).then(Reader::begin).flatten() {
+        Some(_reader) => tokio::task::block_in_place(read),
+        None => read(),
+    }
+}
+
+/// A thread that has passed on its other tasks.
+struct Reader;
+
+static READER_COUNT: AtomicUsize = AtomicUsize::new(0);
+
+impl Reader {
+    fn begin() -> Option<Self> {
+        let add = |count: usize| (count < processors::readers_max()).then_some(count + 1);
+        let counted = READER_COUNT.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        counted.ok().map(|_| Self)
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        READER_COUNT.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

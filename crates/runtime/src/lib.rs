@@ -5,6 +5,7 @@
 //! | [`clock`] | wall-clock time |
 //! | [`random`] | randomness |
 //! | [`net`] | listeners, connections and TLS |
+//! | [`memory`] | the resident memory of the process, and its limit |
 //! | [`processors`] | the number of processors that the memory permits |
 //! | [`simulation`] | simulator hooks where no component reaches |
 //! | [`tasks`] | tasks with a name and an owner |
@@ -28,6 +29,7 @@ pub mod files;
 pub mod gather;
 pub mod log_limit;
 pub mod log_queue;
+pub mod memory;
 pub mod metrics;
 pub mod net;
 pub mod processors;

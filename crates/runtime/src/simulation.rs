@@ -26,6 +26,7 @@ struct Simulation {
     enabled: Option<EnabledFaultPoints>,
     hung_node: Option<u64>,
     sheds_early: bool,
+    filled_percent: u64,
 }
 
 /// The rare behaviour that is enabled.
@@ -97,6 +98,7 @@ pub fn begin(seed: u64, blocking_max: Duration) {
         enabled: None,
         hung_node: None,
         sheds_early: false,
+        filled_percent: 0,
     }));
 }
 
@@ -191,6 +193,21 @@ pub fn shed_early() {
             simulation.sheds_early = true;
         }
     });
+}
+
+/// From now on, the nodes of this thread's simulation find at least `percent` of their memory in use.
+pub fn fill_memory(percent: u64) {
+    SIMULATION.with_borrow_mut(|simulation| {
+        if let Some(simulation) = simulation {
+            simulation.filled_percent = percent;
+        }
+    });
+}
+
+/// The last share of [`fill_memory`]. Always 0 outside a simulation.
+#[must_use]
+pub fn filled_memory_percent() -> u64 {
+    SIMULATION.with_borrow(|simulation| simulation.as_ref().map_or(0, |simulation| simulation.filled_percent))
 }
 
 /// Whether [`shed_early`] was called. Always false outside a simulation.

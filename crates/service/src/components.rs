@@ -14,6 +14,8 @@ use banyan_runtime::random::Random;
 use banyan_storage::disk::Disk;
 use banyan_storage::{IndexStores, Stores};
 
+use crate::memory::Allocator;
+
 /// The environment of a node, in addition to its settings.
 #[derive(Clone)]
 pub struct Components {
@@ -31,6 +33,8 @@ pub struct Components {
     pub indexes: Arc<dyn IndexStores>,
     /// Runs the functions of views.
     pub functions: Arc<dyn Engine>,
+    /// The global allocator, if the node has a process of its own.
+    pub allocator: Option<Arc<dyn Allocator>>,
     /// Retention of tombstones. Must be equal on all nodes; only a simulation changes the default, so that tombstones
     /// are dropped within its duration.
     pub tombstone_bounds: TombstoneBounds,

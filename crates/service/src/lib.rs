@@ -8,6 +8,8 @@
 //! | [`reader`], [`writer`] | reads with a chosen consistency; commands and their outcomes |
 //! | [`deletes`] | the search before a delete by filter |
 //! | [`events`] | events of QoS 0, which bypass the log |
+//! | [`memory`] | keeps the node within `memory_bytes` |
+//! | `unstored` | counts those that needed the log, and could not enter it |
 //! | [`lists`], [`needle`] | lists of topics and their cursors; search for a text |
 //! | [`live`] | queries of objects whose results stay current |
 //! | [`changes`], [`feeds`] | reading the changes after a cursor; waking change feeds, and message streams |
@@ -17,6 +19,7 @@
 //! | [`keeps`] | rules that turn messages into values |
 //! | [`jobs`], `scheduler`, [`local_node`] | the frame of all kinds of jobs; their nodes and alarms; the part of a node that they use |
 //! | [`sync_jobs`], [`sinks`], [`sources`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers |
+//! | [`links`], `link_name` | the sinks and sources that share a connection to a broker |
 //! | [`meanings`] | the version whose rules apply to a sink or a policy |
 //! | [`warnings`] | definitions that do not do what they seem to do |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
@@ -61,6 +64,8 @@ pub mod jobs;
 pub mod keeps;
 pub mod last_backup;
 mod layers;
+mod link_name;
+pub mod links;
 pub mod lists;
 pub mod live;
 pub mod load_statistics;
@@ -68,6 +73,7 @@ pub mod local_node;
 pub mod logins;
 pub mod meanings;
 pub mod members;
+pub mod memory;
 pub mod metrics;
 pub mod needle;
 pub mod past;
@@ -89,6 +95,7 @@ pub mod sys_topics;
 #[cfg(test)]
 mod testing;
 mod unacknowledged;
+mod unstored;
 pub mod warnings;
 pub mod writer;
 
@@ -153,6 +160,8 @@ pub struct ServiceSettings {
     pub node_lost: Duration,
     /// How long the snapshot of a list's cursor is kept after its last use.
     pub snapshot_lease: Duration,
+    /// The limit of the memory, and how it is measured.
+    pub memory: memory::MemorySettings,
     /// Clients per second that a drain disconnects by default; 0: all at once.
     pub drain_rate: u32,
     /// Addresses of this node.
@@ -341,6 +350,10 @@ impl Service {
         tasks.spawn("password checks", Arc::clone(&parts.logins).follow_password_checks());
         tasks.spawn("password cache", Arc::clone(&parts.logins).maintain_password_cache());
         tasks.spawn("outdated hashes", Arc::clone(&parts.logins).replace_outdated_hashes());
+        tasks.spawn(
+            "unstored messages",
+            Arc::clone(&parts.events).report_unstored(layers.clone()),
+        );
         tasks.spawn("ended groups", Arc::clone(&parts.events).remove_ended_groups());
         tasks.spawn(
             "disconnects",
@@ -359,6 +372,7 @@ impl Service {
         );
         tasks.spawn("alarm of keep rules", parts.keeps.clone().keep_watching());
         tasks.spawn("notice of histories", past::shortfall::keep_watching(layers.clone()));
+        tasks.spawn("memory", memory::keep_bounding(self.clone()));
         tasks.spawn("views", Arc::clone(&parts.views).run());
         tasks.spawn_finite(Arc::clone(&parts.readiness).await_indexes());
     }
@@ -486,6 +500,7 @@ fn new_views(settings: &ServiceSettings, layers: &Layers) -> Arc<Views> {
     Views::new(ViewParts {
         directory: settings.data_dir.join("views"),
         lease: settings.snapshot_lease,
+        memory: layers.broker.budgets().memory.clone(),
         indexes: Arc::clone(&layers.components.indexes),
         functions: Arc::clone(&layers.components.functions),
         replica: Arc::clone(&layers.replica),

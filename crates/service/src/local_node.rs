@@ -4,9 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use banyan_broker::Broker;
-use banyan_core::command::Operation;
+use banyan_core::command::{ChangeSink, Operation};
 use banyan_core::control::ControlNames;
 use banyan_core::feature::FeatureLevel;
+use banyan_core::keyspace::job::Sink;
 use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_core::topic::OrdinaryRoots;
 use banyan_origin::Reply;
@@ -57,6 +58,10 @@ pub trait LocalNode: Send + Sync {
     fn read(&self) -> BoxFuture<'_, Result<StateSnapshot, ReadError>>;
     /// Proposes `operation` with all rights, and returns its outcome once the node has applied it.
     fn write(&self, operation: Operation) -> BoxFuture<'_, Reply>;
+    /// Lets the `report` that follows the one in `sink` wait for the next write, if the cluster has only this node. Returns whether it waits.
+    fn postpone_report(&self, _sink: &Sink, _report: ChangeSink) -> bool {
+        false
+    }
 }
 
 impl Service {
@@ -145,6 +150,10 @@ impl LocalNode for Service {
                 other => self.writer().write(&Access::free(), other).await,
             }
         })
+    }
+
+    fn postpone_report(&self, sink: &Sink, report: ChangeSink) -> bool {
+        self.sinks().postpone(sink, report)
     }
 }
 

@@ -60,6 +60,7 @@ impl Service {
             gauge("banyan_change_ring", seen.ring_bytes, "Recent changes kept in memory until they are dispatched to subscribers.").bytes(),
             counter("banyan_log_lines_dropped", log_queue::dropped_count(), "Log lines that were dropped because standard error was closed, full or not read."),
         ]);
+        crate::memory::gather(self, families);
         process::gather(families, &self.0.settings.data_dir);
     }
 

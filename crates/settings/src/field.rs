@@ -37,6 +37,14 @@ impl Field for Option<usize> {
     }
 }
 
+impl Field for Option<u64> {
+    const NUMBER_MAX: u64 = u64::MAX;
+
+    fn read(values: &Values, key: &Key) -> Self {
+        values.number(key)
+    }
+}
+
 impl Field for FeatureLevel {
     const NUMBER_MAX: u64 = u16::MAX as u64;
 

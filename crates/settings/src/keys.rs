@@ -81,6 +81,10 @@ settings! {
     group "Node" {
         DATA_DIR = data_dir, text(None), example "/var/lib/banyan",
             "Directory for all data of this node";
+        MEMORY_BYTES = memory_bytes: Option<u64>,
+            Kind::Number { default: None, min: 32 * MIB, max: 64 * TIB, bytes: true }, example "512 MiB",
+            "Most memory that the node uses, with the processes of its functions; the defaults of its caches are parts of it. If \
+             not set, the limit of its container or service, or else the memory of the machine";
         // TOML integers end at 2^63 - 1, so this is also the largest id.
         NODE_ID = node_id, Kind::Number { default: None, min: 1, max: i64::MAX as u64, bytes: false }, example 1,
             "Id of this node, unique in the cluster; if not set, the first start takes it from `members`, or gets the \
@@ -284,7 +288,7 @@ settings! {
             "Largest total size of the messages queued for one client; one message may exceed it";
         CHANGE_RING_BYTES = change_ring_bytes: usize, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
             "Memory for applied changes that are not yet dispatched to subscribers; if it overflows, clean sessions \
-             are disconnected. The default shrinks with less than 1 GiB of memory";
+             are disconnected. The default shrinks if `memory_bytes` is below 1 GiB";
         VIEW_LEASE_S = view_lease_s: u64, number(60, 1..=86_400), example 60,
             "Time that an unused list cursor or a stalled delivery of retained messages keeps its snapshot of the \
              data, seconds";
@@ -322,15 +326,16 @@ settings! {
             "Raft log kept after a checkpoint for nodes that lag behind; a checkpoint starts when the log has grown by \
              half of this";
         CHECKPOINT_BYTES = checkpoint_bytes: usize, bytes(64 * MIB, MIB..=GIB), example "64 MiB",
-            "Amount of changed data in memory that starts a checkpoint. The default shrinks with less than 1 GiB of memory. \
-             With more than 2 GiB it is a thirty-second of the memory, up to 128 MiB";
+            "Amount of changed data in memory that starts a checkpoint. The default shrinks if `memory_bytes` is below 1 GiB. \
+             With more than 2 GiB it is a thirty-second of that, up to 128 MiB";
         BLOCK_CACHE_BYTES = block_cache_bytes: u64, bytes(64 * MIB, MIB..=64 * GIB), example "64 MiB",
-            "Memory for recently read parts of the stored state. The default shrinks with less than 1 GiB of memory. With \
-             more than 2 GiB it is a thirty-second of the memory, up to 4 GiB";
+            "Memory for recently read parts of the stored state. Its write buffers take at most as much again, and the \
+             cache of all views half as much. The default shrinks if `memory_bytes` is below 1 GiB. With \
+             more than 2 GiB it is a thirty-second of that, up to 4 GiB";
         TOPIC_CACHE_BYTES = topic_cache_bytes: Option<usize>,
             Kind::Number { default: None, min: 0, max: 64 * GIB, bytes: true }, example "128 MiB",
             "Most memory for writes to replace values without reading them from storage; a topic takes 80 bytes and its \
-             name. If not set, an eighth of the memory of the machine or container";
+             name. If not set, an eighth of `memory_bytes`";
         DISK_FREE_MIN_BYTES = disk_free_min_bytes: u64, bytes(2 * GIB, 0..=TIB), example "2 GiB",
             "Free disk space below which this node raises an alarm; the cluster refuses writes while fewer than a \
              quorum of voters have more; 0: off";

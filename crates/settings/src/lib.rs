@@ -21,7 +21,7 @@
 //! | `validate` | the rules that concern several settings |
 //! | [`join_token`] | what lets a node into a cluster |
 //! | [`node_list`] | the nodes that a cluster should have |
-//! | `memory` | smaller defaults for little memory |
+//! | `memory` | defaults that follow `memory_bytes` |
 //! | [`address`] | `host:port`, and `id@host:port` |
 //! | `page_origin` | origins of web pages |
 //! | `nearest` | "did you mean" |
@@ -45,7 +45,6 @@ mod value;
 
 use std::path::{Path, PathBuf};
 
-use banyan_runtime::metrics::process;
 use banyan_runtime::net::tls::TlsFiles;
 use banyan_runtime::net::tls::clients::ClientCertificates;
 
@@ -202,9 +201,7 @@ pub fn load(
     }
     environment::read(environment, &mut values, &mut problems);
     flags::read(matches, &mut values, &mut problems);
-    if let Some(memory_bytes) = process::memory_bytes_max() {
-        memory::size_defaults(memory_bytes, &mut values);
-    }
+    memory::size_defaults(banyan_runtime::memory::available_bytes(), &mut values);
     validated(values, problems)
 }
 

@@ -1,4 +1,4 @@
-//! Defaults that follow the memory of the machine or container.
+//! Defaults that follow `memory_bytes`.
 
 use crate::keys::{self, Kind, MIB};
 use crate::value::{Value, ValueSource, Values};
@@ -16,8 +16,20 @@ const BLOCK_CACHE_BYTES_MAX: u64 = 4096 * MIB;
 /// log would start them first.
 const CHECKPOINT_BYTES_MAX: u64 = 128 * MIB;
 
-/// Chooses the sizes of caches and checkpoints that are not set, for a node with `memory_bytes`.
-pub(crate) fn size_defaults(memory_bytes: u64, values: &mut Values) {
+/// Chooses `memory_bytes` and the sizes of caches and checkpoints if they are not set, for a process that the system grants
+/// `available_bytes`.
+pub(crate) fn size_defaults(available_bytes: Option<u64>, values: &mut Values) {
+    if let Some(bytes) = available_bytes {
+        values.put_if_absent(&keys::MEMORY_BYTES, Value::Number(bytes), ValueSource::Default);
+    }
+    let Some(memory_bytes) = values
+        .number(&keys::MEMORY_BYTES)
+        .into_iter()
+        .chain(available_bytes)
+        .min()
+    else {
+        return;
+    };
     if memory_bytes > 2 * FULL_BYTES {
         for (key, bytes_max) in [
             (&keys::BLOCK_CACHE_BYTES, BLOCK_CACHE_BYTES_MAX),
@@ -64,7 +76,7 @@ mod tests {
                 Value::Number(100 * MIB),
                 ValueSource::Environment,
             );
-            size_defaults(memory_mib * MIB, &mut values);
+            size_defaults(Some(memory_mib * MIB), &mut values);
             assert_eq!(values.number(&keys::CHECKPOINT_BYTES).unwrap() / MIB, expected_mib);
             assert_eq!(values.number(&keys::BLOCK_CACHE_BYTES), Some(100 * MIB));
         }

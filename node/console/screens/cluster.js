@@ -30,6 +30,7 @@ export function open(root, _route, signal) {
       alarmsOf('Alarms', 'bad', cluster.alarms),
       alarmsOf('Notices', 'warn', cluster.notices ?? []),
       section('Members', membersOf(cluster)),
+      memoryOf(cluster),
       section('The last 15 minutes', chartsOf(history)),
     ]
   })
@@ -122,11 +123,35 @@ function membersOf({ members }) {
     ['Entries behind', ({ applied_index }) => (applied_index === null ? null : format.number(newest - applied_index)), 'number'],
     ['Clients', ({ client_count }) => format.number(client_count), 'number'],
     ['Free disk', ({ disk_free_bytes }) => format.bytes(disk_free_bytes), 'number'],
-    ['Memory', ({ memory_bytes }) => format.bytes(memory_bytes), 'number'],
+    ['Memory', ({ memory, memory_bytes }) => format.bytes(memory?.used_bytes ?? memory_bytes), 'number'],
     ['Up for', ({ uptime_s }) => format.seconds(uptime_s), 'number'],
     ['Actions', (member) => button('Commands', () => showCommands(`Change node ${member.id}`, commandsFor(member))), 'controls'],
   ])
 }
+
+/**
+ * Nodes before 0.6 report neither a limit nor parts.
+ *
+ * @param {Api['ClusterStatus']} cluster
+ */
+function memoryOf({ members }) {
+  const reports = members.flatMap(({ id, memory }) => (memory ? [{ id, ...memory }] : []))
+  const list = table(reports, [
+    ['Node', ({ id }) => h('strong', '', id)],
+    ['Used', ({ used_bytes }) => format.bytes(used_bytes), 'number'],
+    ['Limit', ({ limit_bytes }) => format.bytes(limit_bytes), 'number'],
+    ['Parts', ({ parts }) => describeParts(parts)],
+  ])
+  return list && section('Memory', list)
+}
+
+/** @param {Record<string, number>} parts */
+const describeParts = (parts) =>
+  Object.entries(parts)
+    .filter(([, bytes]) => bytes > 0)
+    .sort(([, one], [, other]) => other - one)
+    .map(([name, bytes]) => `${name} ${format.bytes(bytes)}`.replaceAll(' ', '\u00a0'))
+    .join(', ')
 
 /** @param {Api['ClusterHistory']} history */
 function chartsOf({ members, step_s }) {

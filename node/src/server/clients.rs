@@ -65,6 +65,7 @@ pub(super) fn serve_clients(
         chores.spawn("$SYS", sys_topics::run(service.clone(), interval));
     }
     let mqtt_settings = mqtt::MqttSettings::new(settings);
+    service.budgets().memory.adopt(&mqtt_settings.delivery.queued);
     let connections = listeners.connections;
     let serve_mqtt = {
         let settings = mqtt_settings.with_transport(ClientTransport::WebSocket);
@@ -75,9 +76,12 @@ pub(super) fn serve_clients(
             mqtt::serve_stream(stream, peer, service.clone(), settings.clone(), stop.clone(), &clients);
         })
     };
-    let sink_targets = sinks::Permitted {
-        remotes: settings.sync_remotes.clone(),
-        ca: settings.sync_ca.clone().map(Into::into),
+    let sink_targets = sinks::Outlets {
+        permitted: sinks::Permitted {
+            remotes: settings.sync_remotes.clone(),
+            ca: settings.sync_ca.clone().map(Into::into),
+        },
+        ..sinks::Outlets::default()
     };
     let http_settings = HttpSettings {
         sink_targets,
@@ -100,7 +104,7 @@ pub(super) fn serve_clients(
     };
     let jobs = run_jobs(JobParts {
         node: service.handle(),
-        permitted: http_settings.sink_targets.clone(),
+        outlets: http_settings.sink_targets.clone(),
         couch: http::serve_couch(service.clone(), http_settings.clone(), stop.clone()),
         record_bytes_max: banyan_transport::record_bytes_max(settings.packet_bytes_max) as usize,
     });

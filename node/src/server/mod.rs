@@ -160,7 +160,7 @@ impl Opened {
             origin: origin.clone(),
             registry: registry.clone(),
         };
-        let replica = Replica::open(
+        let replica = Box::pin(Replica::open(
             replica_settings(&settings, components.random.next_u64()),
             &settings.data_dir,
             &components.of_replica(),
@@ -168,7 +168,7 @@ impl Opened {
             Arc::new(observer),
             origin.rejections(peers.clone()),
             fatal.clone(),
-        )
+        ))
         .await
         .map_err(|error| RunError::of_opening(error, &fatal))?;
         let tasks = fatal.tasks();
@@ -319,17 +319,6 @@ impl Connected {
             let watch = FileWatch::new(Arc::clone(&layers.replica), settings.data_dir.clone());
             tasks.spawn_finite(watch.run(fatal.clone()));
         }
-        if let Some(files) = listeners.files.clone() {
-            tasks.spawn(
-                "resources",
-                resources::watch(
-                    layers.alarms.clone(),
-                    settings.node_id,
-                    files,
-                    settings.data_dir.clone(),
-                ),
-            );
-        }
         let service = Service::new(
             service_settings(&settings, &listeners, first_password.is_some()),
             &layers,
@@ -337,6 +326,12 @@ impl Connected {
             &tasks,
         );
         requests.service.set_service(service.clone());
+        if let Some(files) = listeners.files.clone() {
+            tasks.spawn(
+                "resources",
+                resources::watch(service.clone(), layers.alarms.clone(), files),
+            );
+        }
         let sync_ca = settings.sync_ca.clone();
         let of_files = move || {
             let of_jobs = blocking::read(sync_ca.is_some(), || sync_validities(sync_ca.as_deref()));
@@ -586,6 +581,8 @@ impl Server {
         self.tasks.let_end();
         tracing::info!("shutting down: disconnecting clients and handing over the leadership");
         self.part_with_clients().await;
+        // Otherwise a sink would send its last batch again after the start.
+        let _ = tokio::time::timeout(FAREWELL_TIMEOUT, self.layers.origin.flush_postponed()).await;
         self.layers.origin.close();
         self.hand_over().await;
         self.layers.replica.shutdown().await;

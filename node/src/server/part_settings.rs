@@ -13,10 +13,11 @@ use banyan_consensus::timing::timings::Timings;
 use banyan_core::control::Control;
 use banyan_core::limits::TOPIC_CACHE_BYTES_DEFAULT;
 use banyan_core::state::Retention;
-use banyan_runtime::metrics::process;
-use banyan_runtime::processors;
+use banyan_runtime::memory::{ControlGroup, Resident};
 use banyan_runtime::trace::TelemetrySettings;
+use banyan_runtime::{processors, simulation};
 use banyan_security::AuthenticatorSettings;
+use banyan_service::memory::MemorySettings;
 use banyan_service::readiness::WhileCopying;
 use banyan_service::{Identity, ServiceSettings};
 use banyan_settings::{Address, Entry, Settings};
@@ -26,6 +27,8 @@ use super::listeners::{Addresses, ClientListeners};
 
 /// By default the topic cache may grow to this fraction of the memory.
 const TOPIC_CACHE_SHARE: u64 = 8;
+/// The newest entries of the log take at most this fraction.
+const LOG_CACHE_SHARE: u64 = 32;
 /// Longest time that a linearizable read waits.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -46,6 +49,7 @@ pub(super) fn service_settings(
         write_timeout: write_timeout(settings),
         node_lost: Duration::from_secs(settings.node_lost_s),
         snapshot_lease: Duration::from_secs(settings.view_lease_s),
+        memory: memory_settings(settings),
         drain_rate: settings.drain_rate,
         identity: identity(settings, &listeners.addresses()),
         data_dir: settings.data_dir.clone(),
@@ -157,9 +161,43 @@ fn spare_segments(settings: &Settings) -> usize {
     count.max(LogSettings::default().spare_count_max)
 }
 
-fn default_topic_cache_bytes() -> usize {
-    let share = process::memory_bytes_max().and_then(|bytes| usize::try_from(bytes / TOPIC_CACHE_SHARE).ok());
-    share.unwrap_or(TOPIC_CACHE_BYTES_DEFAULT)
+fn log_cache_bytes(settings: &Settings) -> usize {
+    let share = settings
+        .memory_bytes
+        .and_then(|bytes| usize::try_from(bytes / LOG_CACHE_SHARE).ok());
+    LogSettings::default().cache_bytes.min(share.unwrap_or(usize::MAX))
+}
+
+fn topic_cache_bytes(settings: &Settings) -> usize {
+    let share = settings
+        .memory_bytes
+        .and_then(|bytes| usize::try_from(bytes / TOPIC_CACHE_SHARE).ok());
+    settings
+        .topic_cache_bytes
+        .or(share)
+        .unwrap_or(TOPIC_CACHE_BYTES_DEFAULT)
+}
+
+/// Also warns if the caches leave too little for the rest.
+fn memory_settings(settings: &Settings) -> MemorySettings {
+    let (limit_bytes, topic_cache_bytes) = (settings.memory_bytes.unwrap_or(u64::MAX), topic_cache_bytes(settings));
+    let cache_bytes = settings.block_cache_bytes
+        + (topic_cache_bytes + settings.change_ring_bytes + 2 * settings.checkpoint_bytes) as u64;
+    if cache_bytes > limit_bytes / 4 * 3 {
+        tracing::warn!(
+            cache_bytes,
+            memory_bytes = limit_bytes,
+            "block_cache_bytes, topic_cache_bytes, change_ring_bytes and twice checkpoint_bytes take more than three quarters of \
+             memory_bytes, so the node may exceed it: omit these settings, or raise memory_bytes"
+        );
+    }
+    let at_start = (!simulation::is_active()).then(Resident::at_start).flatten();
+    MemorySettings {
+        limit_bytes,
+        topic_cache_bytes,
+        at_start,
+        group: at_start.and_then(|_| ControlGroup::of_self()),
+    }
 }
 
 pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSettings {
@@ -168,12 +206,13 @@ pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSetti
         log: LogSettings {
             segment_bytes: settings.log_segment_bytes,
             spare_count_max: spare_segments(settings),
+            cache_bytes: log_cache_bytes(settings),
             salt: random as u32,
             ..LogSettings::default()
         },
         log_keep_bytes: settings.log_keep_bytes,
         checkpoint_bytes: settings.checkpoint_bytes,
-        topic_cache_bytes: settings.topic_cache_bytes.unwrap_or_else(default_topic_cache_bytes),
+        topic_cache_bytes: topic_cache_bytes(settings),
         change_ring_bytes: settings.change_ring_bytes,
         cache_bytes: settings.block_cache_bytes,
         timings: Timings {

@@ -255,8 +255,9 @@ pub fn components() -> Components {
         net: Arc::new(Tcp),
         disk: Arc::new(SystemDisk),
         stores: Arc::new(LsmStores),
-        indexes: Arc::new(LsmIndexStores::default()),
+        indexes: Arc::new(LsmIndexStores::new(32 * 1024 * 1024)),
         functions: Arc::new(ChildProcesses::new(env!("CARGO_BIN_EXE_banyan").into())),
+        allocator: None,
         tombstone_bounds: TombstoneBounds::default(),
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use banyan_broker::{Broker, CatchUpOrder};
 use banyan_storage::fatal::{Fatal, FatalError};
 
+use crate::replay::CHECK_INTERVAL;
 use crate::session::TakeSnapshot;
 
 /// Fills the outboxes of lagging connections of `broker` from stored state, until the process ends.
@@ -15,7 +16,11 @@ pub async fn run(broker: Arc<Broker>, take_snapshot: TakeSnapshot, fatal: Fatal)
             // Let the connections that send these messages run on this thread.
             Ok(true) => tokio::task::yield_now().await,
             Ok(false) => match turns.deadline() {
-                Some(deadline) => drop(tokio::time::timeout_at(deadline, broker.backlog().notified()).await),
+                Some(deadline) => {
+                    // The node may need the memory of a snapshot before.
+                    let check_at = deadline.min(tokio::time::Instant::now() + CHECK_INTERVAL);
+                    let _ = tokio::time::timeout_at(check_at, broker.backlog().notified()).await;
+                }
                 None => broker.backlog().notified().await,
             },
             Err(error) => {

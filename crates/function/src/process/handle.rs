@@ -1,11 +1,13 @@
 //! The node's handle of one function process.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -24,6 +26,12 @@ const CRASH_SIGNALS: [i32; 6] = [
     libc::SIGSEGV,
     libc::SIGTRAP,
 ];
+
+/// The ids of all function processes of this process.
+pub fn running() -> MutexGuard<'static, BTreeSet<u32>> {
+    static RUNNING: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
+    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// The reason why a process is no longer usable.
 pub enum Failure {
@@ -87,6 +95,7 @@ impl Process {
             .stdout(OwnedFd::from(child_stream))
             .stderr(Stdio::null())
             .spawn()?;
+        running().insert(child.id());
         Ok(Self { child, stream, timeout })
     }
 
@@ -131,6 +140,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
+        running().remove(&self.child.id());
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -35,6 +35,10 @@ impl ChildProcesses {
 }
 
 impl Engine for ChildProcesses {
+    fn process_ids(&self) -> Vec<u32> {
+        super::handle::running().iter().copied().collect()
+    }
+
     fn start(&self, source: &str, purpose: Purpose) -> Result<Box<dyn Function>, EngineError> {
         let mut failures = Failures::default();
         let process = loop {

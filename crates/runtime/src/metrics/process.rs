@@ -3,10 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
-
 use super::Families;
 use super::sample::{counter, gauge};
+use crate::memory::Resident;
 
 /// Size of all files in `directory` and below, bytes. Files that disappear meanwhile are ignored.
 fn bytes_in(directory: &Path) -> u64 {
@@ -40,26 +39,6 @@ pub fn free_inodes(directory: &Path) -> Option<u64> {
     (status.f_files > 0).then_some(status.f_favail)
 }
 
-/// Resident memory of this process, bytes.
-#[must_use]
-pub fn resident_bytes() -> Option<u64> {
-    let statm = fs::read_to_string("/proc/self/statm").ok()?;
-    let pages: u64 = statm.split(' ').nth(1)?.parse().ok()?;
-    Some(pages * rustix::param::page_size() as u64)
-}
-
-/// The memory that this process may use, bytes: the limit of its container or service, or else all of the machine.
-#[must_use]
-pub fn memory_bytes_max() -> Option<u64> {
-    let (mut system, pid) = (System::new().ok()?, sysinfo::get_current_pid().ok()?);
-    system.refresh_memory();
-    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, ProcessRefreshKind::nothing());
-    let of_process = system.process(pid).and_then(sysinfo::Process::cgroup_limits);
-    let limits = of_process.or_else(|| system.cgroup_limits());
-    let bytes = limits.map_or(system.total_memory(), |limits| limits.total_memory);
-    (bytes > 0).then_some(bytes)
-}
-
 /// CPU time of this process, seconds, and its start time, seconds since the Unix epoch.
 fn times() -> Option<(f64, f64)> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
@@ -90,7 +69,7 @@ pub fn gather(families: &mut Families, data_dir: &Path) {
     families.add([
         counter("process_cpu", used_s, "Time that the process has had a processor.").seconds(),
         gauge("process_start_time", started_s, "When the process began, since the Unix epoch.").seconds(),
-        gauge("process_resident_memory", resident_bytes(), "Memory of the process that is in use.").bytes(),
+        gauge("process_resident_memory", Resident::of_self().map(Resident::bytes), "Memory of the process that is in use.").bytes(),
         gauge("process_open_fds", open_count, "Files and sockets that are open."),
         gauge("process_max_fds", open_files_max(), "Files and sockets that may be open."),
     ]);

@@ -337,6 +337,8 @@ impl ChangeReader {
             },
         };
         let expired_at = row.tombstone.and_then(|tombstone| tombstone.expired_at_us);
+        // A withdrawn value has not expired.
+        let expired_at = expired_at.filter(|at_us| *at_us > 0);
         ChangeItem {
             cursor: self.cursor.to_string(),
             deleted: row.record.is_none(),

@@ -44,6 +44,7 @@ use banyan_core::topic::TopicName;
 use banyan_peer::Peers;
 use banyan_runtime::clock::Clock;
 use banyan_security::{Access, Readable};
+use xxhash_rust::xxh3::xxh3_64;
 
 pub use self::children::{Child, Children};
 use self::cursor::{ANY_NODE, ListPosition};
@@ -150,7 +151,7 @@ impl Lists {
             broker: Arc::clone(&layers.broker),
             clock: Arc::clone(&layers.components.clock),
             read_timeout,
-            leases: ListSnapshots::new(lease, LIST_SNAPSHOTS_MAX),
+            leases: ListSnapshots::new(lease, LIST_SNAPSHOTS_MAX, StateSnapshot::outdated_bytes),
             query_scans: AtomicU64::new(0),
             query_rows: AtomicU64::new(0),
         }
@@ -282,10 +283,10 @@ impl Lists {
         })
     }
 
-    /// Number of snapshots that are kept for cursors.
+    /// The snapshots that are kept for cursors, by revision.
     #[must_use]
-    pub fn lease_count(&self) -> usize {
-        self.leases.count()
+    pub const fn leases(&self) -> &Leases<u64, StateSnapshot> {
+        &self.leases
     }
 }
 
@@ -434,9 +435,13 @@ impl List {
     fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
         let is_earlier = self.snapshot.as_ref().is_some_and(StateSnapshot::is_earlier);
         if let Some(snapshot) = self.snapshot.as_ref().filter(|_| !is_earlier) {
-            self.lists
-                .leases
-                .keep(snapshot.revision, snapshot.clone(), self.access.party());
+            // The same first page usually ends at the same topic.
+            self.lists.leases.keep(
+                snapshot.revision,
+                snapshot.clone(),
+                self.access.party(),
+                xxh3_64(after.as_bytes()),
+            );
         }
         let position = ListPosition {
             revision: self.revision,

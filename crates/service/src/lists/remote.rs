@@ -232,11 +232,11 @@ mod tests {
 
     #[tokio::test]
     async fn requests_without_a_snapshot_are_answered_as_expired() {
-        let snapshots = ListSnapshots::new(Duration::from_secs(3600), 1);
+        let snapshots = ListSnapshots::new(Duration::from_secs(3600), 1, |_| 0);
         let snapshot = State::open(std::sync::Arc::new(MemoryStore::new())).unwrap().snapshot();
         let mut kept = position();
         kept.revision = snapshot.revision;
-        snapshots.keep(snapshot.revision, snapshot, Party::Administrator);
+        snapshots.keep(snapshot.revision, snapshot, Party::Administrator, 0);
         for (request, is_expired) in [
             (encode_request(1, 1, None, &kept), false),
             (encode_request(1, 1, None, &position()), true),

@@ -95,7 +95,11 @@ impl RecentSnapshots {
         }
         let is_old = |oldest: &mut Arc<TimedSnapshot>| {
             let is_passed = Arc::strong_count(oldest) == 1;
-            is_passed || oldest.age() > KEPT_TIME || service.budgets().steps.taken_count() > KEPT_BYTES
+            let is_recalled = service
+                .budgets()
+                .memory
+                .recalls(oldest.state.outdated_bytes(), oldest.age());
+            is_passed || is_recalled || oldest.age() > KEPT_TIME || service.budgets().steps.taken_count() > KEPT_BYTES
         };
         while recent.len() > 1
             && let Some(oldest) = recent.pop_front_if(is_old)

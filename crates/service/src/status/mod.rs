@@ -8,6 +8,7 @@ use std::time::Duration;
 
 pub use banyan_alarms::ClusterAlarm;
 use banyan_alarms::{AlarmKind, Alarms, Vitals};
+use banyan_api::cluster::MemberMemory;
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
 use banyan_consensus::replica::{ClusterMember, Leadership};
@@ -15,7 +16,8 @@ use banyan_core::command::{MemberGoal, TokenHash};
 use banyan_core::keyspace::member::{MemberRow, TokenRow};
 use banyan_origin::Origin;
 use banyan_peer::{Codec, PeerError, Peers, Request, kinds};
-use banyan_runtime::metrics::{Recorded, Window, process};
+use banyan_runtime::memory::Resident;
+use banyan_runtime::metrics::{Recorded, Window};
 use banyan_runtime::simulation;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -113,6 +115,8 @@ pub struct NodeStatus {
     pub log_fsync_p99_us: Option<u64>,
     /// Memory of the process, bytes.
     pub memory_bytes: Option<u64>,
+    /// Its memory by parts, and its limit; `None` before version 0.6.
+    pub memory: Option<MemberMemory>,
     /// Time since the process started to serve, seconds.
     pub uptime_s: u64,
     /// Describes its expired peer certificate, if it has one.
@@ -219,7 +223,7 @@ pub(crate) fn memory_bytes() -> Option<u64> {
     if simulation::is_active() {
         return None;
     }
-    process::resident_bytes()
+    Resident::of_self().map(Resident::bytes)
 }
 
 fn p99_us(window: &Window, recorded: &Recorded) -> Option<u64> {
@@ -271,7 +275,7 @@ impl Status {
         let progress = self.replica.progress();
         // Read index, revision and digest from one snapshot, so that they belong together.
         let snapshot = self.replica.snapshot();
-        let counters = self.replica.log().counters();
+        let (counters, memory) = (self.replica.log().counters(), self.broker.budgets().memory.usage());
         NodeStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level: self.replica.feature_level().number(),
@@ -303,6 +307,14 @@ impl Status {
             write_p99_us: p99_us(&self.windows.writes, &self.origin.counts().client_times()),
             log_fsync_p99_us: p99_us(&self.windows.fsyncs, &self.replica.log().times().fsync),
             memory_bytes: memory_bytes(),
+            memory: Some(MemberMemory {
+                limit_bytes: memory.limit_bytes,
+                used_bytes: memory.used_bytes,
+                parts: memory
+                    .parts()
+                    .map(|(part, bytes)| (part.name().to_owned(), bytes))
+                    .collect(),
+            }),
             uptime_s: self.started.elapsed().as_secs(),
             expired_for_peers: self.expiry.of_peers(),
             last_backup_us: self.last_backup.time_us(),

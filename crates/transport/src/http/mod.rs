@@ -66,7 +66,7 @@ use axum::Router;
 use banyan_budget::{FairSemaphore, PermitPool};
 use banyan_core::limits;
 use banyan_outbound::ServeCouch;
-use banyan_outbound::sinks::Permitted;
+use banyan_outbound::sinks::Outlets;
 use banyan_runtime::net::network::Network;
 use banyan_security::sign_in::RecentSignIns;
 use banyan_service::Service;
@@ -116,7 +116,7 @@ pub struct HttpSettings {
     /// The page at `/console/`; `None` disables it.
     pub console: Option<Console>,
     /// The servers to which a new sink or source may connect.
-    pub sink_targets: Permitted,
+    pub sink_targets: Outlets,
 }
 
 impl Default for HttpSettings {
@@ -136,7 +136,7 @@ impl Default for HttpSettings {
             cors_origins: Arc::default(),
             trusted_proxies: Arc::default(),
             console: None,
-            sink_targets: Permitted::default(),
+            sink_targets: Outlets::default(),
         }
     }
 }

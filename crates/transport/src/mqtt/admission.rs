@@ -16,6 +16,8 @@ use tokio::time::Instant;
 pub(super) enum Refused {
     /// The node has reached its limit.
     Node,
+    /// The node has nearly used up its memory.
+    Memory,
     /// The address has reached its limit.
     Address,
     /// The address connects too often.
@@ -121,12 +123,19 @@ impl Admission {
             drop(open);
             return Ok(self.permit(Some(address)));
         };
+        drop(open);
+        Err(self.refuse(refused))
+    }
+
+    /// Counts a connection that is open only to be refused. Returns the same as an error of [`enter`](Self::enter).
+    pub(super) fn refuse(&self, refused: Refused) -> (Refused, Option<AdmissionPermit>) {
+        let mut open = self.0.open.lock();
         if open.refused >= REFUSED_MAX {
-            return Err((Refused::Unanswered, None));
+            return (Refused::Unanswered, None);
         }
         open.refused += 1;
         drop(open);
-        Err((refused, Some(self.permit(None))))
+        (refused, Some(self.permit(None)))
     }
 
     fn permit(&self, address: Option<IpAddr>) -> AdmissionPermit {

@@ -40,7 +40,7 @@ mod write_id;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_budget::{Budget, FairSemaphore};
+use banyan_budget::{Budget, FairSemaphore, Pressure};
 use banyan_core::limits;
 use banyan_mqtt::connection::settings::ConnectionSettings;
 use banyan_mqtt::reason::ReasonCode;
@@ -183,7 +183,11 @@ pub fn serve_stream(
     stop: CancellationToken,
     tasks: &TaskTracker,
 ) {
-    let permit = match settings.admission.enter(peer.address, Instant::now()) {
+    let admitted = match service.budgets().memory.pressure() {
+        Pressure::Connections => Err(settings.admission.refuse(Refused::Memory)),
+        _ => settings.admission.enter(peer.address, Instant::now()),
+    };
+    let permit = match admitted {
         Ok(permit) => permit,
         Err((refused, permit)) => {
             let (reason, detail) = match refused {
@@ -191,6 +195,7 @@ pub fn serve_stream(
                     ReasonCode::ServerBusy,
                     "this node has reached its connection limit; use another node",
                 ),
+                Refused::Memory => (ReasonCode::ServerBusy, "this node is short of memory; use another node"),
                 Refused::Address => (ReasonCode::QuotaExceeded, "too many connections from this address"),
                 Refused::Rate => (
                     ReasonCode::ConnectionRateExceeded,

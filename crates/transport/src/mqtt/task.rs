@@ -4,6 +4,7 @@
 //! buffer, then waits for the first [event](super::events): received bytes, room in the socket, results of writes, responses
 //! of the cluster, new deliveries, or a deadline. Everything that became ready is sent with one write.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
@@ -16,6 +17,7 @@ use banyan_core::cause::Cause;
 use banyan_core::feature::SIGNS_MESSAGES;
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::Effect;
+use banyan_mqtt::connection::effect::Token;
 use banyan_mqtt::connection::{Connection, Counters, FilterLimit};
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
@@ -87,6 +89,7 @@ pub(super) fn run(
         held: None,
         transaction: None,
         events_after: Some(0),
+        logged_events: VecDeque::new(),
         driver: DriverSlot::default(),
         read: BytesMut::new(),
         large_packet: LargePacket::None,
@@ -131,6 +134,8 @@ pub(super) struct Task {
     pub(super) transaction: Option<RunningTransaction>,
     /// The revision that its events of QoS 0 follow, which includes its writes; `None` after a further write.
     pub(super) events_after: Option<u64>,
+    /// Its events of QoS 0 that wait for the log. They are delivered even if the log cannot take them.
+    pub(super) logged_events: VecDeque<(Token, banyan_core::command::Event)>,
     /// The sender of messages to the client.
     pub(super) driver: DriverSlot,
     /// The received bytes that `connection` has not handled yet.

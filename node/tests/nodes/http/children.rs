@@ -147,7 +147,7 @@ fn a_poll_can_count_less_and_keep_no_snapshot() {
         (&page.json()["next"], &page.json()["more"]),
         (&json!(null), &json!(true))
     );
-    assert_eq!(node.service().lists().lease_count(), 0);
+    assert_eq!(node.service().lists().leases().count(), 0);
     assert_eq!(node.get("/v1/children?snapshot=false&start=b").json()["more"], false);
     node.get("/v1/children?beneath_max=0")
         .is_problem(400, "invalid-parameter");

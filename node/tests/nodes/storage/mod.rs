@@ -23,6 +23,7 @@ mod dispensable;
 mod flipped_bits;
 mod large_checkpoint;
 mod log_files;
+mod memory;
 pub(crate) mod repair;
 mod snapshot_catch_up;
 mod start;

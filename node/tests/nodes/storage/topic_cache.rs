@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use banyan_runtime::metrics::process::memory_bytes_max;
+use banyan_runtime::memory::available_bytes;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::state;
@@ -54,7 +54,7 @@ fn after_a_restart_writes_read_nothing_if_all_topics_fit() {
     write_all(&cluster);
 
     let line = restart(&cluster, &[], "topic cache loaded");
-    let eighth = memory_bytes_max().expect("the size of the memory") / 8;
+    let eighth = available_bytes().expect("the size of the memory") / 8;
     assert!(
         line.ends_with(&format!("topics={TOPICS} topic_cache_bytes={eighth}")),
         "{line}"

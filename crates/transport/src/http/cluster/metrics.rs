@@ -184,7 +184,7 @@ impl Http {
             }));
         }
         let (feeds, streams) = (self.feeds.taken_count(), self.list_streams.taken_count());
-        let leases = self.service.lists().lease_count();
+        let leases = self.service.lists().leases().count();
         families.add([
             gauge("banyan_http_feeds", feeds, "Change feeds that are open."),
             gauge("banyan_http_list_streams", streams, "Lists that are being streamed."),

@@ -144,6 +144,7 @@ fn member(member: MemberStatus) -> Member {
         write_p99_us: node.write_p99_us,
         log_fsync_p99_us: node.log_fsync_p99_us,
         memory_bytes: node.memory_bytes,
+        memory: node.memory.clone(),
         uptime_s: Some(node.uptime_s),
         not_ready: node.not_ready,
         ..base

@@ -1,0 +1,256 @@
+//! The one number that bounds the memory of a node: its parts, and the pressure by which they give way.
+//!
+//! Each part counts its own bytes. The service adds them up a few times a second (`banyan_service::memory`), and sets the [`Pressure`].
+//! Whoever holds something that can be given up reads the pressure, so no part waits for another.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::Budget;
+
+/// A reader that has paused for longer does not read at an ordinary pace.
+const ORDINARY_PAUSE: Duration = Duration::from_secs(5);
+/// A snapshot that keeps less than this fraction of the limit is not worth its reader's restart. The second applies to a reader that
+/// has not paused.
+const PAUSED_SHARE: u64 = 1_024;
+const ACTIVE_SHARE: u64 = 64;
+/// The fraction of the limit to which each budget of clients shrinks under pressure.
+const BUDGET_SHARE: u64 = 16;
+const BUDGET_BYTES_MIN: u64 = 1 << 20;
+
+/// A use of memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Part {
+    /// The code, and what the process has needed before it opened its data.
+    Program,
+    /// The latest entries of the log.
+    Log,
+    /// Changes of the state that are not in a checkpoint yet.
+    Changes,
+    /// Changes that are not dispatched to subscribers yet.
+    ChangeRing,
+    /// Former changes and tables that only snapshots keep alive.
+    Snapshots,
+    /// Recently read blocks of the state.
+    BlockCache,
+    /// What writes need to know of the topics that they replace.
+    TopicCache,
+    /// The write buffers, filters and indexes of the state's tables.
+    Tables,
+    /// The sessions of the cluster, with their subscriptions.
+    Sessions,
+    /// Users and tokens.
+    Users,
+    /// The connections of this node, and the data that waits for them or from them.
+    Connections,
+    /// The changes and caches of indexes.
+    Views,
+    /// The results of live queries.
+    Queries,
+    /// The processes that run functions.
+    Functions,
+    /// What is freed or unused, and not returned to the system.
+    Allocator,
+}
+
+impl Part {
+    /// All parts.
+    pub const ALL: [Self; 15] = [
+        Self::Program,
+        Self::Log,
+        Self::Changes,
+        Self::ChangeRing,
+        Self::Snapshots,
+        Self::BlockCache,
+        Self::TopicCache,
+        Self::Tables,
+        Self::Sessions,
+        Self::Users,
+        Self::Connections,
+        Self::Views,
+        Self::Queries,
+        Self::Functions,
+        Self::Allocator,
+    ];
+
+    /// Its name in metrics and in the status.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Program => "program",
+            Self::Log => "log",
+            Self::Changes => "changes",
+            Self::ChangeRing => "change-ring",
+            Self::Snapshots => "snapshots",
+            Self::BlockCache => "block-cache",
+            Self::TopicCache => "topic-cache",
+            Self::Tables => "tables",
+            Self::Sessions => "sessions",
+            Self::Users => "users",
+            Self::Connections => "connections",
+            Self::Views => "views",
+            Self::Queries => "queries",
+            Self::Functions => "functions",
+            Self::Allocator => "allocator",
+        }
+    }
+}
+
+/// The memory of a node at one moment.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MemoryUsage {
+    /// The setting `memory_bytes`.
+    pub limit_bytes: u64,
+    /// The resident memory of the node and its function processes. Without a process, the sum of the parts.
+    pub used_bytes: u64,
+    /// In the order of [`Part::ALL`].
+    pub part_bytes: [u64; Part::ALL.len()],
+}
+
+impl MemoryUsage {
+    /// Each part with its bytes.
+    pub fn parts(&self) -> impl Iterator<Item = (Part, u64)> + use<> {
+        Part::ALL.into_iter().zip(self.part_bytes)
+    }
+
+    /// The bytes of `part`.
+    #[must_use]
+    pub const fn of(&self, part: Part) -> u64 {
+        self.part_bytes[part as usize]
+    }
+}
+
+/// What a node gives up at present. Each step includes those before it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Pressure {
+    /// At most cursors that were never continued.
+    #[default]
+    None,
+    /// Readers that pause lose their snapshots, views share theirs, and checkpoints are small.
+    PausedReaders,
+    /// Writes slow down.
+    Writes,
+    /// All readers lose large snapshots.
+    AllReaders,
+    /// New MQTT connections are refused.
+    Connections,
+}
+
+/// The limit, the last measurement and the pressure of one node. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Memory(Arc<Mutex<State>>);
+
+#[derive(Debug)]
+struct State {
+    usage: MemoryUsage,
+    pressure: Pressure,
+    budgets: Vec<Budget>,
+}
+
+impl Default for Memory {
+    /// Without a limit, until the first [`update`](Self::update).
+    fn default() -> Self {
+        let usage = MemoryUsage {
+            limit_bytes: u64::MAX,
+            ..MemoryUsage::default()
+        };
+        Self(Arc::new(Mutex::new(State {
+            usage,
+            pressure: Pressure::None,
+            budgets: Vec::new(),
+        })))
+    }
+}
+
+impl Memory {
+    /// Counts `budget` among the [connections](Part::Connections), and lets it shrink under pressure.
+    pub fn adopt(&self, budget: &Budget) {
+        self.0.lock().budgets.push(budget.clone());
+    }
+
+    /// The bytes that are reserved from the adopted budgets.
+    #[must_use]
+    pub fn reserved_bytes(&self) -> u64 {
+        let budgets = self.0.lock().budgets.clone();
+        budgets.iter().map(|budget| budget.used_bytes() as u64).sum()
+    }
+
+    /// Records a measurement, and its consequence. If `restricts_clients`, the adopted budgets shrink.
+    pub fn update(&self, usage: MemoryUsage, pressure: Pressure, restricts_clients: bool) {
+        let mut state = self.0.lock();
+        (state.usage, state.pressure) = (usage, pressure);
+        let budgets = state.budgets.clone();
+        drop(state);
+        let bytes_max = usize::try_from(BUDGET_BYTES_MIN.max(usage.limit_bytes / BUDGET_SHARE)).ok();
+        for budget in budgets {
+            budget.restrict(bytes_max.filter(|_| restricts_clients));
+        }
+    }
+
+    /// The last measurement.
+    #[must_use]
+    pub fn usage(&self) -> MemoryUsage {
+        self.0.lock().usage
+    }
+
+    /// The present pressure.
+    #[must_use]
+    pub fn pressure(&self) -> Pressure {
+        self.0.lock().pressure
+    }
+
+    /// Whether a reader must drop a snapshot that keeps `outdated_bytes` alive, and that it has not read for `pause`.
+    #[must_use]
+    pub fn recalls(&self, outdated_bytes: usize, pause: Duration) -> bool {
+        let state = self.0.lock();
+        let exceeds = |share| outdated_bytes as u64 > state.usage.limit_bytes / share;
+        state.pressure >= Pressure::PausedReaders && pause >= ORDINARY_PAUSE && exceeds(PAUSED_SHARE)
+            || state.pressure >= Pressure::AllReaders && exceeds(ACTIVE_SHARE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    fn update(memory: &Memory, pressure: Pressure) {
+        let usage = MemoryUsage {
+            limit_bytes: 512 << 20,
+            ..MemoryUsage::default()
+        };
+        memory.update(usage, pressure, pressure > Pressure::None);
+    }
+
+    #[test]
+    fn readers_that_pause_give_way_before_those_that_read() {
+        let memory = Memory::default();
+        let readers = [(0, 60), (MIB, 60), (MIB, 0), (30 * MIB, 0)];
+        for (pressure, recalled) in [
+            (Pressure::None, [false, false, false, false]),
+            (Pressure::PausedReaders, [false, true, false, false]),
+            (Pressure::Writes, [false, true, false, false]),
+            (Pressure::AllReaders, [false, true, false, true]),
+        ] {
+            update(&memory, pressure);
+            let recalls = |(bytes, pause_s)| memory.recalls(bytes, Duration::from_secs(pause_s));
+            assert_eq!(readers.map(recalls), recalled, "{pressure:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn budgets_shrink_under_pressure_and_serve_their_queue_afterwards() {
+        let (memory, budget) = (Memory::default(), Budget::new(128 * MIB));
+        memory.adopt(&budget);
+        let _held = budget.try_reserve(40 * MIB).unwrap();
+        update(&memory, Pressure::PausedReaders);
+        assert!(budget.is_contended() && budget.try_reserve(MIB).is_none());
+        let waiting = budget.reserve(MIB);
+        update(&memory, Pressure::None);
+        let _granted = waiting.await;
+        assert_eq!(memory.reserved_bytes(), 41 << 20);
+    }
+}

@@ -1,0 +1,233 @@
+//! Keeps a node within `memory_bytes`. It measures the parts a few times a second, and gives up in this order:
+//!
+//! | when | what |
+//! |---|---|
+//! | snapshots keep a sixteenth of the limit alive | first pages that their client has requested again |
+//! | half of the limit is used | the freed memory that the allocator keeps for its speed |
+//! | snapshots exceed their allowance | all cursors that were never continued; then [`Pressure::PausedReaders`] |
+//! | 70 % is used | half of the topic cache; the budgets of clients shrink; [`Pressure::PausedReaders`] |
+//! | 80 %, or snapshots exceed their allowance by half | [`Pressure::Writes`] |
+//! | 90 % | [`Pressure::AllReaders`] |
+//! | 95 % | [`Pressure::Connections`] |
+//!
+//! None of this changes what apply answers.
+
+mod parts;
+
+use std::time::Duration;
+
+use banyan_budget::{Claim, MemoryUsage, Part, Pressure};
+use banyan_runtime::log_limit::LogLimit;
+use banyan_runtime::memory::{ControlGroup, Resident};
+use banyan_runtime::metrics::Families;
+use banyan_runtime::metrics::sample::gauge;
+use banyan_runtime::{blocking, simulation};
+use tokio::time::{Instant, sleep};
+
+use crate::Service;
+
+/// The time between two measurements while the state changes, and while it does not.
+const BUSY_INTERVAL: Duration = Duration::from_millis(200);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The shares of the limit from which each pressure applies, percent.
+const STEPS: [(u64, Pressure); 4] = [
+    (95, Pressure::Connections),
+    (90, Pressure::AllReaders),
+    (80, Pressure::Writes),
+    (70, Pressure::PausedReaders),
+];
+/// The share from which the allocator returns freed memory at once, percent.
+const THRIFTY_PERCENT: u64 = 50;
+/// Snapshots may fill the memory up to this share, percent. They may always have an eighth of it, and never more than a quarter.
+const SNAPSHOTS_PERCENT: u64 = 65;
+/// The most that first pages keep alive after their clients have requested them again, bytes.
+const REPEATED_BYTES_MAX: u64 = 64 << 20;
+/// The time for which a client may still continue such a page, and any other first page under pressure.
+const REPEATED_GRACE: Duration = Duration::from_secs(5);
+const FIRST_GRACE: Duration = Duration::from_secs(1);
+/// The time without a shortage after which the topic cache, the layers and the allocator may take more again.
+const CALM_TIME: Duration = Duration::from_secs(60);
+
+/// The parts that no pressure makes smaller.
+const FIXED_PARTS: [Part; 4] = [Part::Sessions, Part::Users, Part::Connections, Part::Functions];
+
+/// The allocator of a process.
+pub trait Allocator: Send + Sync {
+    /// The bytes that are allocated and not freed, by its own count.
+    fn allocated_bytes(&self) -> Option<u64>;
+
+    /// Sets whether freed memory goes back to the system at once. That makes allocations slower. May block.
+    fn return_freed_memory(&self, is_at_once: bool);
+}
+
+/// The memory of a node.
+#[derive(Debug, Clone)]
+pub struct MemorySettings {
+    /// The setting `memory_bytes`.
+    pub limit_bytes: u64,
+    /// The setting `topic_cache_bytes`.
+    pub topic_cache_bytes: usize,
+    /// The resident memory before the node opened its data; `None` if the node has no process of its own.
+    pub at_start: Option<Resident>,
+    /// The control group of that process, if it has a limit.
+    pub group: Option<ControlGroup>,
+}
+
+impl MemorySettings {
+    /// The share of the limit that `usage` means, percent. Other processes and sockets count if they share a limit with the node.
+    fn percent_of(&self, usage: &MemoryUsage) -> u64 {
+        let percent = |used: u64, limit: u64| used.saturating_mul(100) / limit.max(1);
+        let of_group = (self.group.as_ref()).and_then(|group| Some(percent(group.used_bytes()?, group.limit_bytes)));
+        percent(usage.used_bytes, usage.limit_bytes).max(of_group.unwrap_or_else(simulation::filled_memory_percent))
+    }
+}
+
+/// The memory that snapshots may keep alive.
+fn snapshot_allowance(usage: &MemoryUsage) -> u64 {
+    let limit = usage.limit_bytes;
+    let others = usage.used_bytes.saturating_sub(usage.of(Part::Snapshots));
+    let left = (limit / 100 * SNAPSHOTS_PERCENT).saturating_sub(others);
+    left.clamp(limit / 8, limit / 4)
+}
+
+/// A condition that lasts until its cause has been absent for [`CALM_TIME`].
+#[derive(Default)]
+struct Lasting(Option<Instant>);
+
+impl Lasting {
+    /// Returns whether the condition holds, if that has changed.
+    fn update(&mut self, has_cause: bool) -> Option<bool> {
+        match has_cause {
+            true => self.0.replace(Instant::now()).is_none().then_some(true),
+            false => self.0.take_if(|at| at.elapsed() >= CALM_TIME).map(|_| false),
+        }
+    }
+}
+
+/// Never returns.
+pub(crate) async fn keep_bounding(service: Service) {
+    let (layers, settings) = (&service.0.layers, &service.0.settings.memory);
+    let (replica, memory, lines) = (&layers.replica, &service.budgets().memory, LogLimit::default());
+    let [mut thrift, mut small_layers, mut shortage] = <[Lasting; 3]>::default();
+    let (mut applied, mut of_snapshots) = (0, Pressure::None);
+    loop {
+        let usage = parts::measure(&service);
+        let percent = settings.percent_of(&usage);
+        if let Some(allocator) = layers.components.allocator.clone()
+            && let Some(is_thrifty) = thrift.update(percent >= THRIFTY_PERCENT)
+        {
+            blocking::run(move || allocator.return_freed_memory(is_thrifty)).await;
+            continue;
+        }
+        let step = STEPS.into_iter().find(|(from, _)| percent >= *from);
+        let pressure = of_snapshots.max(step.map_or(Pressure::None, |(_, pressure)| pressure));
+        if pressure >= Pressure::Writes
+            && memory.pressure() < Pressure::Writes
+            && let Some(suppressed) = lines.pass()
+        {
+            let parts = largest_parts(&usage);
+            tracing::warn!(percent, parts, suppressed, "memory is short: slowing down writes");
+        }
+        memory.update(usage, pressure, step.is_some());
+        replica.set_short_of_memory(pressure >= Pressure::Writes);
+        if let Some(are_small) = small_layers.update(pressure > Pressure::None) {
+            replica.set_small_layers(are_small);
+        }
+        let cached_bytes = usage.of(Part::TopicCache);
+        if shortage.update(step.is_some()) == Some(false) {
+            replica.resize_topic_cache(settings.topic_cache_bytes).await;
+        } else if step.is_some() && cached_bytes > usage.limit_bytes / 32 {
+            replica.resize_topic_cache(cached_bytes as usize / 2).await;
+        }
+        // Afterwards, since it can take long on a busy processor.
+        of_snapshots = end_first_pages(&service, &usage).await;
+        if pressure >= Pressure::PausedReaders {
+            let service = service.clone();
+            blocking::run(move || {
+                service.lists().leases().end_recalled(&service.budgets().memory);
+                service.views().leases().end_recalled(&service.budgets().memory);
+            })
+            .await;
+        }
+        let is_busy = std::mem::replace(&mut applied, replica.applied().index) != applied || pressure > Pressure::None;
+        sleep(if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL }).await;
+    }
+}
+
+/// Ends cursors that were never continued, as far as needed. Returns the pressure that the remaining snapshots cause.
+async fn end_first_pages(service: &Service, usage: &MemoryUsage) -> Pressure {
+    let (allowance, fills_disk) = (snapshot_allowance(usage), fills_disk(service));
+    let of_repeated = REPEATED_BYTES_MAX.min(usage.limit_bytes / 16);
+    if usage.of(Part::Snapshots) <= of_repeated && !fills_disk {
+        return Pressure::None;
+    }
+    let service = service.clone();
+    // Freeing a layer takes milliseconds.
+    blocking::run(move || {
+        for (claim, grace, bytes_max) in [
+            (Claim::Repeated, REPEATED_GRACE, of_repeated),
+            (Claim::Repeated, Duration::ZERO, allowance),
+            (Claim::First, FIRST_GRACE, allowance),
+        ] {
+            let (lists, views) = (service.lists().leases(), service.views().leases());
+            while parts::snapshot_bytes(&service) > bytes_max
+                && lists.end_oldest(claim, grace) | views.end_oldest(claim, grace)
+            {}
+        }
+        match parts::snapshot_bytes(&service) {
+            bytes if bytes > allowance / 2 * 3 => Pressure::Writes,
+            bytes if bytes > allowance || fills_disk => Pressure::PausedReaders,
+            _ => Pressure::None,
+        }
+    })
+    .await
+}
+
+/// Whether the files that only snapshots keep are larger than the free space above the floor.
+fn fills_disk(service: &Service) -> bool {
+    let layers = &service.0.layers;
+    let stores = [layers.replica.store().memory(), layers.components.indexes.memory()];
+    let kept_bytes: u64 = stores.iter().map(|store| store.snapshot_disk_bytes).sum();
+    let spare_bytes =
+        || Some(layers.alarms.vitals().disk?).map(|disk| disk.free_bytes.saturating_sub(disk.floor_bytes));
+    kept_bytes > 0 && spare_bytes().is_some_and(|spare_bytes| kept_bytes > spare_bytes)
+}
+
+/// The text for the alarm `running-out`, if the node uses `percent` of its memory, or if the parts that it cannot give up take two
+/// thirds of that.
+#[must_use]
+pub fn shortage(service: &Service, percent: u64) -> Option<String> {
+    let (usage, settings) = (service.budgets().memory.usage(), &service.0.settings.memory);
+    let fixed_bytes: u64 = FIXED_PARTS.into_iter().map(|part| usage.of(part)).sum();
+    let is_short = |bytes: u64| bytes >= usage.limit_bytes / 100 * percent;
+    let own = format!(
+        "it uses {} of {} MiB of memory ({})",
+        usage.used_bytes >> 20,
+        usage.limit_bytes >> 20,
+        largest_parts(&usage)
+    );
+    match is_short(usage.used_bytes) || is_short(fixed_bytes / 2 * 3) {
+        true => Some(own),
+        false => (settings.percent_of(&usage) >= percent)
+            .then(|| format!("{own}, and other processes or sockets fill its container or service")),
+    }
+}
+
+/// Names the three largest parts, with their sizes.
+fn largest_parts(usage: &MemoryUsage) -> String {
+    let mut parts = Vec::from_iter(usage.parts());
+    parts.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
+    let texts = parts
+        .iter()
+        .map(|(part, bytes)| format!("{} {} MiB", part.name(), bytes >> 20));
+    Vec::from_iter(texts.take(3)).join(", ")
+}
+
+#[rustfmt::skip] // one line a row
+pub(crate) fn gather(service: &Service, families: &mut Families) {
+    let usage = parts::measure(service);
+    families.add(usage.parts().map(|(part, bytes)| {
+        gauge("banyan_memory", bytes, "Memory by its use.").bytes().label("part", part.name())
+    }));
+    families.add([gauge("banyan_memory_limit", usage.limit_bytes, "The most memory that the node uses.").bytes()]);
+}

@@ -1,0 +1,67 @@
+//! Adds up the memory of each part of a node. Parts of many small items are estimated from their number.
+
+use banyan_budget::{MemoryUsage, Part};
+use banyan_runtime::memory::Resident;
+
+use crate::Service;
+
+/// The memory of one item, bytes. `benches/scale.py` measures them.
+const SESSION_BYTES: usize = 300;
+const STORED_FILTER_BYTES: usize = 250;
+const ACCOUNT_BYTES: usize = 600;
+const CONNECTION_BYTES: usize = 9 * 1024;
+const SUBSCRIPTION_BYTES: usize = 300;
+
+pub(super) fn measure(service: &Service) -> MemoryUsage {
+    let (layers, settings, budgets) = (&service.0.layers, &service.0.settings.memory, service.budgets());
+    let (replica, broker) = (&layers.replica, &layers.broker);
+    let resident = settings
+        .at_start
+        .zip(settings.at_start.and_then(|_| Resident::of_self()));
+    let (state, store) = (replica.state_memory(), replica.store().memory());
+    let (views, indexes) = (service.views().memory(), layers.components.indexes.memory());
+    let functions = layers.components.functions.process_ids().into_iter();
+    let function_bytes = functions
+        .filter_map(Resident::of)
+        .map(|process| process.private_bytes)
+        .sum();
+    let allocator_bytes = || {
+        let ((at_start, now), allocator) = resident.zip(layers.components.allocator.as_ref())?;
+        now.private_bytes
+            .checked_sub(at_start.private_bytes + allocator.allocated_bytes()?)
+    };
+    let part_bytes = Part::ALL.map(|part| match part {
+        Part::Program => resident.map_or(0, |(at_start, now)| at_start.private_bytes + now.shared_bytes),
+        Part::Log => replica.log().cached_bytes() as u64,
+        Part::Changes => state.layers.change_bytes as u64,
+        Part::ChangeRing => replica.ring().bytes() as u64,
+        Part::Snapshots => snapshot_bytes(service),
+        Part::BlockCache => store.cache_bytes,
+        Part::TopicCache => state.topic_cache_bytes as u64,
+        Part::Tables => store.table_bytes,
+        Part::Sessions => (state.session_count * SESSION_BYTES + state.filter_count * STORED_FILTER_BYTES) as u64,
+        Part::Users => (replica.directory().account_count() * ACCOUNT_BYTES) as u64,
+        Part::Connections => {
+            let idle_bytes =
+                broker.client_count() * CONNECTION_BYTES + broker.subscription_count() * SUBSCRIPTION_BYTES;
+            (idle_bytes + layers.origin.waiting_bytes()) as u64 + budgets.memory.reserved_bytes()
+        }
+        Part::Views => views.change_bytes as u64 + indexes.cache_bytes + indexes.table_bytes,
+        Part::Queries => budgets.results.taken_count() + budgets.steps.taken_count(),
+        Part::Functions => function_bytes,
+        Part::Allocator => allocator_bytes().unwrap_or(0),
+    });
+    MemoryUsage {
+        limit_bytes: settings.limit_bytes,
+        used_bytes: resident.map_or(part_bytes.iter().sum(), |(_, now)| now.bytes() + function_bytes),
+        part_bytes,
+    }
+}
+
+/// The memory that only outdated snapshots keep alive, of the state and of indexes.
+pub(super) fn snapshot_bytes(service: &Service) -> u64 {
+    let layers = &service.0.layers;
+    let of_layers = layers.replica.state_memory().layers.snapshot_bytes + service.views().memory().snapshot_bytes;
+    let stores = [layers.replica.store().memory(), layers.components.indexes.memory()];
+    of_layers as u64 + stores.iter().map(|store| store.snapshot_bytes).sum::<u64>()
+}
