@@ -10,6 +10,8 @@ x-node: &node
   restart: unless-stopped
   # Longer than a node takes to drain and to stop in order.
   stop_grace_period: 25s
+  # The memory of each node, such as 512M; 0: no limit. A node reads the limit of its container, and stays within it.
+  mem_limit: ${BANYAN_MEMORY_BYTES:-0}
   read_only: true
   # For imports and exports with banyanctl.
   tmpfs: [/tmp]

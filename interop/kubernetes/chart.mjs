@@ -48,6 +48,17 @@ await step('new settings restart the pods, and scaling does not', async () => {
   assert.deepEqual([scaled === usual, changed === usual], [true, false])
 })
 
+// Earlier images refuse the setting `memory_bytes`, also as a variable.
+await step('the memory limit is that of the container, and the setting appears only on request', async () => {
+  const [limited, unlimited] = await Promise.all(
+    ['resources.limits.memory=3Gi', 'resources.limits=null,resources.requests.memory=3Gi'].map((values) => render(values)),
+  )
+  assert.match(resource(limited, 'StatefulSet'), /limits:\s+memory: 3Gi/)
+  assert.doesNotMatch(resource(unlimited, 'StatefulSet'), /limits:/)
+  assert.doesNotMatch(limited + unlimited, /memory_bytes/i)
+  assert.match(await render('resources.limits=null,settings.memory_bytes=2G'), /memory_bytes = "2G"/)
+})
+
 await step('a recovery changes nothing unless it is confirmed, and a restored claim is kept', async () => {
   assert.match(await render('stopped=true,recover.pod=plant-banyan-2'), /--dry-run[^]*claimName: data-plant-banyan-2/)
   assert.match(await render('stopped=true,restore.file=a,backup.claim=b'), /resource-policy: keep/)

@@ -70,6 +70,7 @@ settings: {}
 drainSeconds: 30
 
 # For 10,000 devices. 100,000 need 2Gi; a million need 8Gi and 4 cores (docs/operate/size.md).
+# A node stays within limits.memory. If you remove that limit, set settings.memory_bytes: a node does not see its request.
 # There is no CPU limit, because throttling delays heartbeats.
 resources:
   requests: { cpu: 2 }
