@@ -355,6 +355,7 @@ pub fn record_decode() -> Vec<Vec<u8>> {
         timestamp_us: 7,
         deleted_at_us: 8,
         expired_at_us: Some(7),
+        source: None,
     };
     let origin = OriginRow {
         incarnation: 1,

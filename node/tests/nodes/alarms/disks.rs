@@ -19,6 +19,8 @@ use banyan_testing::{banyanctl, wait};
 
 use super::{ALARM_TIMEOUT, alarm};
 use crate::in_process::{Node, components};
+use crate::sinks::ctl;
+use crate::sinks::hook::Hook;
 
 const GIB: u64 = 1024 * 1024 * 1024;
 /// Total size of the test disks: their floor is 2 GiB.
@@ -206,6 +208,107 @@ fn writes_refused_while_majority_of_disks_full() {
     wait_for_no_alarm(&nodes[0]);
     client.write("d/1", "after");
     assert_eq!(nodes[1].get("/v1/topics/d/1").1, "after");
+}
+
+#[test]
+fn qos_0_is_delivered_and_counted_while_the_disks_are_full() {
+    let (nodes, disks) = cluster::<3>(|_| {});
+    let hook = Hook::start();
+    for line in [
+        format!("sink add running a/# --to {}", hook.url),
+        format!("sink add paused a/# --to {}", hook.url),
+        "sink pause paused".to_owned(),
+        "keep set k +/kept".to_owned(),
+        "group set workers --max-deliveries 3".to_owned(),
+    ] {
+        assert_eq!(ctl(&nodes[0], &line).code, 0);
+    }
+    let mut worker = nodes[0].client("worker");
+    worker.follow("$share/workers/a/#");
+    worker.disconnect();
+    let mut subscribers = [0, 1, 2].map(|at| nodes[at].client(&format!("subscriber-{at}")));
+    subscribers.iter_mut().for_each(|client| drop(client.follow("#")));
+    disks.iter().for_each(|disk| disk.set_free(GIB));
+    for (node, id) in nodes.iter().zip(1..) {
+        wait_for_alarm(node, "writes-refused", id);
+    }
+
+    let mut device = nodes[1].client_of(ProtocolVersion::V3, "device");
+    let topics = ["a/plain", "a/kept", "b/kept", "b/plain"];
+    for topic in topics {
+        device
+            .publish_unacknowledged(message(topic, "1", QoS::AtMostOnce, false))
+            .unwrap();
+    }
+    for subscriber in &mut subscribers {
+        topics.iter().for_each(|topic| drop(subscriber.expect(topic, "1")));
+    }
+    let url = format!("http://{}/v1/publish", nodes[2].server().http_addresses()[0]);
+    let request = banyan_testing::http_client(None)
+        .post(url)
+        .content_type("application/json");
+    let answer = request.send(r#"{"topic":"a/kept","payload":"2","qos":0}"#).unwrap();
+    assert_eq!(answer.status(), 200);
+    subscribers
+        .iter_mut()
+        .for_each(|client| drop(client.expect("a/kept", "2")));
+
+    for sample in [
+        r#"banyan_keep_not_kept_total{cause="not-stored",rule="k"} 3"#,
+        r#"banyan_sink_dropped_total{cause="not-stored",sink="running"} 3"#,
+        r#"banyan_sink_dropped_total{cause="not-stored",sink="paused"} 3"#,
+        r#"banyan_consumer_dropped_total{cause="not-stored",consumer="group"} 3"#,
+    ] {
+        wait::until(sample, ALARM_TIMEOUT, || {
+            nodes[0].get("/metrics").1.contains(sample).then_some(())
+        });
+    }
+    assert!(ctl(&nodes[0], "keep list").stdout.contains("3 not-stored"));
+    assert!(ctl(&nodes[0], "sink show running").stdout.contains("not-stored"));
+
+    disks.iter().for_each(|disk| disk.set_free(TOTAL / 2));
+    wait::until("room", ALARM_TIMEOUT, || {
+        (nodes[0].put("/v1/topics/a/after", "1").0 < 300).then_some(())
+    });
+    assert_eq!(hook.take_through("topic", "a/after").len(), 1);
+}
+
+#[test]
+fn an_unstored_message_does_not_reach_the_source_of_another_cluster() {
+    let (([centre], [disk]), site) = (cluster::<1>(|_| {}), Node::start());
+    assert_eq!(ctl(&centre, "keep set k a/kept").code, 0);
+    assert_eq!(
+        ctl(&site, &format!("source add in a/# --from mqtt://{}", centre.mqtt())).code,
+        0
+    );
+    let (mut device, mut subscriber) = (centre.client("device"), site.client("subscriber"));
+    subscriber.follow("a/#");
+    device.write("a/kept", "stored");
+    subscriber.expect("a/kept", "stored");
+    disk.set_free(GIB);
+    wait_for_alarm(&centre, "writes-refused", 1);
+    for topic in ["a/kept", "a/plain"] {
+        let event = message(topic, "1", QoS::AtMostOnce, false);
+        device.publish_unacknowledged(event).unwrap();
+    }
+    subscriber.expect("a/plain", "1");
+}
+
+#[test]
+fn a_kept_message_of_qos_0_is_delivered_without_a_quorum() {
+    let mut nodes = Node::cluster_with::<3>(|settings| settings.write_timeout_ms = 2_000);
+    assert_eq!(ctl(&nodes[0], "keep set k a/#").code, 0);
+    let (mut device, mut subscriber) = (nodes[0].client("device"), nodes[0].client("subscriber"));
+    subscriber.follow("a/#");
+    nodes[1..].iter_mut().for_each(Node::stop);
+    // Only the first writes have an unknown outcome.
+    wait::until("a write that certainly fails", ALARM_TIMEOUT, || {
+        (nodes[0].put("/v1/topics/b", "1").0 == 503).then_some(())
+    });
+    device
+        .publish_unacknowledged(message("a/1", "1", QoS::AtMostOnce, false))
+        .unwrap();
+    assert_eq!(subscriber.expect("a/1", "1").qos, QoS::AtMostOnce);
 }
 
 /// Values become documents by a write, so a source without room cannot offer them.

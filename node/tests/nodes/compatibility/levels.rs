@@ -36,7 +36,7 @@ fn commands() -> Vec<Command> {
         qos: 1,
         expiry_s: None,
     });
-    let operations: [Operation; 20] = [
+    let operations: [Operation; 22] = [
         SecurityChange::SetMode(Mode::Enforce).into(),
         Transaction {
             tests: Vec::new(),
@@ -51,6 +51,7 @@ fn commands() -> Vec<Command> {
             node_id: 1,
             peer: 0,
             messages: Vec::new(),
+            notes: Vec::new(),
         }
         .into(),
         SetKeep {
@@ -99,6 +100,12 @@ fn commands() -> Vec<Command> {
         }
         .into(),
         banyan_core::command::EraseHistory(filter.clone()).into(),
+        banyan_core::command::Withdraw {
+            publisher: publisher.clone(),
+            values: Vec::new(),
+        }
+        .into(),
+        banyan_core::command::CountUnstored::default().into(),
         SetPresence(None).into(),
         Shed::Session("c".into()).into(),
         RetryLetters {

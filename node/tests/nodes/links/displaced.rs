@@ -19,10 +19,6 @@ fn displace(kind: &str, direction: &str, version: &str, cause: &str) {
     }
     let (cluster, other) = (&clusters[0], &clusters[1]);
     let health = until("the alarm", PATIENCE, || {
-        // An idle sink uses its connection only every five seconds.
-        clusters
-            .iter()
-            .for_each(|cluster| drop(banyanctl::run_quietly(cluster, &[0], "put a/1 x")));
         Some(banyanctl::run_quietly(cluster, &[0], "health")).filter(|ran| ran.stdout.contains("link-displaced"))
     });
     let shown = banyanctl::ok(cluster, &[0], &format!("{kind} show link"));

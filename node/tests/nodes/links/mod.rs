@@ -1,8 +1,12 @@
 //! Sinks and sources whose other side is a broker. That is a second Banyan here, which with 3.1.1 is a broker like any other.
 //! `crates/outbound/tests` has a scripted broker, and `interop/links/mosquitto.mjs` a real Mosquitto.
 
+mod copies;
 mod displaced;
+mod relays;
+mod shared;
 mod sites;
+mod syncs;
 
 use std::time::Duration;
 
@@ -240,11 +244,11 @@ fn mistakes_and_loops_are_refused() {
         "cannot mark them",
     );
 
-    // The sink matches the messages of the source, and does not send them back.
+    // No source would receive this message again, so the sink relays it.
     let mut subscriber = there.client("subscriber");
     subscriber.follow("a/#");
     there.client("device").write("b/1", "theirs");
-    record(&here, "a/b/1");
+    subscriber.expect("a/b/1", "theirs");
     here.client("device").write("a/end", "ours");
     subscriber.expect("a/end", "ours");
 }

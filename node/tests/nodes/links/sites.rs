@@ -177,3 +177,18 @@ fn a_refusal_whose_answer_is_lost_is_not_taken_for_a_repetition() {
     ok(&site, "sink run out");
     assert_eq!(record(&centre, "up/full/own")["payload"], "1");
 }
+
+#[test]
+fn a_sink_of_the_latest_values_returns_no_deletion_to_its_broker() {
+    let (site, centre) = (Node::start(), Node::start());
+    ok(&site, &format!("source add in both/# --from {}", url(&centre)));
+    ok(&site, &format!("sink add out both/# --state --to {}", url(&centre)));
+    let mut owner = centre.client("owner");
+    for (payload, left_out) in [("1", 1), ("", 2)] {
+        owner.put(state("both/1", payload));
+        let sink = once(&site, "/v1/sinks/out", |sink: &Sink| {
+            sink.progress.left_out + sink.counts.delivered == left_out
+        });
+        assert_eq!(sink.counts.delivered, 0);
+    }
+}

@@ -15,25 +15,25 @@ use crate::sinks::{await_alarm, ctl};
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[track_caller]
-fn ok(node: &Node, line: &str) -> String {
+pub(super) fn ok(node: &Node, line: &str) -> String {
     let ran = ctl(node, line);
     assert_eq!(ran.code, 0, "{line}");
     ran.stdout
 }
 
-fn reading(topic: &str, payload: &str) -> Publish {
+pub(super) fn reading(topic: &str, payload: &str) -> Publish {
     message(topic, payload, QoS::AtMostOnce, false)
 }
 
 /// Sends `messages` as they are, and waits until the cluster has handled them.
-fn send(device: &mut Client, messages: impl IntoIterator<Item = Publish>) {
+pub(super) fn send(device: &mut Client, messages: impl IntoIterator<Item = Publish>) {
     for publish in messages {
         device.publish_unacknowledged(publish).unwrap();
     }
     device.publish(event("done", "")).unwrap();
 }
 
-fn value(node: &Node, topic: &str) -> Option<String> {
+pub(super) fn value(node: &Node, topic: &str) -> Option<String> {
     let (status, body) = node.get(&format!("/v1/topics/{topic}"));
     (status == 200).then_some(body)
 }
@@ -282,6 +282,8 @@ fn mistakes_are_explained() {
         ("a/# --to %t", "omit it"),
         ("a/# --skip b/#", "from the first level on"),
         ("a/# --expiry 0", "write a time"),
+        ("a/# --follow-deletes", "--to"),
+        ("a/# --to b/%u --follow-deletes", "depends on the publisher"),
     ] {
         let ran = ctl(&node, &format!("keep set k {line}"));
         assert!(ran.code != 0 && ran.stderr.contains(advice), "{line}");

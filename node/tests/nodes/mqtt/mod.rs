@@ -6,6 +6,7 @@
 //! | [`order`] | packets of one connection that take different ways |
 //! | [`retained`] | retained messages: written, read, deleted |
 //! | [`keeps`] | keep rules: messages without retain become values |
+//! | [`kept_values`] | the values of a former keep rule, and copies that follow their originals |
 //! | [`roots`] | topics of clients that begin with `$` |
 //! | [`subscriptions`] | options, identifiers, overlaps, the end of a subscription |
 //! | [`promise`] | the state at one revision R, then every change: under load, with overlaps, with slow readers |
@@ -28,6 +29,7 @@ mod control;
 mod expiry;
 mod independent;
 mod keeps;
+mod kept_values;
 mod lifecycle;
 mod memory;
 mod order;

@@ -100,6 +100,7 @@ const CHANGES: &[(&str, &str, &str, &str)] = &[
     ("POST /v1/cluster/members/{id}/{action}", "/v1/cluster/members/1/promote", "", "member 1 promoted"),
     ("DELETE /v1/cluster/members/{id}", "/v1/cluster/members/1", "", "failed: member 1 removed"),
     ("POST /v1/cluster/leader", "/v1/cluster/leader?to=1", "", "leadership transferred"),
+    ("POST /v1/leftovers", "/v1/leftovers", r#"{"filter":"job","unmarked_through":{job}}"#, "values of a former keep rule deleted"),
     ("POST /v1/cluster/time/reset", "/v1/cluster/time/reset", "", "time reset"),
     ("POST /v1/cluster/members/{id}/drain", "/v1/cluster/members/self/drain?force=true", "", "drain of member 1 begun"),
     ("DELETE /v1/cluster/members/{id}/drain", "/v1/cluster/members/self/drain", "", "drain of member 1 ended"),

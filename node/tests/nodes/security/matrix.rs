@@ -113,6 +113,7 @@ const REQUESTS: &[Request] = &[
         .at("/v1/keeps/k")
         .with(r#"{"filter":"kept/#"}"#),
     to("DELETE", "/v1/keeps/{name}").at("/v1/keeps/k"),
+    to("POST", "/v1/leftovers").with(r#"{"filter":"kept/#"}"#),
     to("GET", "/v1/unkept"),
     to("GET", "/v1/quotas"),
     to("GET", "/v1/quotas/{*topic}").at("/v1/quotas/plant"),
