@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use banyan_core::state::TombstoneBounds;
+
 use crate::faults::plan::{Class, ClientSet, Healing, Plan};
+use crate::mesh::links::{Imaging, LinksPlan};
 use crate::mesh::{CLUSTERS, MeshPlan, Topology};
 use crate::run::lasting::fault::Kind;
 
@@ -130,7 +133,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "links",
-        about: "two sites and a centre keep messages by rules, and exchange them over MQTT links, with the faults of a mesh",
+        about: "sites are linked with a centre or another broker, which forgets and refuses; clusters are cloned and rolled back",
         turn: links,
     },
     Scenario {
@@ -339,12 +342,21 @@ pub(crate) fn mesh(plan: &mut Plan) {
     plan.minutes = 0.3;
 }
 
-fn links(plan: &mut Plan) {
+pub(crate) fn links(plan: &mut Plan) {
     mesh(plan);
+    let links = LinksPlan::draw(plan.seed);
+    plan.node_count = links.cluster_size * CLUSTERS as u64;
+    plan.classes.extend(links.fills_disks.then_some(Class::WriteError));
+    if !links.drops_tombstones {
+        plan.knobs.tombstone_bounds = TombstoneBounds::default();
+    }
+    // After a rollback, a clock that is behind would give new values older timestamps than the discarded ones had.
+    if matches!(links.imaging, Imaging::RolledBack(_)) {
+        plan.classes.remove(&Class::ClockOffset);
+    }
     plan.clients = ClientSet::Mesh(MeshPlan {
-        topology: Topology::Links,
+        topology: Topology::Links(links),
         restored: None,
-        fills_disks: plan.classes.contains(&Class::WriteError),
     });
 }
 

@@ -9,9 +9,11 @@
 //! | [`log`] | the committed log, collected from nodes as they apply |
 //! | [`observe`] | the observable state of nodes at one moment |
 //! | `clone` | the clone of a running node |
+//! | `images` | puts a whole cluster onto disk images |
 //! | `restore` | replaces a cluster by its backup |
 
 mod clone;
+mod images;
 pub mod links;
 pub mod log;
 pub mod members;

@@ -96,6 +96,10 @@ impl Account {
         &self.filters
     }
 
+    const fn is_sink(&self) -> bool {
+        matches!(self.consumer, Consumer::Webhook | Consumer::Link)
+    }
+
     /// Adds the messages of `entry`. `exists`: the entry has created the consumer, or an earlier one has.
     pub(super) fn follow(&self, world: &World, entry: &Entry, exists: bool) {
         let (journal, book) = (world.journal.borrow(), &mut *self.book.borrow_mut());
@@ -133,11 +137,13 @@ impl Account {
             .messages
             .entry((message.topic.clone(), message.number()))
             .or_default();
-        match book.is_open && message.qos > 0 && !message.expires && message.form != Form::Expiry {
+        // Only sinks get the deletions of `keep clean`. Other consumers count them as expired.
+        let expires = message.expires || message.is_withdrawal && !self.is_sink();
+        match book.is_open && message.qos > 0 && !expires && message.form != Form::Expiry {
             true => fates.owed.push(message.revision),
             false => fates.optional_count += 1,
         }
-        fates.expires |= message.expires;
+        fates.expires |= expires;
         if message.qos > 0 || self.consumer != Consumer::Session {
             book.counted.push((message.revision, book.is_open && book.has_counts));
         }
@@ -226,18 +232,19 @@ impl Account {
     fn fault_of(&self, world: &World, book: &Book, counts: &Counts, unlogged_count: u64) -> Option<&'static str> {
         let dropped = |cause| counts.dropped.get(cause).copied().unwrap_or(0);
         let sum = |count: fn(&Fates) -> u64| book.messages.values().map(count).sum::<u64>();
-        let is_sink = matches!(self.consumer, Consumer::Webhook | Consumer::Link);
+        let is_sink = self.is_sink();
         let qos_0_count = world.unacknowledged.borrow().len() as u64;
         // Without a leader, events of QoS 0 bypass the log, and a sink counts those too.
         let surplus = if is_sink {
             unlogged_count + dropped("qos0").min(qos_0_count)
         } else {
             0
-        };
+        } + dropped("not-stored").min(qos_0_count);
         let [fewest, most] = book.count_bounds();
         let total = counts.delivered + counts.dead_letters + counts.dropped_sum();
         let arrived = sum(|fates| fates.receipt_count.min(fates.owed.len() as u64) + fates.optional_count);
         let explained = dropped("retention")
+            + dropped("not-stored").min(qos_0_count)
             + dropped("expired").min(sum(|fates| u64::from(fates.expires) * fates.optional_count))
             + dropped("qos0").min(sum(|fates| fates.optional_count) + qos_0_count)
             // Retention has removed a refused message before its dead letter was written.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use banyan_core::command::{Operation, Quota, SetQuota};
-use banyan_core::state::{Change, ChangeKind, Digest, Outcome, State};
+use banyan_core::state::{Change, ChangeKind, DeleteCause, Digest, Outcome, State};
 use serde_json::Value;
 
 use crate::history::{CommittedLog, RunSettings};
@@ -32,6 +32,8 @@ pub(super) struct Logged {
     pub(super) bytes: u64,
     pub(super) qos: u8,
     pub(super) expires: bool,
+    /// Whether `keep clean` has made the deletion.
+    pub(super) is_withdrawal: bool,
     /// The user that a value names.
     pub(super) user: Option<String>,
     /// If the value is a dead letter, the topic of its message.
@@ -87,6 +89,7 @@ impl Logged {
             bytes: 0,
             qos: 0,
             expires: false,
+            is_withdrawal: false,
             user: None,
             dead_topic: None,
         };
@@ -111,6 +114,7 @@ impl Logged {
             ChangeKind::Delete(deletion) => Self {
                 form: deletion.cause.expired_at_us().map_or(Form::Deletion, |_| Form::Expiry),
                 qos: deletion.qos,
+                is_withdrawal: deletion.cause == DeleteCause::Withdrawn,
                 ..plain
             },
         }

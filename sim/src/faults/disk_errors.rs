@@ -2,6 +2,7 @@
 //! disk.
 
 use rand::Rng;
+use rand::seq::IndexedRandom;
 
 use super::episode::{Episode, World};
 
@@ -80,6 +81,40 @@ impl Episode for WriteErrors {
         world.cluster.nodes()[&id].disk().set_errors(0.0, 0.0);
         for node in world.cluster.nodes().values() {
             node.disk().set_low(false);
+        }
+    }
+}
+
+/// All disks of one cluster of a mesh are nearly full, so that it refuses writes.
+pub struct FullCluster;
+
+impl Episode for FullCluster {
+    type Active = Vec<u64>;
+
+    fn gap_s(&self) -> (f64, f64) {
+        (2.0, 8.0)
+    }
+
+    fn length_s(&self) -> (f64, f64) {
+        (2.0, 7.0)
+    }
+
+    fn begin(&mut self, world: &mut World<'_>) -> Option<Vec<u64>> {
+        let members = world.cluster.initial_members().choose(world.random)?.clone();
+        world.cluster.note(format!("the disks of {members:?} are nearly full"));
+        for id in &members {
+            world.cluster.nodes()[id].disk().set_low(true);
+        }
+        Some(members)
+    }
+
+    fn struck(&self, members: &Vec<u64>) -> Vec<u64> {
+        members.clone()
+    }
+
+    fn end(&mut self, world: &mut World<'_>, members: Vec<u64>) {
+        for id in &members {
+            world.cluster.nodes()[id].disk().set_low(false);
         }
     }
 }

@@ -108,6 +108,10 @@ impl Faults {
             let random = stream(plan.seed, "between clusters");
             faults.extend(Episodes::start(Class::Partition, random, partition::BetweenClusters));
         }
+        if plan.links().is_some_and(|links| links.fills_disks) && plan.classes.contains(&Class::WriteError) {
+            let random = stream(plan.seed, "full cluster");
+            faults.extend(Episodes::start(Class::WriteError, random, disk_errors::FullCluster));
+        }
         Self {
             faults,
             damage_budget: DamageBudget::new(plan.node_count + 1..=plan.node_count + plan.spare_count()),

@@ -11,7 +11,8 @@ use rand::Rng;
 use crate::cluster::node::Knobs;
 use crate::combined;
 use crate::components::random::stream;
-use crate::mesh::{CLUSTERS, MeshPlan};
+use crate::mesh::links::LinksPlan;
+use crate::mesh::{CLUSTERS, MeshPlan, Topology};
 
 /// A class of faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -277,6 +278,7 @@ impl Plan {
         let mut knobs = Knobs {
             log_segment_bytes: 64 * KIB,
             log_keep_bytes: 128 * KIB,
+            memory_bytes: None,
             checkpoint_bytes: 64 * KIB as usize,
             change_ring_bytes: 1024 * KIB as usize,
             write_timeout_ms: 5_000,
@@ -353,6 +355,18 @@ impl Plan {
         }
     }
 
+    /// The variant of the scenario `links`, if this is one.
+    #[must_use]
+    pub const fn links(&self) -> Option<LinksPlan> {
+        match self.clients {
+            ClientSet::Mesh(MeshPlan {
+                topology: Topology::Links(links),
+                ..
+            }) => Some(links),
+            _ => None,
+        }
+    }
+
     /// Number of nodes that may be added while the cluster runs.
     #[must_use]
     pub fn spare_count(&self) -> u64 {
@@ -368,7 +382,10 @@ impl Plan {
         let classes: Vec<_> = self.classes.iter().map(|class| class.name()).collect();
         let variant = match self.clients {
             ClientSet::Combined => format!(" with {}", combined::feature_names(self.seed).join(", ")),
-            ClientSet::Mesh(mesh) => format!(" in {CLUSTERS} clusters ({:?})", mesh.topology),
+            ClientSet::Mesh(mesh) => match mesh.topology {
+                Topology::Links(links) => format!(" in {CLUSTERS} clusters ({})", links.describe()),
+                topology => format!(" in {CLUSTERS} clusters ({topology:?})"),
+            },
             _ => String::new(),
         };
         format!(

@@ -157,6 +157,7 @@ impl Fleet {
             + dropped("expired").min(logged.expiring)
             + dropped("qos0").min(qos_0_max)
             + dropped("retention")
+            + dropped("not-stored")
             // Retention has removed a refused message before its dead letter was written.
             + if self.kind == Kind::Sinks { dropped("refused") } else { 0 };
         // A session is notified of a gap also if it had read all the dropped messages before.
@@ -165,7 +166,7 @@ impl Fleet {
             (*open_count > 0, "has messages that wait"),
             (total < logged.count, "has messages without a count"),
             (
-                total > logged.count + surplus_max,
+                total > logged.count + surplus_max + dropped("not-stored"),
                 "counts more messages than it has had",
             ),
             (

@@ -119,7 +119,18 @@ pub const REQUIRED_OF_MESH: &[&str] = &[
 ];
 
 /// The same for the scenario `links`.
-pub const REQUIRED_OF_LINKS: &[&str] = &[LEADER_CHANGES, LINKS_KEPT, LINKS_CARRIED, LINKS_ECHOES];
+pub const REQUIRED_OF_LINKS: &[&str] = &[
+    LEADER_CHANGES,
+    LINKS_KEPT,
+    LINKS_CARRIED,
+    LINKS_ECHOES,
+    LINKS_LETTERS,
+    LINKS_CLONES,
+    LINKS_ROLLBACKS,
+    LINKS_CUTS,
+    LINKS_FORGETTINGS,
+    LINKS_WITHDRAWALS,
+];
 
 /// The same for the scenario `founding`.
 pub const REQUIRED_OF_FOUNDING: &[&str] = &[
@@ -249,8 +260,18 @@ pub const MESH_RESTORES: &str = "mesh restores";
 pub const LINKS_KEPT: &str = "kept messages";
 /// Messages that sources have written.
 pub const LINKS_CARRIED: &str = "source messages";
-/// Messages of QoS 0 that only one of two linked clusters has, after full disks.
-pub const LINKS_LOST: &str = "QoS 0 lost to full disks";
+/// Messages that the sinks of sites have set aside.
+pub const LINKS_LETTERS: &str = "dead letters of links";
+/// Sites that have started from the image of another.
+pub const LINKS_CLONES: &str = "cloned sites";
+/// Clusters that were put back to their images.
+pub const LINKS_ROLLBACKS: &str = "rolled-back clusters";
+/// Times that the other broker has closed all connections.
+pub const LINKS_CUTS: &str = "cuts by the other broker";
+/// Times that it has lost its sessions and retained messages.
+pub const LINKS_FORGETTINGS: &str = "losses of the other broker";
+/// Times that it has refused everything.
+pub const LINKS_WITHDRAWALS: &str = "withdrawn rights";
 /// Messages that sources have recognized as those of their own cluster.
 pub const LINKS_ECHOES: &str = "source echoes";
 

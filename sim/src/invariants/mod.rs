@@ -74,9 +74,11 @@
 //! | I-84 | a resumed feed ends with the database's leaves; no checkpoint survives a restore | the mesh |
 //! | I-85 | links fall silent, and carry a revision once | the mesh |
 //! | I-90 | a kept message reaches sessions, and is the value of its topic | the mesh |
-//! | I-91 | clusters with MQTT links have the same messages, each once and in order | the mesh; for a source, the scenario `combined` |
+//! | I-91 | a message crosses a link in order, between Banyans once, or its loss is announced; none circles, and only one that has arrived counts as delivered | the scenario [`links`](crate::mesh::links); for a source, also `combined` |
 //! | I-92 | a quota counts the stored values, and refuses exactly the writes that would exceed it | the scenario [`combined`](crate::combined) |
 //! | I-93 | sessions, groups and dead letters of one tenant never reach another | the scenario `combined` |
+//! | I-94 | once all is quiet, both ends of a link have equal values, or an alarm says why not | the scenario `links` |
+//! | I-95 | no link stays stopped after the faults; a refusal of everything makes no dead letters | the same |
 //! | membership | nodes at the same log index have the same membership | every moment |
 //! | goals | the membership reaches the desired one after healing | the end of the [run](crate::run) |
 //! | refused | refused requests have no effect | history |

@@ -23,7 +23,7 @@ mod contents;
 mod ending;
 mod follower;
 mod ledger;
-mod links;
+pub mod links;
 mod operator;
 mod roamer;
 mod topics;
@@ -41,6 +41,7 @@ use tokio_util::sync::CancellationToken;
 use self::client::Client;
 use self::follower::Follower;
 use self::ledger::Ledger;
+use self::links::LinksPlan;
 use self::roamer::Roamer;
 use crate::cluster::Cluster;
 use crate::components::clock::simulated_us;
@@ -61,8 +62,8 @@ pub enum Topology {
     Chain,
     /// None: only roamers carry revisions, and values stay unrevised for long.
     Islands,
-    /// None, and there is no database: sinks and sources link two sites with a centre.
-    Links,
+    /// None, and there is no database: sinks and sources link sites with a hub.
+    Links(LinksPlan),
 }
 
 /// The variant of the mesh that a seed runs.
@@ -72,8 +73,6 @@ pub struct MeshPlan {
     pub topology: Topology,
     /// The cluster that is replaced by its backup during the faults.
     pub restored: Option<usize>,
-    /// In the scenario `links`, whether disks may become full.
-    pub fills_disks: bool,
 }
 
 impl MeshPlan {
@@ -87,7 +86,6 @@ impl MeshPlan {
                 _ => Topology::Triangle,
             },
             restored: (seed % 5 == 1).then(|| stream(seed, "mesh").random_range(0..CLUSTERS)),
-            fills_disks: false,
         }
     }
 
@@ -96,7 +94,7 @@ impl MeshPlan {
         match self.topology {
             Topology::Triangle => Some((cluster + 1) % CLUSTERS),
             Topology::Chain => Some(cluster + 1).filter(|partner| *partner < CLUSTERS),
-            Topology::Islands | Topology::Links => None,
+            Topology::Islands | Topology::Links(_) => None,
         }
     }
 }
@@ -114,8 +112,10 @@ pub(crate) struct Mesh {
     restored: CancellationToken,
     /// Set once users, databases and jobs exist.
     pub(crate) is_set_up: Cell<bool>,
-    /// Set once a disk has been full.
-    pub(crate) had_full_disk: Cell<bool>,
+    /// Set while the clients wait for the run to clone a site.
+    pub(crate) awaits_clone: Cell<bool>,
+    /// The ledger of the scenario `links`.
+    pub(crate) links: RefCell<links::Ledger>,
     /// Ends the writes, and begins the final checks.
     pub(crate) stop: CancellationToken,
     /// The first violation, or success after the final checks.
@@ -135,7 +135,8 @@ impl Mesh {
             ledger: RefCell::default(),
             restored: CancellationToken::new(),
             is_set_up: Cell::new(false),
-            had_full_disk: Cell::new(false),
+            awaits_clone: Cell::new(false),
+            links: RefCell::default(),
             stop: CancellationToken::new(),
             result: OnceCell::new(),
             coverage: RefCell::default(),
@@ -155,8 +156,8 @@ impl Mesh {
     }
 
     async fn run(&self) -> Result<(), Violation> {
-        if self.plan.topology == Topology::Links {
-            return links::run(self).await;
+        if let Topology::Links(plan) = &self.plan.topology {
+            return links::run(self, plan).await;
         }
         join_all(self.clients("operator").map(operator::set_up)).await;
         let limited = operator::add_limited_reader(Client::new(self, "reader", 0)).await;
@@ -188,7 +189,7 @@ impl Mesh {
         (0..CLUSTERS).map(move |cluster| Client::new(self, role, cluster))
     }
 
-    fn count(&self, event: &'static str, count: usize) {
+    pub(crate) fn count(&self, event: &'static str, count: usize) {
         self.coverage.borrow_mut().add(event, count as u64);
     }
 

@@ -603,6 +603,7 @@ impl Replay {
                     timestamp_us: *timestamp_us,
                     deleted_at_us: *deleted_at_us,
                     expired_at_us: *expired_at_us,
+                    source: None,
                 };
                 (None, Some(tombstone.encode()))
             }

@@ -1,16 +1,20 @@
 //! The phases of a run with several clusters. The model of the log covers one cluster without sync, so the clients do the
 //! checks ([`crate::mesh`]).
 
+use std::collections::BTreeSet;
+
 use banyan_core::state::StateSnapshot;
 use rand::Rng;
 
 use super::{FAULTS_US, LIVENESS_US, Run};
+use crate::cluster::node::Image;
 use crate::cluster::observe;
 use crate::components::random::stream;
 use crate::history::{Invariant, Observation, Time, Violation};
-use crate::invariants::coverage::LEADER_CHANGES;
+use crate::invariants::coverage::{LEADER_CHANGES, LINKS_CLONES, LINKS_ROLLBACKS};
 use crate::invariants::i07_equal_state::EqualState;
-use crate::mesh::{CLUSTERS, Mesh, MeshPlan};
+use crate::mesh::links::{Imaging, Rollback, payloads_in};
+use crate::mesh::{CLUSTERS, Mesh, MeshPlan, Topology};
 
 /// Simulated time between two observations of the nodes.
 const OBSERVE_US: Time = 250_000;
@@ -41,6 +45,13 @@ pub(super) fn whole(run: &mut Run<'_>, plan: MeshPlan) -> Result<(), Violation> 
 impl MeshRun<'_, '_> {
     fn phases(&mut self, plan: MeshPlan) -> Result<(), Violation> {
         let (mesh, config) = (self.mesh, self.run.config);
+        let imaging = match plan.topology {
+            Topology::Links(links) => links.imaging,
+            _ => Imaging::None,
+        };
+        if imaging == Imaging::Cloned {
+            self.clone_site()?;
+        }
         self.wait(LIVENESS_US, "the mesh is not set up", |_| mesh.is_set_up.get())?;
         let began_at = self.run.cluster.now();
         let healed_at = began_at + config.safety_us;
@@ -61,6 +72,9 @@ impl MeshRun<'_, '_> {
             self.equal_states[cluster] = EqualState::default();
             mesh.mark_restored(cluster, self.run.cluster.now());
         }
+        if let Imaging::RolledBack(cluster) = imaging {
+            self.roll_back(cluster)?;
+        }
         self.inject_until(healed_at)?;
         self.run.faults.heal(&mut self.run.cluster);
         self.run.disable_fault_points();
@@ -76,13 +90,49 @@ impl MeshRun<'_, '_> {
         self.observe()
     }
 
+    /// Starts site 2 from the image of site 1.
+    fn clone_site(&mut self) -> Result<(), Violation> {
+        let mesh = self.mesh;
+        self.wait(LIVENESS_US, "the image is not ready", |_| mesh.awaits_clone.get())?;
+        let images = self.run.cluster.images_of(1);
+        self.run.cluster.start_from(2, &images);
+        self.equal_states[2] = EqualState::default();
+        mesh.count(LINKS_CLONES, 1);
+        mesh.mark_restored(2, self.run.cluster.now());
+        Ok(())
+    }
+
+    /// Copies the disks of `cluster` during the faults, and later puts the copies back.
+    fn roll_back(&mut self, cluster: usize) -> Result<(), Violation> {
+        let (safety_us, mut random) = (self.run.config.safety_us, stream(self.run.config.plan.seed, "rollback"));
+        self.inject_until(self.run.cluster.now() + random.random_range(0..=safety_us * 2 / 5))?;
+        let images = self.run.cluster.images_of(cluster);
+        self.run
+            .cluster
+            .note(format!("the disks of cluster {cluster} are copied"));
+        self.inject_until(self.run.cluster.now() + random.random_range(safety_us / 10..=safety_us / 2))?;
+        let replaced = self.run.cluster.start_from(cluster, &images);
+        self.equal_states[cluster] = EqualState::default();
+        let payloads = |image: &Image| BTreeSet::from_iter(image.contents().flat_map(|bytes| payloads_in(&bytes)));
+        // An entry that only some of the images have may not be committed.
+        let kept = images.iter().map(payloads).reduce(|all, one| &all & &one);
+        let all = BTreeSet::from_iter(replaced.iter().flat_map(payloads));
+        self.mesh.links.borrow_mut().rollback = Some(Rollback {
+            cluster,
+            at: self.run.cluster.now(),
+            discarded: &all - &kept.unwrap_or_default(),
+        });
+        self.mesh.count(LINKS_ROLLBACKS, 1);
+        Ok(())
+    }
+
     fn inject_until(&mut self, until: Time) -> Result<(), Violation> {
         while self.run.cluster.now() < until {
             self.step()?;
             if self.run.cluster.now().is_multiple_of(FAULTS_US) {
                 self.run.faults.tick(&mut self.run.cluster);
                 let is_full = self.run.cluster.nodes().values().any(|node| node.disk().is_low());
-                self.mesh.had_full_disk.update(|had| had || is_full);
+                self.mesh.links.borrow_mut().had_full_disk |= is_full;
             }
         }
         Ok(())

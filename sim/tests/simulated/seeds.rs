@@ -189,8 +189,8 @@ fn a_mesh_converges_and_repeats_itself() {
 
 #[test]
 #[ignore = "slow"]
-fn links_carry_each_kept_message_once() {
-    cover_scenario("links", 0..1, REQUIRED_OF_LINKS);
+fn links_keep_their_promises_with_images_and_another_broker() {
+    cover_scenario("links", 0..8, REQUIRED_OF_LINKS);
 }
 
 #[test]

@@ -4,7 +4,7 @@ mod image;
 mod listed;
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use banyan_consensus::replica::ReplicaOpenError;
@@ -40,6 +40,8 @@ pub struct Knobs {
     pub log_keep_bytes: u64,
     /// Size of changes between two checkpoints.
     pub checkpoint_bytes: usize,
+    /// The setting of that name. A simulated node uses the sum of its parts.
+    pub memory_bytes: Option<u64>,
     /// Ring of recent changes.
     pub change_ring_bytes: usize,
     /// How long a write may wait.
@@ -93,6 +95,8 @@ pub enum MembershipOnExit {
 /// A node: its persistent parts, and its process while it runs.
 pub struct SimNode {
     id: u64,
+    /// The id with which it starts: that of the node whose image it has [loaded](Self::load).
+    loaded_id: AtomicU64,
     name: String,
     settings: Settings,
     /// How it joins the cluster, if it is not an initial member.
@@ -132,6 +136,7 @@ impl SimNode {
         };
         Self {
             id,
+            loaded_id: AtomicU64::new(id),
             entry: Mutex::new(own.entry.clone()),
             level_max: Mutex::new(settings.knobs.first_level_max),
             settings: own,
@@ -356,9 +361,11 @@ impl SimNode {
             stores: Arc::clone(&self.stores) as _,
             indexes: Arc::clone(&self.stores) as _,
             functions: Arc::clone(&self.functions) as _,
+            allocator: None,
             tombstone_bounds: self.tombstone_bounds,
         };
         let mut settings = Settings {
+            node_id: self.loaded_id.load(Ordering::Relaxed),
             entry: self.entry.lock().clone(),
             feature_level_max: *self.level_max.lock(),
             ..self.settings.clone()
@@ -500,6 +507,7 @@ fn node_settings(id: u64, ids: &[u64], knobs: &Knobs) -> Settings {
         timings_are_fixed: knobs.timings_are_fixed,
         log_segment_bytes: knobs.log_segment_bytes,
         log_keep_bytes: knobs.log_keep_bytes,
+        memory_bytes: knobs.memory_bytes,
         checkpoint_bytes: knobs.checkpoint_bytes,
         // From one topic to all of a run.
         topic_cache_bytes: Some(knobs.checkpoint_bytes / 16),

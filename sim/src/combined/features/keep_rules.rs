@@ -1,10 +1,11 @@
 //! Keep rules come and go. They make values, stored events, merged copies and copies by user of the messages of clients and
-//! sources, unless a quota is full (I-90).
+//! sources, unless a quota is full (I-90). The values of a former rule are cleaned up, but never one that a client has retained.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use banyan_core::command::Operation;
+use banyan_core::feature::MARKS_KEPT_VALUES;
 use banyan_core::state::Outcome;
 use futures_util::future::LocalBoxFuture;
 use rand::Rng;
@@ -20,13 +21,14 @@ const KEPT: &str = "messages kept as values";
 const COPIED: &str = "copies by keep rules";
 const IMPORTED: &str = "kept messages of a source";
 const UNKEPT: &str = "not kept for a quota";
+const CLEANED: &str = "values of former rules deleted";
 /// The most by which a merged value is larger than its patch: two members with a number.
 const MERGED_BYTES: u64 = 32;
 
 pub(super) const KIND: Kind = Kind {
     name: "keep rules",
     share: 0.6,
-    events: &[KEPT, COPIED, IMPORTED, UNKEPT],
+    events: &[KEPT, COPIED, IMPORTED, UNKEPT, CLEANED],
     adapt: |_| {},
     create: |_| Box::<KeepRules>::default(),
 };
@@ -54,6 +56,8 @@ const RULES: [(&str, &str, Effect); 5] = [
 struct KeepRules {
     /// The names of the rules after the last checked command.
     active: RefCell<BTreeSet<String>>,
+    /// The revisions of the messages that had the retain flag.
+    retained: RefCell<BTreeSet<u64>>,
 }
 
 /// A message that has taken effect.
@@ -73,12 +77,15 @@ impl Feature for KeepRules {
             let (mut operator, mut rules) = (world.operator("keep rules"), RULES.to_vec());
             while world.has_traffic() {
                 for (name, filter, effect) in rules {
-                    let rule = match effect {
-                        Effect::Value => json!({ "filter": filter }),
-                        Effect::Event => json!({ "filter": filter, "events": true }),
-                        Effect::Twin => json!({ "filter": filter, "to": "%1/%2/twin", "merge": true }),
-                        Effect::ByUser => json!({ "filter": filter, "to": "%1/%u/last" }),
-                    };
+                    let mut rule = rule_of(filter, effect);
+                    match effect {
+                        Effect::Event => rule["events"] = true.into(),
+                        Effect::Twin => {
+                            rule["merge"] = true.into();
+                            rule["follow_deletes"] = (world.level() >= MARKS_KEPT_VALUES).into();
+                        }
+                        Effect::Value | Effect::ByUser => {}
+                    }
                     operator
                         .insist("PUT", &format!("/v1/keeps/{name}?confirm=true"), &rule)
                         .await;
@@ -86,8 +93,12 @@ impl Feature for KeepRules {
                 operator.pause(1..=3_000).await;
                 rules = vec![operator.pick(&RULES)];
                 if operator.random.random_bool(0.7) {
+                    let (name, filter, effect) = rules[0];
                     operator
-                        .request("DELETE", &format!("/v1/keeps/{}", rules[0].0), &Value::Null)
+                        .request("DELETE", &format!("/v1/keeps/{name}"), &Value::Null)
+                        .await;
+                    operator
+                        .request("POST", "/v1/leftovers", &rule_of(filter, effect))
                         .await;
                     operator.pause(1..=1_500).await;
                 }
@@ -119,6 +130,9 @@ impl Feature for KeepRules {
                         format!("{} on {} succeeds without a change", published.body, published.topic),
                     ));
                 };
+                if published.is_retained {
+                    self.retained.borrow_mut().insert(changes[place].revision);
+                }
                 let sender = command.sender.filter(|_| is_attributed(&command.operation));
                 let connection = sender.and_then(|sender| journal.connection(sender.fence));
                 let message = Message {
@@ -138,7 +152,23 @@ impl Feature for KeepRules {
                 changes = &changes[place + 1..];
             }
         }
+        for Logged { topic, revision, .. } in journal.changes_of(entry).iter().filter(|change| change.is_withdrawal) {
+            let value = journal.value_at(topic, revision - 1);
+            if value.is_none_or(|value| self.retained.borrow().contains(&value.revision)) {
+                return Err(("I-90", format!("`keep clean` has deleted {value:?} on {topic}")));
+            }
+            world.count(CLEANED, 1);
+        }
         Ok(())
+    }
+}
+
+/// The fields that a rule has in common with the request that deletes its values.
+fn rule_of(filter: &str, effect: Effect) -> Value {
+    match effect {
+        Effect::Value | Effect::Event => json!({ "filter": filter }),
+        Effect::Twin => json!({ "filter": filter, "to": "%1/%2/twin" }),
+        Effect::ByUser => json!({ "filter": filter, "to": "%1/%u/last" }),
     }
 }
 

@@ -3,11 +3,13 @@
 mod deny_rules;
 mod departures;
 mod expiry;
+mod full_disks;
 mod groups;
 mod histories;
 mod keep_rules;
 mod large_values;
 mod link_sink;
+mod little_memory;
 mod operations;
 mod presence;
 mod queries;
@@ -48,6 +50,8 @@ pub(super) const FEATURES: &[Kind] = &[
     expiry::KIND,
     presence::KIND,
     operations::KIND,
+    full_disks::KIND,
+    little_memory::KIND,
     source::KIND,
     sync_job::KIND,
     groups::KIND,

@@ -244,6 +244,12 @@ async fn list(world: &World, customer: &Customer) {
 /// The revision of a whole list, and its [`summary`].
 pub(super) async fn read_list(client: &mut Client<'_>, query: &str) -> Option<(u64, Value)> {
     let page = client.get(&format!("/v1/topics?{query}&limit=1000")).await?;
+    let revision = page["revision"].as_u64().filter(|_| page["next"].is_null())?;
+    Some((revision, summary_of_page(&page)))
+}
+
+/// The [`summary`] of the items of `page`.
+pub(super) fn summary_of_page(page: &Value) -> Value {
     let items = elements(&page["items"]).iter().map(|item| {
         let payload = item["payload"]
             .as_str()
@@ -253,10 +259,7 @@ pub(super) async fn read_list(client: &mut Client<'_>, query: &str) -> Option<(u
             json!([item["revision"], body_of(payload.as_bytes())]),
         )
     });
-    Some((
-        page["revision"].as_u64().filter(|_| page["next"].is_null())?,
-        Value::from_iter(items),
-    ))
+    Value::from_iter(items)
 }
 
 /// The revision and the body of each of `values`, by topic.
