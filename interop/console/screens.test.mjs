@@ -207,6 +207,7 @@ test('security', async () => {
 test('the cluster as its nodes fail', async () => {
   const page = await openPage(address)
   await visit(page, 'cluster', 'cluster', '1 node may fail', 'Commands')
+  await see(page.locator('[data-title=Parts]').nth(2), /\d\sMiB, /)
   await nodes[2].kill()
   await inspect(page, 'alarm', 'What to do')
   await nodes[1].kill()

@@ -22,6 +22,7 @@ const READINGS = [
   ['tele/plug/SENSOR', 0, (Power) => json({ Time: '2027-01-03T06:00:00', ENERGY: { Power } })],
   ['tele/plug/STATE', 0, (UptimeSec) => json({ UptimeSec, POWER: 'ON' })],
   ['stat/plug/POWER', 0, (number) => (number % 2 ? 'ON' : 'OFF')],
+  ['stat/strip/POWER2', 0, (number) => (number % 2 ? 'OFF' : 'ON')],
   [
     'plus1-a8/events/rpc',
     1,
@@ -32,7 +33,7 @@ const READINGS = [
   ['zigbee2mqtt/kitchen', 0, (temperature) => json({ temperature, linkquality: 87 }), 'zigbee/kitchen'],
   ['application/17/device/0004a30b001c0530/event/up', 0, (fCnt) => json({ fCnt, data: 'qg==' }), 'lora/0004a30b001c0530'],
   [BIRTH, 0, (number) => `\u0008${number}\u0012`, `$sparkplug/certificates/${BIRTH}`],
-  [UPLINK, 0, (f_cnt) => json({ uplink_message: { f_cnt } }), 'ttn/soil-1'],
+  [UPLINK, 0, (f_cnt) => json({ uplink_message: { f_cnt } }), 'ttn/my-app@ttn/soil-1'],
 ]
 const COMMANDS = [
   'cmnd/plug/POWER',
@@ -107,5 +108,28 @@ await step('each reading is in the list, the history and PostgreSQL, and the sub
   }
   for (const topic of COMMANDS) await assert.rejects(other.get(`topics/${topic}`), /404/)
   console.log(await node.ctl('keep list'))
+})
+
+const payloadOf = async (/** @type {string} */ topic) =>
+  (await other.get(`topics?filter=${encodeURIComponent(topic)}`)).items[0]?.payload
+
+await step('a renamed Zigbee device leaves no copy', async () => {
+  await plug.publishAsync('zigbee2mqtt/kitchen', '', { retain: true })
+  await plug.publishAsync('zigbee2mqtt/pantry', '{}')
+  await becomes(() => payloadOf('zigbee/pantry'), '{}')
+  assert.equal(await payloadOf('zigbee/kitchen'), undefined)
+})
+
+await step('devices of two applications of The Things Stack may have one name', async () => {
+  const first = await payloadOf('ttn/my-app@ttn/soil-1')
+  await plug.publishAsync('v3/other@ttn/devices/soil-1/up', '{}', { qos: 1 })
+  assert.deepEqual([await payloadOf('ttn/other@ttn/soil-1'), await payloadOf('ttn/my-app@ttn/soil-1')], ['{}', first])
+})
+
+await step("the press of a Shelly's button stays in its state, as the page says", async () => {
+  const events = [{ component: 'input:0', event: 'single_push' }]
+  await plug.publishAsync('plus1-a8/events/rpc', json({ method: 'NotifyEvent', params: { events } }), { qos: 1 })
+  await plug.publishAsync('plus1-a8/events/rpc', json({ method: 'NotifyStatus', params: { ts: 1 } }), { qos: 1 })
+  assert.deepEqual(JSON.parse(await payloadOf('shellies/plus1-a8/state')).params.events, events)
 })
 process.exit()

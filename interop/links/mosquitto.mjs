@@ -65,7 +65,9 @@ async function throughFaults(version) {
   await devices[1].publishAsync(`${root}/end`, 'in', { qos: 1 })
   await becomes(() => here.count(`${root}/end`) > 0, true)
   assert.equal(here.count(`${root}/banyan`), MESSAGES, 'none has returned to the cluster')
-  assert.equal(there.marked(`${root}/mosquitto`) + there.count(`site/${root}/mosquitto`), 0, 'none has returned to Mosquitto')
+  assert.equal(there.marked(`${root}/mosquitto`), 0, 'none has returned to Mosquitto')
+  // Under the prefix, they are new to Mosquitto, and the source does not receive them again.
+  if (prefix) assert(there.count(`${prefix}${root}/mosquitto`) >= MESSAGES, 'all are relayed')
   assert.equal((await other.get(`sources/${root}`)).gap, null)
 
   await mosquitto.lose()

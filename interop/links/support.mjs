@@ -32,7 +32,9 @@ export class Mosquitto {
     this.process = launch('mosquitto', ['-c', `${this.name}.conf`], logTo(this.name))
     await eventually(async () => {
       const socket = createConnection(this.port, '127.0.0.1')
-      await once(socket, 'connect').finally(() => socket.destroy())
+      await once(socket, 'connect')
+      // It listens before its main loop runs, and until then it ignores SIGTERM. That loop closes the connection.
+      await once(socket.end().resume(), 'close')
     })
   }
 

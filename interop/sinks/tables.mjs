@@ -147,3 +147,22 @@ for (const [name, columns] of [
 }
 
 process.exit()
+
+await step('a sink under another name deletes the outdated rows of its predecessor, and no others', async () => {
+  const to = `postgres://banyan@127.0.0.1:${postgres.port}/iot?sslmode=disable`
+  const [other] = await startCluster('other', 1)
+  await untilUpgraded([other])
+  /** @type {(at: typeof node, name: string, filter: string) => Promise<string>} */
+  const add = (at, name, filter) => at.ctl(`sink add ${name} ${filter} --state --to ${to} --table renamed --password-file pw`)
+  const topics = () => postgres.sql(`SELECT string_agg(topic, ' ' ORDER BY topic) FROM renamed`)
+  await put('re.n/gone', 're.n/stays', 'reln/live')
+  await other.ctl('put re.n/theirs 1')
+  await add(node, 'former', 're.n/#')
+  await add(node, 'neighbour', 'reln/#')
+  await add(other, 'foreign', 're.n/#')
+  await becomes(async () => (await topics()).split(' ').length, 4)
+  await node.ctl('sink remove former --yes')
+  await node.ctl('delete re.n/gone')
+  await add(node, 'latter', 're.n/#')
+  await becomes(async () => (await topics()).split(' ').sort(), ['re.n/stays', 're.n/theirs', 'reln/live'])
+})
