@@ -130,16 +130,18 @@ def started(
 
 
 @contextmanager
-def limited(parent: Path | None) -> Iterator[list[Path]]:
-    """A control group for each node, with `LIMIT_BYTES` of memory; none without a parent."""
-    groups = [parent / f"banyan-{node}" for node in NODES] if parent else []
+def limited(parent: Path | None, limit_bytes: int = LIMIT_BYTES) -> Iterator[list[Path]]:
+    """A control group for each node, with `limit_bytes` of memory; none without a parent."""
+    groups = [parent / f"banyan-{os.getpid()}-{node}" for node in NODES] if parent else []
     try:
         for group in groups:
             group.mkdir()
             limit = "memory.max" if (group / "memory.max").exists() else "memory.limit_in_bytes"
-            (group / limit).write_text(str(LIMIT_BYTES))
+            (group / limit).write_text(str(limit_bytes))
         yield groups
     finally:
+        # The processes of functions end shortly after their node.
+        until(lambda: not any((group / "cgroup.procs").read_text() for group in groups if group.exists()))
         for group in filter(Path.exists, groups):
             group.rmdir()
 

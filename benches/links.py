@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""The costs of keep rules, and the speed of links beside Mosquitto's own bridge.
+"""The costs of keep rules and of a small site, and the speed of links beside Mosquitto's own bridge.
 
-Each experiment takes two to three minutes on two cores. `outward` and `inward` need Mosquitto.
+Each experiment takes two to six minutes on two cores. All but `kept` need Mosquitto.
 """
 
 import json
@@ -11,10 +11,12 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 
-from cluster import MQTT, OFFSET, call, cpu_s, started, until
+from cluster import MQTT, OFFSET, URL, call, cpu_s, started, until
 from script import new_parser, program, report, run_experiments, sized
 
 from clients import lasting, write
@@ -22,6 +24,7 @@ from clients import lasting, write
 # The broker that stands in Banyan's place, and the one at the other end.
 NEAR, FAR = MQTT + OFFSET, MQTT + OFFSET + 1
 MESSAGES = sized(100_000, 100)
+YEAR_S = 365 * 86_400
 
 
 def kept(rounds: int) -> None:
@@ -44,6 +47,44 @@ def kept(rounds: int) -> None:
                         sys.exit("the rule has not kept every message")
             ratios.append(costs[True] / costs[False])
     report("kept / retained", *ratios)
+
+
+def site(_: int) -> None:
+    """Memory and disk writes of one node that keeps readings of 50 bytes, sends them to Mosquitto, and has a source there"""
+    # A multiple of the interval of checkpoints.
+    seconds = sized(90, 1)
+    url, link = f"mqtt://127.0.0.1:{FAR}", {"client_id": "site-7"}
+    with mosquitto(FAR), started(size=1) as cluster:
+        process = Path(f"/proc/{cluster.nodes[0].pid}")
+        call("/v1/keeps/readings", "PUT", {"filter": "bench/#"})
+        call("/v1/sources/down", "PUT", {"filters": ["cmnd/#"], "from": url, "mqtt": link})
+        call("/v1/sinks/up", "PUT", {"filters": ["bench/#"], "to": url, "mqtt": link})
+        command = f"mosquitto_pub -p {MQTT} -V 5 -t bench/1/SENSOR -q 1 -l"
+        with subprocess.Popen(command.split(), stdin=subprocess.PIPE, text=True) as device:
+            time.sleep(sized(31, 0))
+            for name, count in ("idle", 0), ("a reading every 10 s", seconds // 10), ("a reading a second", seconds):
+                written, syncs, began = figure(process / "io", "write_bytes:"), log_syncs(), time.monotonic()
+                for number in range(count):
+                    print(f"{number:050}", file=device.stdin, flush=True)
+                    time.sleep(seconds / count)
+                time.sleep(max(0, began + seconds - time.monotonic()))
+                per_s = (figure(process / "io", "write_bytes:") - written) / (time.monotonic() - began)
+                report(f"{name}: GB written in a year", per_s * YEAR_S / 1e9)
+                if count:
+                    report(f"{name}: syncs of log entries / readings", (log_syncs() - syncs) / count)
+        report("MiB of memory, without the program's code", figure(process / "status", "RssAnon:") / 1024)
+        write(f"--count {MESSAGES} --warmup 0 --events --topics 100 --payload 50 --connections 1", nodes=[0])
+        until(lambda: call("/v1/sinks/up")["waiting"] == 0)
+        report(f"the same after {MESSAGES} readings", figure(process / "status", "RssAnon:") / 1024)
+
+
+def figure(file: Path, label: str) -> int:
+    return int(file.read_text().split(f"\n{label}")[1].split()[0])
+
+
+def log_syncs() -> int:
+    with urllib.request.urlopen(f"{URL}/metrics") as answer:
+        return int(answer.read().split(b"\nbanyan_log_fsync_seconds_count")[1].split()[0])
 
 
 def outward(rounds: int) -> None:
@@ -111,4 +152,4 @@ def listens(port: int) -> bool:
 
 
 if __name__ == "__main__":
-    run_experiments(new_parser(__doc__), kept, outward, inward)
+    run_experiments(new_parser(__doc__), kept, site, outward, inward)

@@ -56,9 +56,9 @@ def run_experiments(parser: argparse.ArgumentParser, *functions: Callable[[int],
         experiments[name](options.rounds)
 
 
-def heading(experiment: Callable[..., None]) -> None:
+def heading(experiment: Callable[..., None], name: str = "") -> None:
     """benches/run puts the experiment's name before those of the following figures."""
-    print(f"# {experiment.__name__}: {experiment.__doc__}", flush=True)
+    print(f"# {name or experiment.__name__}: {experiment.__doc__}", flush=True)
 
 
 def report(name: str, *values: float) -> None:
