@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::process::Command;
 
 /// The number after `name` in a file of `/proc/PROCESS`.
 fn counter(process: u32, file: &str, name: &str) -> u64 {
@@ -33,4 +34,12 @@ pub(super) fn disk_bytes(folder: &Path) -> u64 {
         metadata => metadata.map_or(0, |metadata| metadata.blocks() * 512),
     });
     bytes.sum()
+}
+
+/// The part of the files below `folder` that the system keeps in its page cache. Needs `fincore` of util-linux.
+pub(super) fn cached_bytes(folder: &Path) -> u64 {
+    let each_file = "-type f -exec fincore --bytes --noheadings --output RES {} +".split(' ');
+    let output = Command::new("find").arg(folder).args(each_file).output();
+    let text = String::from_utf8(output.map(|output| output.stdout).unwrap_or_default()).unwrap_or_default();
+    text.lines().filter_map(|line| line.trim().parse::<u64>().ok()).sum()
 }

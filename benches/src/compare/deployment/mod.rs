@@ -155,6 +155,7 @@ impl std::fmt::Display for Report {
             "most behind, ms",
             "live queries",
             "memory MiB",
+            "page cache MiB",
             "disk MiB",
             "stolen CPU, %",
         ];
@@ -171,6 +172,7 @@ impl std::fmt::Display for Report {
                 median(|round| round.behind_ms),
                 median(|round| round.live_queries as f64),
                 median(|round| round.memory_mib),
+                median(|round| round.page_cache_mib),
                 median(|round| round.disk_mib),
                 median(|round| round.stolen_cpu * 100.0),
             ]

@@ -18,7 +18,7 @@ use crate::compare::features::{VIEW_ROWS, define_history, define_view, wait_for_
 use crate::compare::http::Api;
 use crate::compare::process::write_file;
 use crate::compare::system::{Kind, PREFIX, System};
-use crate::compare::usage::{disk_bytes, memory_bytes};
+use crate::compare::usage::{cached_bytes, disk_bytes, memory_bytes};
 use crate::message::device_serial;
 
 const WORKERS: usize = 4;
@@ -153,13 +153,24 @@ impl<'a> Stack<'a> {
         if self.readers.is_empty() { 0 } else { LIVE_QUERIES }
     }
 
-    /// Memory and disk space of all servers, bytes.
-    pub(super) fn usage(&self) -> [u64; 2] {
+    /// The process and the folder of each server.
+    fn servers(&self) -> Vec<(u32, &std::path::Path)> {
         let members = self.system.members.iter();
         let mut servers = Vec::from_iter(members.map(|member| (member.process.id(), member.dir.as_path())));
         if let Store::Postgres(postgres, _) = &self.store {
             servers.push((postgres.process.id(), postgres.home.path()));
         }
+        servers
+    }
+
+    /// The part of their files that the system caches, bytes. Takes too long to be sampled during a trial.
+    pub(super) fn page_cache_bytes(&self) -> u64 {
+        self.servers().iter().map(|(_, folder)| cached_bytes(folder)).sum()
+    }
+
+    /// Memory and disk space of all servers, bytes.
+    pub(super) fn usage(&self) -> [u64; 2] {
+        let servers = self.servers();
         let memory = servers.iter().map(|(process, _)| memory_bytes(*process)).sum();
         [memory, servers.iter().map(|(_, folder)| disk_bytes(folder)).sum()]
     }

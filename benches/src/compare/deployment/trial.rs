@@ -43,6 +43,8 @@ pub(super) struct Passed {
     /// The most of all servers together.
     pub(super) memory_mib: f64,
     pub(super) disk_mib: f64,
+    /// Their files in the cache of the system, at the end.
+    pub(super) page_cache_mib: f64,
     /// The part of all processors, 0 to 1, that the host of a virtual machine has taken away.
     pub(super) stolen_cpu: f64,
 }
@@ -203,6 +205,7 @@ impl Trial<'_> {
             live_queries: self.stack.live_query_count(),
             memory_mib: most_mib(&self.usage, 0),
             disk_mib: most_mib(&self.usage, 1),
+            page_cache_mib: (self.stack.page_cache_bytes() >> 20) as f64,
             ..Passed::default()
         })
     }
