@@ -11,7 +11,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1).peekable();
     if arguments.next_if_eq(SUBCOMMAND).is_some() {
-        return serve();
+        return serve(|| mimalloc::collect(true));
     }
     let count = arguments
         .next()

@@ -15,12 +15,16 @@ use crate::limits::STACK_BYTES_MAX;
 use crate::{Input, Purpose, VERSION};
 
 const BATCH_TIME: Duration = Duration::from_millis(100);
+/// A process that has had no request for so long returns its freed memory.
+const IDLE_TIME: Duration = Duration::from_millis(100);
 const NICENESS: i32 = 10;
 /// The node is trusted.
 const REQUEST_BYTES_MAX: usize = u32::MAX as usize;
 
 /// Serves one function on standard input and output until the input ends. The caller must then exit.
-pub fn serve() -> ExitCode {
+///
+/// `trim` returns the freed memory of the calling thread to the system. An allocator does that only while it is in use.
+pub fn serve(trim: fn()) -> ExitCode {
     // The node treats a panic like any other crash of the engine.
     panic::set_hook(Box::new(|_| process::abort()));
     yield_resources();
@@ -30,7 +34,7 @@ pub fn serve() -> ExitCode {
     let (sender, requests) = mpsc::channel();
     let worker = thread::Builder::new().stack_size(4 * STACK_BYTES_MAX);
     if worker
-        .spawn(move || process::exit(answer(&requests).is_err().into()))
+        .spawn(move || process::exit(answer(&requests, trim).is_err().into()))
         .is_err()
     {
         return ExitCode::FAILURE;
@@ -58,14 +62,14 @@ fn yield_resources() {
     }
 }
 
-fn answer(requests: &Receiver<Vec<u8>>) -> io::Result<()> {
+fn answer(requests: &Receiver<Vec<u8>>, trim: fn()) -> io::Result<()> {
     #[cfg(target_os = "linux")]
     if let Err(error) = super::confinement::enter() {
         return wire::write(stdout(), &Reply::<u32>::Err(error));
     }
     wire::write(stdout(), &Reply::Ok(VERSION))?;
 
-    let (source, purpose): (String, Purpose) = receive(requests)?;
+    let (source, purpose): (String, Purpose) = receive(requests, trim)?;
     let mut interpreter = match Interpreter::new(&source, purpose) {
         Ok(interpreter) => interpreter,
         Err(error) => return wire::write(stdout(), &Reply::<()>::Err(error)),
@@ -73,7 +77,7 @@ fn answer(requests: &Receiver<Vec<u8>>) -> io::Result<()> {
     wire::write(stdout(), &Reply::Ok(()))?;
 
     loop {
-        let inputs: Vec<Input> = receive(requests)?;
+        let inputs: Vec<Input> = receive(requests, trim)?;
         #[expect(clippy::disallowed_methods, reason = "the simulator starts no processes")]
         let started = Instant::now();
         wire::write(
@@ -83,6 +87,10 @@ fn answer(requests: &Receiver<Vec<u8>>) -> io::Result<()> {
     }
 }
 
-fn receive<T: DeserializeOwned>(requests: &Receiver<Vec<u8>>) -> io::Result<T> {
-    wire::decode::<T, REQUEST_BYTES_MAX>(&requests.recv().map_err(io::Error::other)?)
+fn receive<T: DeserializeOwned>(requests: &Receiver<Vec<u8>>, trim: fn()) -> io::Result<T> {
+    let request = requests.recv_timeout(IDLE_TIME).or_else(|_| {
+        trim();
+        requests.recv()
+    });
+    wire::decode::<T, REQUEST_BYTES_MAX>(&request.map_err(io::Error::other)?)
 }

@@ -4,5 +4,5 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    banyan_function::serve()
+    banyan_function::serve(|| mimalloc::collect(true))
 }
