@@ -33,6 +33,8 @@ pub(crate) struct IndexPace {
     faulty: Arc<Semaphore>,
     /// Limits the threads of the indexes that somebody waits for.
     wanted: Semaphore,
+    /// The same for checkpoints, which would each wait for the store in a thread.
+    saving: Arc<Semaphore>,
 }
 
 /// The permission to do one chunk of work.
@@ -47,7 +49,14 @@ impl IndexPace {
             ordinary: Arc::new(Semaphore::new(cores.div_ceil(2))),
             faulty: Arc::new(Semaphore::new(1)),
             wanted: Semaphore::new(2 * cores),
+            saving: Arc::new(Semaphore::new(2 * cores)),
         }
+    }
+
+    /// Resolves when an index may write a checkpoint.
+    pub(crate) fn saving_turn(&self) -> impl Future<Output = Option<OwnedSemaphorePermit>> + use<> {
+        let saving = Arc::clone(&self.saving);
+        async move { saving.acquire_owned().await.ok() }
     }
 
     /// Waits until an index that somebody waits for may work; `None` if the others take too long.

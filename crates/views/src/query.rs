@@ -162,9 +162,9 @@ pub(crate) fn fingerprint(query: &Query) -> u64 {
     xxh3_64(&wire::encode(query))
 }
 
-/// The same for each request of a query with this `fingerprint` and page size.
-pub(crate) const fn page_of(fingerprint: u64, items_max: usize) -> u64 {
-    fingerprint.wrapping_add(items_max as u64)
+/// The same for each request of a query with this `fingerprint` and page size to the view of the snapshot `id`.
+pub(crate) fn page_of(id: SnapshotId, fingerprint: u64, items_max: usize) -> u64 {
+    xxh3_64(&wire::encode(&(id.definition, fingerprint, items_max as u64)))
 }
 
 impl Reading {
@@ -200,7 +200,7 @@ impl Reading {
                 self.cursor.id.key(),
                 Arc::clone(snapshot),
                 self.access.party(),
-                page_of(self.cursor.fingerprint, self.returned_count),
+                page_of(self.cursor.id, self.cursor.fingerprint, self.returned_count),
             );
         }
         self.has_more.then(|| opaque::encode(&self.name, &self.cursor))

@@ -97,7 +97,7 @@ impl Views {
             id.key(),
             Arc::clone(&snapshot),
             Party::Anonymous(0),
-            page_of(fingerprint(&query), items_max),
+            page_of(id, fingerprint(&query), items_max),
         );
         Ok(ChunkAnswer {
             id,

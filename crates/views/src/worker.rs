@@ -318,8 +318,12 @@ impl Worker<'_> {
         self.end_saving().await?;
         let checkpoint = self.work(Indexer::begin_checkpoint).await?;
         let (result, saving) = oneshot::channel();
-        // At the usual priority, since a query may come to wait for it. The steps that cause its work have given way to writers.
-        tasks::spawn(blocking::run(move || drop(result.send(checkpoint.write()))));
+        let turn = self.views.pace.saving_turn();
+        tasks::spawn(async move {
+            let _turn = turn.await;
+            // At the usual priority, since a query may come to wait for it. The steps that cause its work have given way to writers.
+            blocking::run(move || drop(result.send(checkpoint.write()))).await;
+        });
         (self.saving, self.saved_at) = (Some(saving), Instant::now());
         Ok(())
     }
