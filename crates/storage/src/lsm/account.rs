@@ -53,6 +53,8 @@ struct Figures {
     outdated: Vec<(u64, Outdated)>,
     /// With the numbers of the snapshots that contain them.
     replaced: Vec<(Range<u64>, Part)>,
+    /// The replaced memtables again. fjall keeps them for some time, also without a reader.
+    flushed: Vec<(Range<u64>, u64, Weak<Memtable>)>,
 }
 
 /// A snapshot that a newer one has replaced.
@@ -95,14 +97,17 @@ impl Account {
         }
         // fjall does not show its sealed memtables, but each was the active one of an earlier snapshot.
         let mut replaced = Vec::from_iter(before.tables.into_values().map(|(_, part)| part));
-        let (active, mut active_since) = (snapshot.memtable(), number);
+        let (active, mut active_since, mut flushed) = (snapshot.memtable(), number, Vec::new());
         for (known, mut part) in before.memtables {
             let memtable = known.upgrade();
             part.bytes = memtable.as_deref().map_or(part.bytes, memtable_bytes);
             match memtable {
                 Some(memtable) if Arc::ptr_eq(&memtable, active) => active_since = part.first_snapshot,
                 Some(memtable) if snapshot.has_sealed(&memtable) => current.memtables.push((known, part)),
-                _ => replaced.push(part),
+                _ => {
+                    replaced.push(part);
+                    flushed.push((part.first_snapshot..number, part.bytes, known));
+                }
             }
         }
         let part = Part {
@@ -120,6 +125,7 @@ impl Account {
         figures.outdated.extend(former.map(|former| (number - 1, former)));
         let with_snapshots = |part: Part| (part.first_snapshot..number, part);
         figures.replaced.extend(replaced.into_iter().map(with_snapshots));
+        figures.flushed.extend(flushed);
     }
 
     /// The memory of the memtables of the latest snapshot.
@@ -131,9 +137,10 @@ impl Account {
     pub(super) fn memory(&self) -> StoreMemory {
         let mut figures = self.figures.lock();
         figures.remove_unread();
+        let unread = (figures.flushed.iter()).filter(|(snapshots, ..)| !has_reader(&figures.outdated, snapshots));
         StoreMemory {
             cache_bytes: 0,
-            table_bytes: figures.current_bytes,
+            table_bytes: figures.current_bytes + unread.map(|(_, bytes, _)| bytes).sum::<u64>(),
             snapshot_bytes: figures.replaced.iter().map(|(_, part)| part.bytes).sum(),
             snapshot_disk_bytes: figures.replaced.iter().map(|(_, part)| part.disk_bytes).sum(),
         }
@@ -149,13 +156,16 @@ impl CurrentParts {
 impl Figures {
     fn remove_unread(&mut self) {
         self.outdated.retain(|(_, snapshot)| snapshot.is_read());
-        self.replaced.retain(|(snapshots, _)| {
-            let first = self.outdated.partition_point(|(number, _)| *number < snapshots.start);
-            self.outdated
-                .get(first)
-                .is_some_and(|(number, _)| *number < snapshots.end)
-        });
+        self.replaced
+            .retain(|(snapshots, _)| has_reader(&self.outdated, snapshots));
+        self.flushed.retain(|(.., memtable)| memtable.strong_count() > 0);
     }
+}
+
+/// Whether one of the `snapshots` is among those that are still `read`.
+fn has_reader(read: &[(u64, Outdated)], snapshots: &Range<u64>) -> bool {
+    let first = read.partition_point(|(number, _)| *number < snapshots.start);
+    read.get(first).is_some_and(|(number, _)| *number < snapshots.end)
 }
 
 impl Part {

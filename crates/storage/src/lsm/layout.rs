@@ -25,7 +25,7 @@ const MIB: u64 = 1024 * 1024;
 /// The size of compacted tables with less cache than [`AMPLE_CACHE_BYTES`], and otherwise. Their writer buffers index and filter.
 const TABLE_BYTES: (u64, u64) = (16 * MIB, 64 * MIB);
 /// From this size of the cache on, the filters of the state are whole. A new topic is looked up in all of them.
-const AMPLE_CACHE_BYTES: u64 = 64 * MIB;
+pub(super) const AMPLE_CACHE_BYTES: u64 = 64 * MIB;
 /// From this size on, its indexes are whole too.
 const LARGE_CACHE_BYTES: u64 = 256 * MIB;
 /// For each level, whether index or filter are split: fjall's default, and always.

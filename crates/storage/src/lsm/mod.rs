@@ -73,7 +73,8 @@ const STORE_LSM: &str = "store";
 const TABLES_PER_COMPACTION: u8 = 12;
 /// Tables of up to this size are taken to be in the cache, if they fit. Larger ones take too long to return there after a compaction.
 const CACHED_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// The memtables together may take as much memory as the block cache, and at least this.
+/// The memtables together may take as much memory as an ample block cache, this fraction of a smaller one, and at least this.
+const MEMTABLES_SHARE: u64 = 4;
 const MEMTABLES_BYTES_MIN: u64 = 4 * 1024 * 1024;
 
 /// A [`Store`] in a directory.
@@ -142,7 +143,7 @@ fn count_snapshot(account: &Account, snapshot: &ContentsSnapshot, former: Option
 impl LsmStore {
     /// Opens the store in `directory`, or creates it. The caller holds the lock of the data directory.
     ///
-    /// `cache_bytes` limits the block cache. The memtables may take as much again, and the buffers of tables follow it too.
+    /// `cache_bytes` limits the block cache. The memtables may take up to as much again, and the buffers of tables follow it too.
     ///
     /// # Errors
     /// See [`StoreOpenError`].
@@ -261,7 +262,10 @@ impl LsmStore {
     }
 
     fn is_worth_ingesting(&self, lsm: &Keyspace, changes: &dyn SortedChanges, can_flush: bool) -> bool {
-        let room = self.database.cache_capacity().max(MEMTABLES_BYTES_MIN);
+        let room = match self.database.cache_capacity() {
+            bytes @ layout::AMPLE_CACHE_BYTES.. => bytes,
+            bytes => MEMTABLES_BYTES_MIN.max(bytes / MEMTABLES_SHARE),
+        };
         let room = room.saturating_sub(self.account.memtable_bytes());
         ingest::is_worthwhile(lsm, changes, room, can_flush)
     }
