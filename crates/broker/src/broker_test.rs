@@ -525,6 +525,21 @@ fn client_without_a_backlog_gets_large_events_while_the_queues_are_overdrawn() {
 }
 
 #[test]
+fn the_room_of_a_long_queue_counts_until_it_is_empty() {
+    let (mut writer, broker) = (Writer::new(), Broker::new());
+    let (outbox, budget) = (
+        slow_client(&broker, QoS::AtLeastOnce, 4 << 20),
+        banyan_budget::Budget::new(1 << 30),
+    );
+    outbox.count_in(&budget);
+    broker.dispatch_batches(&Vec::from_iter(
+        (0..1_000).map(|_| writer.run(Operation::Event(event("e", 1)))),
+    ));
+    assert!(budget.used_bytes() >= outbox.bytes() + 1_000 * size_of::<Item>());
+    assert_eq!((take(&outbox, 1_000).len(), budget.used_bytes()), (1_000, 0));
+}
+
+#[test]
 fn slow_client_receives_the_latest_status_once_it_has_caught_up() {
     let broker = Broker::new();
     let mut writer = Writer::new();

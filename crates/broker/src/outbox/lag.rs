@@ -114,6 +114,7 @@ impl Queue {
                 None => dropped += self.miss(&discarded.message, discarded.qos),
             }
         }
+        self.release_slots();
         dropped
     }
 

@@ -25,7 +25,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 
-use banyan_budget::Budget;
+use banyan_budget::{Budget, Reservation};
 use banyan_mqtt::packet::QoS;
 use banyan_security::Access;
 use bytes::Bytes;
@@ -43,6 +43,8 @@ use crate::{Activity, ConnectionId, Message};
 
 /// Limit of the latest values that wait for a lagging client, bytes. The shorter the queue, the newer the values.
 const LATEST_BYTES_MAX: usize = 128 * 1024;
+/// A queue with room for more items counts that room against the budget, and releases it when it empties.
+const UNCOUNTED_SLOTS_MAX: usize = 128;
 
 /// The outbox of a connection. Outboxes share messages, but each counts their full size towards its limit. An outbox
 /// below its limit accepts one message of any size, so the largest packet may exceed the limit.
@@ -86,6 +88,8 @@ struct Queue {
     bytes: usize,
     /// The budget that counts the messages of all outboxes.
     budget: Option<Budget>,
+    /// The room of `items`, if it is large. Unlike their messages, it is not shared with other outboxes.
+    slots: Option<Reservation>,
     lag: Lag,
     gaps: Gaps,
     assigned: Assigned,
@@ -118,7 +122,25 @@ impl Queue {
         }
         self.bytes += delivery.message.bytes();
         self.assigned.bytes += delivery.assigned_bytes();
+        let grows = self.items.len() == self.items.capacity();
         self.items.push_back(Item::Message(delivery));
+        if grows {
+            self.count_slots();
+        }
+    }
+
+    fn count_slots(&mut self) {
+        let budget = (self.budget.as_ref()).filter(|_| self.items.capacity() > UNCOUNTED_SLOTS_MAX);
+        self.slots = None;
+        self.slots = budget.map(|budget| budget.count(self.items.capacity() * size_of::<Item>()));
+    }
+
+    /// Releases the room of `items` if most of it is unused.
+    fn release_slots(&mut self) {
+        if self.slots.is_some() && self.items.len() <= self.items.capacity() / 8 {
+            self.items.shrink_to(UNCOUNTED_SLOTS_MAX.max(2 * self.items.len()));
+            self.count_slots();
+        }
     }
 
     /// Removes the messages that are `unwanted`.
@@ -339,6 +361,7 @@ impl Outbox {
         let mut queue = self.queue.lock();
         queue.check_invariants();
         let item = queue.pop(workload, may_send)?;
+        queue.release_slots();
         let needed_refill = queue.needs_refill();
         queue.has_unsettled = true;
         if let Item::Message(delivery) = &item {
