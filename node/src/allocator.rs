@@ -2,6 +2,7 @@
 
 use std::ffi::c_long;
 
+use banyan_runtime::blocking;
 use banyan_service::memory::Allocator;
 use mimalloc::sys::mi_option_purge_delay;
 use serde::Deserialize;
@@ -39,8 +40,14 @@ impl Allocator for MiMalloc {
     fn return_freed_memory(&self, is_at_once: bool) {
         if is_at_once {
             // Without a delay, mimalloc no longer looks for the memory that waits already.
-            mimalloc::collect(true);
+            trim();
         }
+        blocking::trim_after_work(is_at_once.then_some(trim));
         mimalloc::option_set(mi_option_purge_delay, if is_at_once { 0 } else { self.usual_delay_ms });
     }
+}
+
+/// Returns the freed memory of this thread's heap to the system.
+pub fn trim() {
+    mimalloc::collect(true);
 }

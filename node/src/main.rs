@@ -21,7 +21,7 @@ use banyan_core::store::seed_key_hashes;
 use banyan_function::ChildProcesses;
 use banyan_node::playground::{self, STOP_WHEN_STDIN_CLOSES};
 use banyan_node::server::Ending;
-use banyan_node::{logging, server};
+use banyan_node::{allocator, logging, server};
 use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::files::private;
 use banyan_runtime::net::Tcp;
@@ -55,7 +55,7 @@ fn main() -> ExitCode {
         .nth(1)
         .is_some_and(|word| word == banyan_function::SUBCOMMAND)
     {
-        return banyan_function::serve();
+        return banyan_function::serve(allocator::trim);
     }
     let matches = command().get_matches(); // ends with 2 on wrong usage, with 0 after --help and --version
     let result = match matches.subcommand() {
@@ -180,7 +180,7 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
             INDEX_CACHE_BYTES_MAX.min(settings.block_cache_bytes / 2),
         )),
         functions: Arc::new(ChildProcesses::of_this_program()),
-        allocator: Some(Arc::new(banyan_node::allocator::MiMalloc::default())),
+        allocator: Some(Arc::new(allocator::MiMalloc::default())),
         tombstone_bounds: TombstoneBounds::default(),
     };
 

@@ -174,10 +174,10 @@ impl Budget {
         self.0.state.lock().used
     }
 
-    /// Makes it no larger than `bytes_max`; `None` restores its size. Existing reservations stay.
-    pub(crate) fn restrict(&self, bytes_max: Option<usize>) {
-        self.change(|state| state.bytes_max = self.0.full_bytes.min(bytes_max.unwrap_or(usize::MAX)));
-        if bytes_max.is_some() && self.is_overdrawn() {
+    /// Makes it no larger than `bytes_max`, in place of an earlier restriction. Existing reservations stay.
+    pub(crate) fn restrict(&self, bytes_max: usize) {
+        self.change(|state| state.bytes_max = self.0.full_bytes.min(bytes_max));
+        if bytes_max < self.0.full_bytes && self.is_overdrawn() {
             self.0.contention.notify_waiters();
         }
     }

@@ -33,7 +33,7 @@ use banyan_runtime::processors;
 pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
 pub use self::conditions::{ConditionError, Conditions};
 pub use self::leases::{Claim, Leases};
-pub use self::memory::{Memory, MemoryUsage, Part, Pressure};
+pub use self::memory::{Charge, FULL_PERCENT, Memory, MemoryUsage, ORDINARY_PAUSE, Part, Pressure};
 pub use self::pace::TransferPace;
 pub use self::permit_pool::{PermitPool, PoolPermit};
 pub use self::semaphore::{Busy, FairSemaphore, Permit};

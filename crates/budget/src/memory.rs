@@ -10,14 +10,19 @@ use parking_lot::Mutex;
 
 use crate::Budget;
 
+/// The share of the limit from which a node admits no further connections, subscriptions and streams, percent.
+pub const FULL_PERCENT: u64 = 95;
+/// [Charges](Charge) up to this sum are always granted, so that operators and probes reach a full node. Bytes.
+const CHARGED_BYTES_MIN: u64 = 4 << 20;
 /// A reader that has paused for longer does not read at an ordinary pace.
-const ORDINARY_PAUSE: Duration = Duration::from_secs(5);
+pub const ORDINARY_PAUSE: Duration = Duration::from_secs(5);
 /// A snapshot that keeps less than this fraction of the limit is not worth its reader's restart. The second applies to a reader that
 /// has not paused.
 const PAUSED_SHARE: u64 = 1_024;
 const ACTIVE_SHARE: u64 = 64;
-/// The fraction of the limit to which each budget of clients shrinks under pressure.
-const BUDGET_SHARE: u64 = 16;
+/// The largest fraction of the limit for each budget of clients, and the one to which it shrinks under pressure.
+const BUDGET_SHARE: u64 = 8;
+const RESTRICTED_SHARE: u64 = 16;
 const BUDGET_BYTES_MIN: u64 = 1 << 20;
 
 /// A use of memory.
@@ -134,7 +139,7 @@ pub enum Pressure {
     Writes,
     /// All readers lose large snapshots.
     AllReaders,
-    /// New MQTT connections are refused.
+    /// New connections, subscriptions and streams are not [admitted](Memory::admits).
     Connections,
 }
 
@@ -147,6 +152,49 @@ struct State {
     usage: MemoryUsage,
     pressure: Pressure,
     budgets: Vec<Budget>,
+    /// The sum of all charges.
+    charged_bytes: u64,
+    /// What was admitted since the last measurement. Clients can take much between two of them.
+    admitted_bytes: u64,
+}
+
+impl State {
+    fn admits(&mut self, bytes: u64) -> bool {
+        let expected_bytes = self.usage.used_bytes + self.admitted_bytes + bytes;
+        let fits =
+            self.pressure < Pressure::Connections && expected_bytes <= self.usage.limit_bytes / 100 * FULL_PERCENT;
+        self.admitted_bytes += if fits { bytes } else { 0 };
+        fits
+    }
+}
+
+/// Memory of a connection outside the budgets. It counts until this is dropped.
+#[derive(Debug)]
+pub struct Charge {
+    memory: Memory,
+    bytes: u64,
+}
+
+impl Charge {
+    /// Makes it at least `bytes`. Returns false, and changes nothing, if the node has no room for that.
+    pub fn try_raise(&mut self, bytes: usize) -> bool {
+        let Some(added @ 1..) = (bytes as u64).checked_sub(self.bytes) else {
+            return true;
+        };
+        let mut state = self.memory.0.lock();
+        let is_granted = state.admits(added) || state.charged_bytes + added <= CHARGED_BYTES_MIN;
+        if is_granted {
+            state.charged_bytes += added;
+            self.bytes += added;
+        }
+        is_granted
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.memory.0.lock().charged_bytes -= self.bytes;
+    }
 }
 
 impl Default for Memory {
@@ -160,6 +208,8 @@ impl Default for Memory {
             usage,
             pressure: Pressure::None,
             budgets: Vec::new(),
+            charged_bytes: 0,
+            admitted_bytes: 0,
         })))
     }
 }
@@ -170,22 +220,44 @@ impl Memory {
         self.0.lock().budgets.push(budget.clone());
     }
 
-    /// The bytes that are reserved from the adopted budgets.
+    /// Whether a client may add something of `bytes` that the node cannot give up later. If so, they count until the next measurement.
+    #[must_use]
+    pub fn admits(&self, bytes: usize) -> bool {
+        self.0.lock().admits(bytes as u64)
+    }
+
+    /// A charge of no bytes.
+    #[must_use]
+    pub fn charge(&self) -> Charge {
+        Charge {
+            memory: self.clone(),
+            bytes: 0,
+        }
+    }
+
+    /// The bytes that are charged, or reserved from the adopted budgets.
     #[must_use]
     pub fn reserved_bytes(&self) -> u64 {
-        let budgets = self.0.lock().budgets.clone();
-        budgets.iter().map(|budget| budget.used_bytes() as u64).sum()
+        let state = self.0.lock();
+        let (budgets, charged_bytes) = (state.budgets.clone(), state.charged_bytes);
+        drop(state);
+        charged_bytes + budgets.iter().map(|budget| budget.used_bytes() as u64).sum::<u64>()
     }
 
     /// Records a measurement, and its consequence. If `restricts_clients`, the adopted budgets shrink.
     pub fn update(&self, usage: MemoryUsage, pressure: Pressure, restricts_clients: bool) {
         let mut state = self.0.lock();
-        (state.usage, state.pressure) = (usage, pressure);
+        (state.usage, state.pressure, state.admitted_bytes) = (usage, pressure, 0);
         let budgets = state.budgets.clone();
         drop(state);
-        let bytes_max = usize::try_from(BUDGET_BYTES_MIN.max(usage.limit_bytes / BUDGET_SHARE)).ok();
+        let share = if restricts_clients {
+            RESTRICTED_SHARE
+        } else {
+            BUDGET_SHARE
+        };
+        let bytes_max = usize::try_from(BUDGET_BYTES_MIN.max(usage.limit_bytes / share)).unwrap_or(usize::MAX);
         for budget in budgets {
-            budget.restrict(bytes_max.filter(|_| restricts_clients));
+            budget.restrict(bytes_max);
         }
     }
 
@@ -239,6 +311,26 @@ mod tests {
             let recalls = |(bytes, pause_s)| memory.recalls(bytes, Duration::from_secs(pause_s));
             assert_eq!(readers.map(recalls), recalled, "{pressure:?}");
         }
+    }
+
+    #[test]
+    fn clients_cannot_exceed_the_limit_between_two_measurements() {
+        let memory = Memory::default();
+        update(&memory, Pressure::None);
+        assert_eq!((0..1_000).filter(|_| memory.admits(MIB)).count(), 486);
+        update(&memory, Pressure::None);
+        assert!(memory.admits(MIB));
+    }
+
+    #[test]
+    fn a_full_node_grants_only_the_first_charges() {
+        let memory = Memory::default();
+        update(&memory, Pressure::Connections);
+        let (mut first, mut second) = (memory.charge(), memory.charge());
+        assert!(!memory.admits(1) && first.try_raise(3 * MIB) && !second.try_raise(2 * MIB));
+        assert_eq!(memory.reserved_bytes(), 3 << 20);
+        drop(first);
+        assert!(second.try_raise(2 * MIB));
     }
 
     #[tokio::test]

@@ -3,7 +3,7 @@
 
 use std::any::Any;
 use std::io;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{LazyLock, OnceLock};
 
 use futures_util::FutureExt;
@@ -19,6 +19,19 @@ const BACKGROUND_NICE: i32 = 10;
 
 type AnyResult = Box<dyn Any + Send>;
 
+static TRIM: parking_lot::Mutex<Option<fn()>> = parking_lot::Mutex::new(None);
+static IS_BACKGROUND_URGENT: AtomicBool = AtomicBool::new(false);
+
+/// Lets each thread call `trim` after its work, or ends that. Otherwise the heap of an idle thread keeps what the work has freed.
+pub fn trim_after_work(trim: Option<fn()>) {
+    *TRIM.lock() = trim;
+}
+
+/// Gives further background work the usual priority, or ends that. Work that waits for a processor keeps its snapshots alive.
+pub fn set_background_urgent(is_urgent: bool) {
+    IS_BACKGROUND_URGENT.store(is_urgent, Ordering::Relaxed);
+}
+
 /// Runs `work` on a thread that may block, and returns its result. `work` runs to its end even if this future is
 /// cancelled.
 ///
@@ -33,7 +46,11 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 /// # Panics
 /// If `work` does.
 pub async fn run_in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    run_in(|| background().clone(), work).await
+    let pool = || match IS_BACKGROUND_URGENT.load(Ordering::Relaxed) {
+        true => Handle::current(),
+        false => background().clone(),
+    };
+    run_in(pool, work).await
 }
 
 /// Runs `read` on this thread. If it `may_block`, the other tasks of this thread continue on another one; otherwise
@@ -43,12 +60,24 @@ pub async fn run_in_background<T: Send + 'static>(work: impl FnOnce() -> T + Sen
 pub fn read<T>(may_block: bool, read: impl FnOnce() -> T) -> T {
     let has_other_threads = || {
         let runtime = Handle::try_current();
-        runtime.is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
+        runtime.is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread && affords_thread(&runtime))
     };
     match (may_block && has_other_threads()).then(Reader::begin).flatten() {
         Some(_reader) => tokio::task::block_in_place(read),
         None => read(),
     }
+}
+
+/// Whether `runtime` has an idle thread, or may start one. A [`Reader`] that has ended keeps its thread until its task yields.
+#[cfg(tokio_unstable)]
+fn affords_thread(runtime: &Handle) -> bool {
+    let threads = runtime.metrics();
+    threads.num_idle_blocking_threads() > 0 || threads.num_blocking_threads() / 2 < processors::readers_max()
+}
+
+#[cfg(not(tokio_unstable))]
+const fn affords_thread(_: &Handle) -> bool {
+    true
 }
 
 /// A thread that has passed on its other tasks.
@@ -124,7 +153,11 @@ async fn run_in<T: Send + 'static>(pool: fn() -> Handle, work: impl FnOnce() -> 
 /// Not generic, for the reason given at [`spawn`](crate::tasks::spawn).
 fn run_boxed(pool: fn() -> Handle, work: Box<dyn FnOnce() -> AnyResult + Send>) -> impl Future<Output = AnyResult> {
     let task = match simulation::blocking_delay() {
-        None => pool().spawn_blocking(work),
+        None => pool().spawn_blocking(move || {
+            let (result, trim) = (work(), *TRIM.lock());
+            trim.inspect(|trim| trim());
+            result
+        }),
         Some(delay) => tokio::spawn(async move {
             tokio::time::sleep(delay).await;
             work()

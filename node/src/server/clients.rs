@@ -65,7 +65,8 @@ pub(super) fn serve_clients(
         chores.spawn("$SYS", sys_topics::run(service.clone(), interval));
     }
     let mqtt_settings = mqtt::MqttSettings::new(settings);
-    service.budgets().memory.adopt(&mqtt_settings.delivery.queued);
+    let memory = &service.budgets().memory;
+    memory.adopt(&mqtt_settings.delivery.queued);
     let connections = listeners.connections;
     let serve_mqtt = {
         let settings = mqtt_settings.with_transport(ClientTransport::WebSocket);
@@ -127,11 +128,11 @@ pub(super) fn serve_clients(
     let on_loopback = routes.clone().layer(Extension(OwnNames::of(settings)));
     for (listener, address) in listeners.http.into_iter().zip(&settings.http) {
         let routes = if address.is_loopback() { &on_loopback } else { &routes };
-        let serve = http::serve(listener, routes.clone(), stop.clone());
+        let serve = http::serve(listener, routes.clone(), memory.clone(), stop.clone());
         accepting.spawn("HTTP listener", clients.track_future(serve));
     }
     for listener in listeners.https {
-        let serve = http::serve(listener, routes.clone(), stop.clone());
+        let serve = http::serve(listener, routes.clone(), memory.clone(), stop.clone());
         accepting.spawn("HTTP listener", clients.track_future(serve));
     }
     clients.close();

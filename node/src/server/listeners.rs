@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use banyan_budget::Memory;
 use banyan_core::cause::Cause;
 use banyan_runtime::files::pem;
 use banyan_runtime::net::counted::CountedListener;
@@ -130,7 +131,7 @@ impl ClientListeners {
         let (routes, stop) = (http::unavailable_router(reason), CancellationToken::new());
         let _stop_on_drop = stop.clone().drop_guard();
         let listeners = self.http.into_iter().chain(self.https);
-        let serving = listeners.map(|listener| http::serve(listener, routes.clone(), stop.clone()));
+        let serving = listeners.map(|listener| http::serve(listener, routes.clone(), Memory::default(), stop.clone()));
         futures_util::future::join_all(serving).await;
         std::future::pending().await
     }

@@ -4,7 +4,7 @@
 //! the longer it lasts, and clients that wait for their acknowledgements slow down with it. Entries that are large compared with the reserve still
 //! stop apply until the checkpoint is written.
 //!
-//! While the node is short of memory, the layer also grows no faster than a fixed rate. Snapshots then come to keep less alive, and
+//! While the node is short of memory, the layer also grows no faster than a given rate. Snapshots then come to keep less alive, and
 //! their readers get the processor.
 
 use std::time::Duration;
@@ -14,9 +14,7 @@ use tokio::time::Instant;
 /// Time in which half of the reserve may be used. Two thirds take twice as long, three quarters three times.
 const HALF_RESERVE_TIME: Duration = Duration::from_secs(10);
 
-/// While memory is short, a layer takes this long to reach the size of a checkpoint.
-const SLOW_FILL_TIME: Duration = Duration::from_secs(8);
-/// The longest pause for one entry at that rate.
+/// The longest pause for one entry while memory is short.
 const SLOW_PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Decides how long apply pauses.
@@ -40,11 +38,11 @@ impl Brake {
         }
     }
 
-    /// The pause that the growth of the layer to `layer_bytes` costs while memory is short.
-    pub(crate) fn pause_for_memory(&mut self, layer_bytes: usize) -> Option<Duration> {
+    /// The pause that the growth of the layer to `layer_bytes` costs, if it must take `fill_time` to reach the size of a checkpoint.
+    pub(crate) fn pause_for_memory(&mut self, layer_bytes: usize, fill_time: Duration) -> Option<Duration> {
         self.paused_bytes = self.paused_bytes.min(layer_bytes);
         let checkpoints = 2.0 * (layer_bytes - self.paused_bytes) as f64 / self.full_bytes.max(1) as f64;
-        let pause = SLOW_FILL_TIME.mul_f64(checkpoints).min(SLOW_PAUSE_MAX);
+        let pause = fill_time.mul_f64(checkpoints).min(SLOW_PAUSE_MAX);
         // Shorter pauses add up, since a timer would lengthen them.
         (pause >= Duration::from_millis(2)).then(|| {
             self.paused_bytes = layer_bytes;
@@ -77,7 +75,9 @@ mod tests {
         for entry_bytes in [100, 10_000] {
             let mut brake = Brake::new(1_000_000);
             let layers = (0..=1_000_000).step_by(entry_bytes);
-            let total: Duration = layers.filter_map(|bytes| brake.pause_for_memory(bytes)).sum();
+            let total: Duration = layers
+                .filter_map(|bytes| brake.pause_for_memory(bytes, Duration::from_secs(8)))
+                .sum();
             assert_eq!(total.as_secs_f64().round(), 8.0);
         }
     }

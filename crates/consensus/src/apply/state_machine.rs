@@ -8,6 +8,7 @@
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use banyan_core::command::Entry;
 use banyan_core::feature::{FeatureLevel, UnknownLevel};
@@ -150,8 +151,8 @@ pub struct SharedState {
     pub(crate) layer_room: Notify,
     /// Size at which the active layer is checkpointed, bytes; see also [`Brake`].
     pub(crate) checkpoint_bytes: usize,
-    /// Whether the node is so short of memory that apply slows down.
-    pub(crate) is_short_of_memory: AtomicBool,
+    /// The least time in which a layer reaches that size, seconds; 0 unless memory is short.
+    pub(crate) fill_time_s: AtomicU64,
     /// Whether checkpoints begin at a fraction of their size, so that each snapshot keeps less alive.
     pub(crate) has_small_layers: AtomicBool,
     pub(crate) feedback: Mutex<Feedback>,
@@ -213,7 +214,7 @@ impl SharedState {
             checkpoint_due: Notify::new(),
             layer_room: Notify::new(),
             checkpoint_bytes,
-            is_short_of_memory: AtomicBool::new(false),
+            fill_time_s: AtomicU64::new(0),
             has_small_layers: AtomicBool::new(false),
             fatal,
             counts: Arc::default(),
@@ -295,8 +296,8 @@ impl SharedState {
 
     /// Waits until the active layer has room, or `brake` lets an entry pass.
     async fn wait_for_room(&self, brake: &mut Brake) {
-        if self.is_short_of_memory.load(Ordering::Relaxed)
-            && let Some(pause) = brake.pause_for_memory(self.state.active_bytes())
+        if let seconds @ 1.. = self.fill_time_s.load(Ordering::Relaxed)
+            && let Some(pause) = brake.pause_for_memory(self.state.active_bytes(), Duration::from_secs(seconds))
         {
             tokio::time::sleep(pause).await;
         }

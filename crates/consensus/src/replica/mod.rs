@@ -349,9 +349,9 @@ impl Replica {
         self.shared.state.memory()
     }
 
-    /// Slows down apply, or ends that.
-    pub fn set_short_of_memory(&self, is_short: bool) {
-        self.shared.is_short_of_memory.store(is_short, Ordering::Relaxed);
+    /// Slows down apply, so that the changes of one checkpoint take at least `fill_time_s`; 0 ends that.
+    pub fn set_slowdown(&self, fill_time_s: u64) {
+        self.shared.fill_time_s.store(fill_time_s, Ordering::Relaxed);
     }
 
     /// Lets checkpoints begin earlier, or ends that. Each snapshot then keeps less alive.

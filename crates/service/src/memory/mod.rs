@@ -16,7 +16,7 @@ mod parts;
 
 use std::time::Duration;
 
-use banyan_budget::{Claim, MemoryUsage, Part, Pressure};
+use banyan_budget::{Claim, FULL_PERCENT, MemoryUsage, ORDINARY_PAUSE, Part, Pressure};
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::memory::{ControlGroup, Resident};
 use banyan_runtime::metrics::Families;
@@ -24,6 +24,7 @@ use banyan_runtime::metrics::sample::gauge;
 use banyan_runtime::{blocking, simulation};
 use tokio::time::{Instant, sleep};
 
+pub use self::parts::{CONNECTION_BYTES, subscription_bytes};
 use crate::Service;
 
 /// The time between two measurements while the state changes, and while it does not.
@@ -31,20 +32,22 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(200);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The shares of the limit from which each pressure applies, percent.
 const STEPS: [(u64, Pressure); 4] = [
-    (95, Pressure::Connections),
+    (FULL_PERCENT, Pressure::Connections),
     (90, Pressure::AllReaders),
-    (80, Pressure::Writes),
+    (SLOW_PERCENT, Pressure::Writes),
     (70, Pressure::PausedReaders),
 ];
+/// The share from which the changes of one checkpoint take at least a second, percent. Each further 2 % double that time.
+const SLOW_PERCENT: u64 = 80;
+/// The number of doublings if snapshots are the cause, and the most.
+const SNAPSHOT_DOUBLINGS: u64 = 3;
+const DOUBLINGS_MAX: u64 = 5;
 /// The share from which the allocator returns freed memory at once, percent.
 const THRIFTY_PERCENT: u64 = 50;
 /// Snapshots may fill the memory up to this share, percent. They may always have an eighth of it, and never more than a quarter.
 const SNAPSHOTS_PERCENT: u64 = 65;
 /// The most that first pages keep alive after their clients have requested them again, bytes.
 const REPEATED_BYTES_MAX: u64 = 64 << 20;
-/// The time for which a client may still continue such a page, and any other first page under pressure.
-const REPEATED_GRACE: Duration = Duration::from_secs(5);
-const FIRST_GRACE: Duration = Duration::from_secs(1);
 /// The time without a shortage after which the topic cache, the layers and the allocator may take more again.
 const CALM_TIME: Duration = Duration::from_secs(60);
 
@@ -90,6 +93,13 @@ fn snapshot_allowance(usage: &MemoryUsage) -> u64 {
     left.clamp(limit / 8, limit / 4)
 }
 
+/// The least time for the changes of one checkpoint. It rises gradually, so that writers settle at the rate that the memory allows.
+fn fill_time_s(percent: u64, of_snapshots: Pressure) -> u64 {
+    let by_share = percent.checked_sub(SLOW_PERCENT).map(|excess| excess / 2);
+    let doublings = by_share.max((of_snapshots >= Pressure::Writes).then_some(SNAPSHOT_DOUBLINGS));
+    doublings.map_or(0, |doublings| 1 << doublings.min(DOUBLINGS_MAX))
+}
+
 /// A condition that lasts until its cause has been absent for [`CALM_TIME`].
 #[derive(Default)]
 struct Lasting(Option<Instant>);
@@ -129,7 +139,10 @@ pub(crate) async fn keep_bounding(service: Service) {
             tracing::warn!(percent, parts, suppressed, "memory is short: slowing down writes");
         }
         memory.update(usage, pressure, step.is_some());
-        replica.set_short_of_memory(pressure >= Pressure::Writes);
+        replica.set_slowdown(fill_time_s(percent, of_snapshots));
+        if layers.components.allocator.is_some() {
+            blocking::set_background_urgent(pressure > Pressure::None);
+        }
         if let Some(are_small) = small_layers.update(pressure > Pressure::None) {
             replica.set_small_layers(are_small);
         }
@@ -165,9 +178,9 @@ async fn end_first_pages(service: &Service, usage: &MemoryUsage) -> Pressure {
     // Freeing a layer takes milliseconds.
     blocking::run(move || {
         for (claim, grace, bytes_max) in [
-            (Claim::Repeated, REPEATED_GRACE, of_repeated),
+            (Claim::Repeated, ORDINARY_PAUSE, of_repeated),
             (Claim::Repeated, Duration::ZERO, allowance),
-            (Claim::First, FIRST_GRACE, allowance),
+            (Claim::First, ORDINARY_PAUSE, allowance),
         ] {
             let (lists, views) = (service.lists().leases(), service.views().leases());
             while parts::snapshot_bytes(&service) > bytes_max

@@ -1,6 +1,7 @@
 //! Adds up the memory of each part of a node. Parts of many small items are estimated from their number.
 
 use banyan_budget::{MemoryUsage, Part};
+use banyan_core::topic::TopicFilter;
 use banyan_runtime::memory::Resident;
 
 use crate::Service;
@@ -9,8 +10,15 @@ use crate::Service;
 const SESSION_BYTES: usize = 300;
 const STORED_FILTER_BYTES: usize = 250;
 const ACCOUNT_BYTES: usize = 600;
-const CONNECTION_BYTES: usize = 9 * 1024;
 const SUBSCRIPTION_BYTES: usize = 300;
+/// The memory of an idle MQTT connection, bytes.
+pub const CONNECTION_BYTES: usize = 7 * 1024;
+
+/// The most memory that a subscription to `filter` adds: it may share no level with another one.
+#[must_use]
+pub fn subscription_bytes(filter: &TopicFilter) -> usize {
+    SUBSCRIPTION_BYTES * filter.levels().count() + 2 * filter.as_bytes().len()
+}
 
 pub(super) fn measure(service: &Service) -> MemoryUsage {
     let (layers, settings, budgets) = (&service.0.layers, &service.0.settings.memory, service.budgets());
@@ -32,7 +40,8 @@ pub(super) fn measure(service: &Service) -> MemoryUsage {
     };
     let part_bytes = Part::ALL.map(|part| match part {
         Part::Program => resident.map_or(0, |(at_start, now)| at_start.private_bytes + now.shared_bytes),
-        Part::Log => replica.log().cached_bytes() as u64,
+        // The buffer of an entry has grown by doubling.
+        Part::Log => replica.log().cached_bytes() as u64 * 3 / 2,
         Part::Changes => state.layers.change_bytes as u64,
         Part::ChangeRing => replica.ring().bytes() as u64,
         Part::Snapshots => snapshot_bytes(service),

@@ -13,6 +13,7 @@ use axum::http::{Extensions, HeaderMap};
 use axum::response::Response;
 use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
+use banyan_budget::{PermitPool, PoolPermit};
 use banyan_core::command::{ChangeSync, Command, Operation, OperationKind, RequestKey, Transaction};
 use banyan_core::feature::SIGNS_MESSAGES;
 use banyan_core::publisher;
@@ -84,6 +85,14 @@ impl FromRequestParts<RouteState> for Caller {
 }
 
 impl Caller {
+    /// Takes a permit of `pool` for a response without an end, if the node also has the memory for it.
+    pub(super) fn take_stream(&self, pool: &PermitPool) -> Option<PoolPermit> {
+        /// Its task and its buffers.
+        const STREAM_BYTES: usize = 16 * 1024;
+        let permit = pool.try_take(&self.access)?;
+        self.service.budgets().memory.admits(STREAM_BYTES).then_some(permit)
+    }
+
     /// The client of the request with `extensions`, after [`authorize`].
     pub(super) fn of(http: &Http, extensions: &Extensions) -> Self {
         let access = extensions.get::<Arc<Access>>().cloned();

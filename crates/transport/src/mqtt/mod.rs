@@ -40,7 +40,7 @@ mod write_id;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_budget::{Budget, FairSemaphore, Pressure};
+use banyan_budget::{Budget, FairSemaphore};
 use banyan_core::limits;
 use banyan_mqtt::connection::settings::ConnectionSettings;
 use banyan_mqtt::reason::ReasonCode;
@@ -48,6 +48,7 @@ use banyan_runtime::net::{BoxStream, Listener, Peer};
 use banyan_service::Service;
 use banyan_service::clients::DeliverySettings;
 use banyan_service::drain::ClientTransport;
+use banyan_service::memory::CONNECTION_BYTES;
 use banyan_settings::Settings;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -183,9 +184,9 @@ pub fn serve_stream(
     stop: CancellationToken,
     tasks: &TaskTracker,
 ) {
-    let admitted = match service.budgets().memory.pressure() {
-        Pressure::Connections => Err(settings.admission.refuse(Refused::Memory)),
-        _ => settings.admission.enter(peer.address, Instant::now()),
+    let admitted = match service.budgets().memory.admits(CONNECTION_BYTES) {
+        false => Err(settings.admission.refuse(Refused::Memory)),
+        true => settings.admission.enter(peer.address, Instant::now()),
     };
     let permit = match admitted {
         Ok(permit) => permit,

@@ -14,6 +14,7 @@ use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::trace::OperationReport;
 use banyan_service::clients::{Driver, replay_from};
 use banyan_service::freshness::is_of_cluster;
+use banyan_service::memory::subscription_bytes;
 use banyan_service::{Consistency, ReadError};
 use banyan_views::ViewError;
 use futures_util::future::BoxFuture;
@@ -121,8 +122,12 @@ impl Task {
                 format!("query-unsupported: {advice}"),
             ))
         };
+        let memory = &self.service.budgets().memory;
         let authorize = |new: &NewSubscription| {
             match ViewFilter::of(new.filter.filter()) {
+            _ if new.is_new && !memory.admits(subscription_bytes(new.filter.filter())) => {
+                Err((ReasonCode::QuotaExceeded, "this node is short of memory; use another node".to_owned()))
+            }
             _ if has_query && queries::topic_of(&new.filter).is_none() => of_query("subscribe to a topic $query/NAME, without wildcards"),
             _ if has_query && has_condition => of_query("write the condition into banyan-query"),
             _ if has_query && self.driver.get().is_some_and(|driver| driver.is_stored(&new.filter)) => {

@@ -150,7 +150,7 @@ fn idle_and_stalled_connections_are_closed_but_feeds_are_not() {
         let routes = http::router(node.service().clone(), HttpSettings::default(), stop.clone());
         let listener = Tcp.bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        tokio::spawn(http::serve(listener, routes, stop));
+        tokio::spawn(http::serve(listener, routes, banyan_budget::Memory::default(), stop));
 
         let begun = Instant::now();
         let mut silent = Vec::new();

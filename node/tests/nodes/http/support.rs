@@ -72,7 +72,9 @@ impl Node {
         let routes = http::router(service, settings, stop.clone());
         let listener = self.node.runtime().block_on(Tcp.bind("127.0.0.1:0")).unwrap();
         self.endpoint = Endpoint::at(listener.local_addr().unwrap());
-        self.node.runtime().spawn(http::serve(listener, routes, stop));
+        self.node
+            .runtime()
+            .spawn(http::serve(listener, routes, banyan_budget::Memory::default(), stop));
     }
 
     /// Number of running tasks.

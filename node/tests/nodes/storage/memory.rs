@@ -1,7 +1,11 @@
 //! A node stays within `memory_bytes`, and says what it uses that for.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
 use banyan_mqtt::ReasonCode;
-use banyan_testing::client::{Client, ClientError, ConnectOptions};
+use banyan_runtime::memory::Resident;
+use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::wait;
 use serde_json::{Value, json};
@@ -36,7 +40,12 @@ fn next_page(cluster: &Cluster, page: &Value) -> (u16, Value) {
 
 #[test]
 fn the_parts_add_up_and_the_caches_follow_the_limit() {
-    let cluster = Cluster::start(1, &[("memory_bytes", "512M"), ("checkpoint_bytes", "64 MiB")]);
+    let settings = [
+        ("memory_bytes", "512M"),
+        ("checkpoint_bytes", "64 MiB"),
+        ("log_keep_bytes", "1G"),
+    ];
+    let cluster = Cluster::start(1, &settings);
     let before = part(&cluster, "changes");
     for number in 0..30 {
         put(
@@ -116,4 +125,74 @@ fn a_node_without_room_refuses_devices_names_its_parts_and_loses_no_write() {
         matches!(refusal, Some(ClientError::Refused(ReasonCode::ServerBusy))),
         "{refusal:?}"
     );
+}
+
+#[test]
+fn subscriptions_are_refused_before_they_exceed_the_memory() {
+    let cluster = Cluster::start(1, &[("memory_bytes", "128M")]);
+    let mut clients =
+        Vec::from_iter((0..10).map(|id| Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5(&format!("c{id}")))));
+    let refusal = (0..1_000).find_map(|packet| {
+        let of = |number| {
+            SubscribeOptions::new(&format!(
+                "{packet}-{number}{}",
+                "/a-level-of-thirty-characters".repeat(30)
+            ))
+        };
+        let mut options = of(0);
+        (options.subscribe.filters).extend((1..100).flat_map(|number| of(number).subscribe.filters));
+        let reasons = clients[packet % 10].subscribe(&options).expect("a SUBACK").reasons;
+        reasons.into_iter().find(|reason| *reason != ReasonCode::GrantedQoS1)
+    });
+    assert_eq!(refusal, Some(ReasonCode::QuotaExceeded));
+    let resident = Resident::of(cluster.pid(0).expect("it runs"));
+    assert!(
+        resident.is_none_or(|resident| resident.bytes() < 128 * MIB),
+        "{resident:?}"
+    );
+}
+
+#[test]
+fn http_clients_of_a_full_node_wait_for_each_other_and_get_no_feed() {
+    let cluster = Cluster::start(1, &[("memory_bytes", "32M")]);
+    assert_eq!(get(&cluster, "/v1/changes?feed=continuous").0, 429);
+    let connect = || TcpStream::connect(cluster.http(0)).expect("the backlog has room");
+    let status = |connection: &mut TcpStream, timeout| {
+        connection.set_read_timeout(Some(timeout)).expect("a timeout");
+        let mut line = [0; 12];
+        connection.read_exact(&mut line).ok().map(|()| line)
+    };
+    // Each keeps its connection open. The node admits 4 MiB of them.
+    let mut open = Vec::new();
+    let mut waiting = loop {
+        let mut connection = connect();
+        connection
+            .write_all(b"GET /v1/topics HTTP/1.1\r\nhost: localhost\r\n\r\n")
+            .expect("sends");
+        match status(&mut connection, READY_TIMEOUT / 20) {
+            Some(_) if open.len() < 200 => open.push(connection),
+            Some(_) => panic!("the node admits any number of connections"),
+            None => break connection,
+        }
+    };
+    drop(open);
+    assert_eq!(status(&mut waiting, READY_TIMEOUT), Some(*b"HTTP/1.1 200"));
+}
+
+#[test]
+fn an_idle_function_returns_its_memory() {
+    let cluster = Cluster::start(1, &[]);
+    put(&cluster, "/v1/topics/d/1", b"{}");
+    let map = "doc => emit(Array.from({ length: 2000 }, (_, at) => new Uint8Array(10000).fill(at)).length)";
+    put(
+        &cluster,
+        "/v1/views/v",
+        json!({ "filter": "d/+", "map": map }).to_string().as_bytes(),
+    );
+    wait::until("the row", READY_TIMEOUT, || {
+        (get(&cluster, "/v1/views/v/rows").1["items"][0]["key"] == 2000).then_some(())
+    });
+    wait::until("a small function process", READY_TIMEOUT / 10, || {
+        (1..10 * MIB).contains(&part(&cluster, "functions")).then_some(())
+    });
 }

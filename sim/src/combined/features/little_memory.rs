@@ -19,7 +19,7 @@ pub(super) const KIND: Kind = Kind {
     name: "little memory",
     share: 0.3,
     events: &[LISTS, EXPIRED],
-    adapt: |plan| plan.knobs.memory_bytes = Some(1 << 20),
+    adapt: |plan| plan.knobs.memory_bytes = Some(2 << 20),
     create: |_| Box::new(LittleMemory),
 };
 

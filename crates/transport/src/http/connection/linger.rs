@@ -18,6 +18,8 @@ use banyan_runtime::net::throttle::{Share, Throttle};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep_until};
 
+use super::meter::MeteredReads;
+
 /// Most bytes that are discarded. A client that starts reading only after it has sent more than this may miss the
 /// response.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -43,6 +45,7 @@ impl Unread {
 pub(crate) struct LingeringStream {
     stream: BoxStream,
     unread: Unread,
+    reads: MeteredReads,
     discards: Throttle,
     /// Set once the node has ended its direction.
     ending: Option<Ending>,
@@ -56,10 +59,11 @@ struct Ending {
 }
 
 impl LingeringStream {
-    pub(crate) fn new(stream: BoxStream, unread: Unread, discards: Throttle) -> Self {
+    pub(crate) fn new(stream: BoxStream, unread: Unread, reads: MeteredReads, discards: Throttle) -> Self {
         Self {
             stream,
             unread,
+            reads,
             discards,
             ending: None,
         }
@@ -102,10 +106,12 @@ impl Ending {
 
 impl AsyncRead for LingeringStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        ready!(self.reads.poll_room(cx));
         let filled = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
         if buffer.filled().len() > filled {
             self.unread.set(true);
+            self.reads.add(buffer.filled().len() - filled);
         }
         Poll::Ready(Ok(()))
     }
@@ -156,7 +162,8 @@ mod tests {
         let (near, far) = duplex(CHUNK_BYTES);
         let unread = Unread::default();
         unread.set(is_unread);
-        let mut stream = LingeringStream::new(BoxStream::new(near), unread, Throttle::start(1));
+        let reads = MeteredReads::default();
+        let mut stream = LingeringStream::new(BoxStream::new(near), unread, reads, Throttle::start(1));
         let shutdown = tokio::spawn(async move {
             let begun = Instant::now();
             stream.shutdown().await.unwrap();

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `serve` | accepts connections, with limits and timeouts |
 //! | `activity` | whether a connection is idle |
+//! | `meter` | counts the buffers of a connection against the memory of the node |
 //! | `forwarded` | the address of a client behind reverse proxies |
 //! | `linger` | closes without losing the last response |
 //! | `websocket` | the upgrade to MQTT over WebSocket |
@@ -13,5 +14,6 @@ pub(super) mod activity;
 pub(super) mod byte_stream;
 pub(super) mod forwarded;
 pub(super) mod linger;
+mod meter;
 pub(super) mod serve;
 pub(super) mod websocket;

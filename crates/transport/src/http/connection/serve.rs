@@ -12,6 +12,7 @@ use axum::http::header::{ALLOW, CONNECTION, CONTENT_LENGTH, HOST};
 use axum::http::{HeaderValue, Request, StatusCode, Version};
 use axum::response::{IntoResponse, Response};
 use banyan_api::problem::ProblemKind;
+use banyan_budget::Memory;
 use banyan_runtime::net::rarely::Rarely;
 use banyan_runtime::net::throttle::Throttle;
 use banyan_runtime::net::{BoxStream, Listener, Peer};
@@ -27,6 +28,7 @@ use tokio_util::task::TaskTracker;
 
 use super::activity::Activity;
 use super::linger::{LingeringStream, Unread};
+use super::meter::{BUFFER_BYTES_MAX, Meter};
 use crate::http::budget::WaitingPlace;
 use crate::http::respond::problem::Failure;
 
@@ -53,7 +55,7 @@ const SEND_BUFFER_BYTES: usize = 64 * 1024;
 const HEADERS_MAX: usize = 100;
 
 /// Largest size of a request line and headers, bytes; also the read-ahead of a body.
-const HEADER_BYTES_MAX: usize = 64 * 1024;
+const HEADER_BYTES_MAX: usize = BUFFER_BYTES_MAX;
 
 /// Time for a request's headers to arrive, counted from the end of the previous request; so also the longest idle time.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -66,7 +68,8 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 
 /// Serves `app` on `listener` until `shutdown` is cancelled; then accepts no more connections, gives pending requests 3
 /// s to complete, and returns. Each request's extensions contain the [`Peer`], and its address as [`ConnectInfo`].
-pub async fn serve(mut listener: Box<dyn Listener>, app: Router, shutdown: CancellationToken) {
+/// New connections wait while `memory` has no room for them.
+pub async fn serve(mut listener: Box<dyn Listener>, app: Router, memory: Memory, shutdown: CancellationToken) {
     let connections = TaskTracker::new();
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let streams = Arc::new(Semaphore::new(STREAMS_MAX));
@@ -79,15 +82,16 @@ pub async fn serve(mut listener: Box<dyn Listener>, app: Router, shutdown: Cance
             accepted = async {
                 // The semaphore is never closed, so this never fails.
                 let slot = Arc::clone(&slots).acquire_owned().await.ok();
-                listener.accept().await.map(|(stream, peer)| (stream, peer, slot))
+                let meter = Meter::admit(&memory).await;
+                listener.accept().await.map(|(stream, peer)| (stream, peer, meter, slot))
             } => accepted,
         };
         match accepted {
-            Ok((stream, peer, slot)) => {
+            Ok((stream, peer, meter, slot)) => {
                 let (app, streams, shutdown) = (app.clone(), Arc::clone(&streams), shutdown.clone());
                 let discards = discards.clone();
                 connections.spawn(async move {
-                    connection(stream, peer, app, streams, discards, shutdown).await;
+                    connection(stream, peer, meter, app, streams, discards, shutdown).await;
                     drop(slot);
                 });
             }
@@ -111,6 +115,7 @@ pub async fn serve(mut listener: Box<dyn Listener>, app: Router, shutdown: Cance
 async fn connection(
     stream: BoxStream,
     peer: Peer,
+    meter: Meter,
     app: Router,
     streams: Arc<Semaphore>,
     discards: Throttle,
@@ -119,8 +124,9 @@ async fn connection(
     let app = TowerToHyperService::new(app);
     let unread = Unread::default();
     let (activity, place) = (Activity::new(), WaitingPlace::default());
-    let stream = LingeringStream::new(stream, unread.clone(), discards.clone());
+    let stream = LingeringStream::new(stream, unread.clone(), meter.reads(), discards.clone());
     let service = service_fn(|mut request: Request<Incoming>| {
+        meter.begin_request();
         request.extensions_mut().insert(ConnectInfo(peer.address));
         request.extensions_mut().insert(peer.clone());
         request.extensions_mut().insert(activity.clone());

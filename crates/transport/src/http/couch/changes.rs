@@ -74,7 +74,7 @@ pub(super) async fn get(scope: Scope, call: Call) -> Answer {
             "This node has too many open feeds. Use another node.",
         )
     };
-    let stream_permit = http.feeds.try_take(&http.access).ok_or_else(too_many)?;
+    let stream_permit = http.take_stream(&http.feeds).ok_or_else(too_many)?;
     let memory = Memory::for_feed(&http, feed.reader.filter.bytes())?;
     if feed.kind != Kind::Normal && http.service.drain().state() != DrainState::Serving {
         return Err(CouchError::stopping());

@@ -214,7 +214,7 @@ pub(crate) fn stream_permit(http: &Caller, freshness: Freshness) -> Result<PoolP
         let reason = "This node is shutting down and accepts no new feeds. Use another node.";
         return Err(Failure::unavailable(reason));
     }
-    http.feeds.try_take(&http.access).ok_or_else(|| {
+    http.take_stream(&http.feeds).ok_or_else(|| {
         Failure::new(
             ProblemKind::TooManyRequests,
             "Too many feeds are open on this node. Use another node, or feed=normal.",

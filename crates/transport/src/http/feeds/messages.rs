@@ -41,7 +41,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap)
         ));
     }
     Freshness::Current.check(&http)?;
-    let Some(stream_permit) = http.message_streams.try_take(&http.access) else {
+    let Some(stream_permit) = http.take_stream(&http.message_streams) else {
         let detail = "Too many message streams are open on this node. Use another node, or subscribe over MQTT.";
         return Err(Failure::new(ProblemKind::TooManyRequests, detail));
     };
