@@ -41,8 +41,8 @@ pub(super) fn measure(service: &Service) -> MemoryUsage {
     let part_bytes = Part::ALL.map(|part| match part {
         Part::Program => resident.map_or(0, |(at_start, now)| at_start.private_bytes + now.shared_bytes),
         // The buffer of an entry has grown by doubling.
-        Part::Log => replica.log().cached_bytes() as u64 * 3 / 2,
-        Part::Changes => state.layers.change_bytes as u64,
+        Part::Log => replica.log().cached_bytes() as u64 * 7 / 4,
+        Part::Changes => rounded(state.layers.change_bytes),
         Part::ChangeRing => replica.ring().bytes() as u64,
         Part::Snapshots => snapshot_bytes(service),
         Part::BlockCache => store.cache_bytes,
@@ -55,7 +55,7 @@ pub(super) fn measure(service: &Service) -> MemoryUsage {
                 broker.client_count() * CONNECTION_BYTES + broker.subscription_count() * SUBSCRIPTION_BYTES;
             (idle_bytes + layers.origin.waiting_bytes()) as u64 + budgets.memory.reserved_bytes()
         }
-        Part::Views => views.change_bytes as u64 + indexes.cache_bytes + indexes.table_bytes,
+        Part::Views => rounded(views.change_bytes) + indexes.cache_bytes + indexes.table_bytes,
         Part::Queries => budgets.results.taken_count() + budgets.steps.taken_count(),
         Part::Functions => function_bytes,
         Part::Allocator => allocator_bytes().unwrap_or(0),
@@ -72,5 +72,10 @@ pub(super) fn snapshot_bytes(service: &Service) -> u64 {
     let layers = &service.0.layers;
     let of_layers = layers.replica.state_memory().layers.snapshot_bytes + service.views().memory().snapshot_bytes;
     let stores = [layers.replica.store().memory(), layers.components.indexes.memory()];
-    of_layers as u64 + stores.iter().map(|store| store.snapshot_bytes).sum::<u64>()
+    rounded(of_layers) + stores.iter().map(|store| store.snapshot_bytes).sum::<u64>()
+}
+
+/// Rows of so many `bytes` in the allocator, which has four sizes for each power of two.
+const fn rounded(bytes: usize) -> u64 {
+    (bytes + bytes / 8) as u64
 }
