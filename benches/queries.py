@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Queries of objects on one node, whose devices have the topics fleet/CITY/ID/{meta,state,desired,presence}.
 
-`scan` needs PostgreSQL. `scaling` fails if ten times the devices take more than 12 times as long, or more rows for a
-change. `crowd` fails if the node ends, an answer is neither a result nor a clear refusal, or the other user is refused.
+`scan` needs PostgreSQL. benches/README.md describes when each experiment fails. The others still run after a failure.
 """
 
 import json
@@ -12,54 +11,36 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import closing
-from functools import partial
+from functools import partial, wraps
 from typing import Any
 
 from cluster import OFFSET, metric
-from postgres import Session, postgres
 from query_crowd import crowd
+from query_dashboards import dashboards
 from query_lag import live
+from query_paths import paths
+from query_scan import scan
 from script import IS_SMALLEST, new_parser, report, run_experiments, sized
 from users import Http
-from vehicles import FLEET, SIZES, LiveQuery, compact, fleet_node, low_batteries, query, root, sizes, vehicle
+from vehicles import (
+    FIRST_50,
+    FLEET,
+    SIZES,
+    LiveQuery,
+    QueryError,
+    fleet_node,
+    get,
+    low_batteries,
+    query,
+    root,
+    sizes,
+    vehicle,
+)
 
-FIRST_50 = query(FLEET, order_by="$.state.battery", limit=50)
-COUNT = query(FLEET, where="$.state.battery < 20 && $.presence.online == false", count="true")
-BATTERY_SQL = "(doc->'state'->'battery')::float8"
-FIRST_50_SQL = f"SELECT topic, doc FROM devices ORDER BY {BATTERY_SQL}, topic LIMIT 50;"
-COUNT_SQL = f"SELECT count(*) FROM devices WHERE {BATTERY_SQL} < 20 AND NOT (doc->'presence'->'online')::bool;"
 SCANS_PER_ROUND = sized(5, 1)
 SCALING_MAX = 12
 # Longer than the time for which a live query collects changes, so that it handles each one alone.
 CHANGE_PAUSE_S = 0.15
-
-
-def scan(rounds: int) -> None:
-    """time of a query of all devices, as a ratio to PostgreSQL with one jsonb row for each and no index; goal: 2"""
-    with postgres() as database, fleet_node(SIZES.devices):
-        fill(database)
-        api = Http()
-        ours = [(item["topic"], item["json"]) for item in json.loads(get(api, FIRST_50))["items"]]
-        theirs = [(topic, json.loads(doc)) for topic, doc in (row.split("\t") for row in database.run(FIRST_50_SQL))]
-        if ours != theirs:
-            sys.exit(f"the first 50 differ: {ours} in Banyan, {theirs} in PostgreSQL")
-        if (count := json.loads(get(api, COUNT))["count"]) != (other := int(database.run(COUNT_SQL)[0])):
-            sys.exit(f"the counts differ: {count} in Banyan, {other} in PostgreSQL")
-        print(f"  PostgreSQL {database.run('SHOW server_version;')[0]}")
-        report("max_parallel_workers_per_gather", int(database.run("SHOW max_parallel_workers_per_gather;")[0]))
-        for name, path, statement in ("first 50", FIRST_50, FIRST_50_SQL), ("count", COUNT, COUNT_SQL):
-            plan = database.run(f"EXPLAIN ANALYZE {statement}")
-            workers = sum(int(line.split(":")[1]) for line in plan if "Workers Launched:" in line)
-            report(f"{name}: parallel workers of PostgreSQL", workers)
-            pairs = in_turns(rounds * SCANS_PER_ROUND, partial(get, api, path), partial(database.run, statement))
-            report_pairs(name, "Banyan", "PostgreSQL", pairs)
-
-
-def fill(database: Session) -> None:
-    rows = "\n".join(f"{root(device)}\t{compact(vehicle(device))}" for device in range(SIZES.devices))
-    database.run("CREATE TABLE devices (topic text, doc jsonb);")
-    database.run(f"COPY devices FROM STDIN;\n{rows}\n\\.")
-    database.run("VACUUM ANALYZE devices; CHECKPOINT;")
 
 
 def one(rounds: int) -> None:
@@ -121,13 +102,6 @@ def rows_per_change(count: int, offset: int) -> dict[str, float]:
     return result
 
 
-def get(api: Http, path: str) -> bytes:
-    status, body = api.ask("GET", path)
-    if status != 200:
-        sys.exit(f"GET {path} has returned {status}: {body.decode()}")
-    return body
-
-
 def put(api: Http, item: Any, **changes: object) -> None:
     status, body = api.ask("PUT", f"/v1/topics/{item['topic']}/state", item["json"]["state"] | changes)
     if status >= 300:
@@ -156,5 +130,24 @@ def report_pairs(name: str, first: str, second: str, pairs: list[tuple[float, fl
     return statistics.median(ratios)
 
 
+def main() -> None:
+    failed = []
+
+    def continuing(experiment: Callable[[int], None]) -> Callable[[int], None]:
+        @wraps(experiment)
+        def run(rounds: int) -> None:
+            try:
+                experiment(rounds)
+            except (SystemExit, QueryError) as failure:
+                print(failure, file=sys.stderr)
+                failed.append(experiment.__name__)
+
+        return run
+
+    run_experiments(new_parser(__doc__, sizes), *map(continuing, (scan, dashboards, paths, one, scaling, live, crowd)))
+    if failed:
+        sys.exit(f"failed: {' '.join(failed)}")
+
+
 if __name__ == "__main__":
-    run_experiments(new_parser(__doc__, sizes), scan, one, scaling, live, crowd)
+    main()

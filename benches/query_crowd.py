@@ -142,10 +142,15 @@ def send(paths: list[str], token: str) -> tuple[list[tuple[str, str]], float | N
 
 
 def classify(answer: bytes, is_live: bool) -> tuple[str, str]:
-    """A refusal is clear if it is a problem with a text, and has `Retry-After` where a repetition can succeed."""
+    """A refusal is clear if it is a problem with a text, and has `Retry-After` where a repetition can succeed.
+
+    A result that names an object in `doubts` counts as a clear refusal of that object.
+    """
     head, _, body = answer.partition(b"\r\n\r\n")
     with suppress(ValueError, LookupError):
         status = int(head.split()[1])
+        if status == 200 and b'"doubts":' in body:
+            return "200 with doubts", json.loads(body.splitlines()[0])["doubts"][0]["cause"]
         if status == 200 and is_live and body.startswith(b'{"revision":'):
             return RESULT, ""
         document = json.loads(body)

@@ -153,7 +153,7 @@ class Publisher:
         return [self.pending.popleft() for _ in range(count)]
 
 
-def write_at_rate(packets: list[bytes]) -> list[float]:
+def write_at_rate(packets: list[bytes], is_over: Callable[[], bool] = lambda: False) -> list[float]:
     """Returns the milliseconds of each write, from the time at which it was due. No write waits for another."""
     publishers, per_tick = [Publisher() for _ in range(CONNECTIONS)], max(1, round(SIZES.rate * TICK_S))
     times_ms, sent, began = [0.0] * len(packets), 0, time.monotonic()
@@ -166,6 +166,8 @@ def write_at_rate(packets: list[bytes]) -> list[float]:
             batch = packets[sent : sent + per_tick]
             publishers[sent // per_tick % CONNECTIONS].send(b"".join(batch), *range(sent, sent + len(batch)))
             sent += len(batch)
+            if is_over():
+                packets = packets[:sent]
         # Unlike epoll, select has timeouts below a millisecond.
         timeout = max(0, due(sent) - time.monotonic()) if sent < len(packets) else 60
         readable = select.select(publishers, [], [], timeout)[0]
@@ -175,7 +177,7 @@ def write_at_rate(packets: list[bytes]) -> list[float]:
             now = time.monotonic()
             for number in publisher.acknowledged():
                 times_ms[number] = (now - due(number)) * 1000
-    return times_ms
+    return times_ms[:sent]
 
 
 @dataclass
