@@ -99,6 +99,11 @@ impl Subscriptions {
             || filters.any(|filter| self.pending_filters.contains_key(filter))
     }
 
+    /// Whether an UNSUBSCRIBE is pending.
+    pub(super) fn is_unsubscribing(&self) -> bool {
+        !self.unsubscribing.is_empty()
+    }
+
     /// Whether no current or pending subscription has this filter.
     pub(super) fn is_new(&self, filter: &SubscriptionFilter) -> bool {
         !self.held.contains_key(filter) && !self.pending_filters.contains_key(filter)

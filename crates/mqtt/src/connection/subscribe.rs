@@ -121,7 +121,8 @@ impl Connection {
             // [MQTT-3.8.3-4]
             return self.disconnect(ReasonCode::ProtocolError, "no local on a shared subscription", out);
         }
-        if self.subscriptions.must_wait(filters.iter().flatten()) {
+        // An earlier UNSUBSCRIBE may free the place that this packet needs.
+        if self.subscriptions.is_unsubscribing() || self.subscriptions.must_wait(filters.iter().flatten()) {
             self.held = Some(Packet::Subscribe(Box::new(subscribe)));
             return;
         }
