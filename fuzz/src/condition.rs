@@ -48,6 +48,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "$.t > 30 && match(topic[-1], 'room[0-9]{1,2}')",
         r#"!($['a'][0] != null) || search($.s, "\\p{L}|b+")"#,
         "length($.a) <= 2.5e0 && timestamp >= 5 && publisher == 'a' && !content_type",
+        "$.a[?@.b == true && !@[?contains(@, 'x')]] || $.t in [31, 'a', null] || 'x' in $.a",
+        "distance($.t, number($.s), 1, -2e1) < bucket(text($.t)) || $.t in [9007199254740993]",
         "$.a[*].b",
         "$.a[-1]",
     ];

@@ -19,6 +19,9 @@ pub const RESULT_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum number of groups in a result.
 pub const GROUPS_MAX: usize = 10_000;
 
+/// Maximum number of doubts in a result.
+pub const DOUBTS_MAX: usize = 5;
+
 /// A subtree as one document.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct ObjectItem {
@@ -29,6 +32,18 @@ pub struct ObjectItem {
     pub index: Option<usize>,
     /// Its values, nested by the levels below the root.
     pub json: Box<RawValue>,
+    /// If `select` has functions: their values, each under its text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub computed: Option<Box<RawValue>>,
+}
+
+/// An object that a query cannot judge.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ObjectDoubt {
+    /// Its root.
+    pub topic: String,
+    /// The reason, for people.
+    pub cause: String,
 }
 
 /// Answer to `GET /v1/objects/{topic}`.
@@ -40,6 +55,9 @@ pub struct ObjectAt {
     pub topic: String,
     /// Its values, nested by the levels below the root.
     pub json: Box<RawValue>,
+    /// If `select` has functions: their values, each under its text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub computed: Option<Box<RawValue>>,
     /// With a history: whether the object also has topics without a history, which are absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
@@ -74,8 +92,11 @@ pub struct ObjectPage {
     /// With `count`, `order_by`, `group_by` or `total`: the number of all objects that meet the condition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
-    /// The number of objects for which a comparison or `total` has met a value of another type, such as `"7"` for a number.
+    /// The number of objects that the query cannot judge: a value has another type, such as `"7"` for a number, or the object is too large.
     pub mismatched: u64,
+    /// The first five of those by topic.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<ObjectDoubt>,
     /// The objects.
     pub items: Vec<ObjectItem>,
     /// With `group_by` or `total`: the groups, in the order of their keys.
@@ -83,6 +104,9 @@ pub struct ObjectPage {
     pub groups: Option<Vec<ObjectGroup>>,
     /// The cursor of the next page, which may be empty; `null` on the last page, and with `order_by`.
     pub next: Option<String>,
+    /// With `order_by` or `after`, if more objects follow: the parameter `after` for those.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
     /// With a history: all changes after this moment are kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub horizon: Option<Horizon>,
@@ -103,6 +127,12 @@ pub struct ObjectEnd {
     pub count: Option<u64>,
     /// As in a page.
     pub mismatched: u64,
+    /// As in a page.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<ObjectDoubt>,
+    /// As in a page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
     /// If `limit` ended the stream: the cursor of the remaining objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
@@ -127,6 +157,12 @@ pub struct ObjectUpdate {
     pub count: u64,
     /// As in a page.
     pub mismatched: u64,
+    /// As in a page.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<ObjectDoubt>,
+    /// As in a page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
     /// The roots of the objects that have left the result.
     pub removed: Vec<String>,
     /// The objects that are new, changed or moved, in the order of the result.
@@ -176,6 +212,7 @@ impl ObjectUpdate {
             *result = ObjectPage::default();
         }
         (result.revision, result.count, result.mismatched) = (self.revision, Some(self.count), self.mismatched);
+        (result.doubts, result.after) = (self.doubts, self.after);
         let removed = self.removed.iter().map(String::as_str);
         place(&mut result.items, removed, self.items, |item| (&item.topic, item.index));
         result.items.iter_mut().for_each(|item| item.index = None);

@@ -278,6 +278,9 @@ pub const TELLS_COPIES_APART: FeatureLevel = FeatureLevel(7);
 /// A cluster may have more than 64 histories. A trim changes only some of them, and only some write to partitions.
 pub const HAS_MANY_HISTORIES: FeatureLevel = FeatureLevel(7);
 
+/// The level from which the condition of a view can have `in`, `[?…]` and further functions, and a cursor of objects carries its query.
+pub const EXTENDS_QUERIES: FeatureLevel = FeatureLevel(7);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {

@@ -13,6 +13,7 @@
 //! also if UTF-8 follows them.
 
 use crate::Value;
+use crate::datum::Datum;
 
 const END: u8 = 0x00;
 const NULL: u8 = 0x01;
@@ -87,16 +88,23 @@ pub fn group(key: &[u8], level: usize) -> &[u8] {
     end.and_then(|end| key.get(..end)).unwrap_or(key)
 }
 
+/// Appends the key of `datum`, which is `null` if that is absent.
+#[inline]
+pub(crate) fn put(datum: Datum<'_>, bytes: &mut Vec<u8>) {
+    match datum {
+        Datum::Absent | Datum::Null => bytes.push(NULL),
+        Datum::Bool(value) => bytes.push(if value { TRUE } else { FALSE }),
+        Datum::Number(number) => {
+            bytes.push(NUMBER);
+            bytes.extend(ordered_bits(number).to_be_bytes());
+        }
+        Datum::String(text) => write_string(text, bytes),
+        Datum::Compound(value) => write(value, bytes),
+    }
+}
+
 fn write(value: &Value, bytes: &mut Vec<u8>) {
     match value {
-        Value::Null => bytes.push(NULL),
-        Value::Bool(false) => bytes.push(FALSE),
-        Value::Bool(true) => bytes.push(TRUE),
-        Value::Number(number) => {
-            bytes.push(NUMBER);
-            bytes.extend(ordered_bits(*number).to_be_bytes());
-        }
-        Value::String(text) => write_string(text, bytes),
         Value::Array(elements) => {
             bytes.push(ARRAY);
             for element in elements {
@@ -112,6 +120,7 @@ fn write(value: &Value, bytes: &mut Vec<u8>) {
             }
             bytes.push(END);
         }
+        simple => put(Datum::of(Some(simple)), bytes),
     }
 }
 

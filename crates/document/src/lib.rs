@@ -9,16 +9,21 @@
 //! | `document` | the payload and the fields of a record |
 //! | `scanner` | the tokens of RFC 9535, and syntax errors |
 //! | `path` | selects values from a document |
+//! | `datum`, `input` | a value within a condition; what a condition reads of a document |
 //! | `condition` | logical expressions over paths |
 //! | `object` | a subtree as one value |
+//! | [`columns`] | the inputs of many objects, as arrays |
 //! | [`query`] | the objects that meet a condition, ordered or counted |
 #![cfg_attr(
     not(test),
     deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
 )]
 
+pub mod columns;
 mod condition;
+mod datum;
 mod document;
+mod input;
 pub mod key;
 mod object;
 mod path;
@@ -28,7 +33,8 @@ mod value;
 
 pub use condition::{Condition, Parameters};
 pub use document::{Document, Fields, Unreadable};
-pub use object::{Folded, Members, Object, Part};
+pub use input::Input;
+pub use object::{Fit, Folded, Members, Object, Part};
 pub use path::Path;
 pub use scanner::SyntaxError;
 pub use value::{Value, number};

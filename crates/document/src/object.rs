@@ -1,6 +1,7 @@
 //! Objects: a subtree as one JSON value, nested by the levels of its topics.
 //!
 //! A topic without children is its payload. One with children is a JSON object of those, with its own payload in `.value`.
+//! A path that finds no child looks there.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -8,11 +9,12 @@ use std::collections::BTreeSet;
 use banyan_api::record::encode_base64;
 
 use crate::document::is_binary;
+use crate::input::{Input, Parsed, Reading};
 use crate::path::{Selector, SingularPath};
 use crate::scanner::BLANKS;
 use crate::{Document, Fields, Value};
 
-const OWN_VALUE: &str = ".value";
+pub(crate) const OWN_VALUE: &str = ".value";
 /// The only member of the object that stands for a binary payload.
 const BINARY: &str = ".base64";
 
@@ -32,8 +34,19 @@ pub struct Object<'a> {
     root_bytes: usize,
     /// Invariant: not empty, and in key order, so each topic is followed by its descendants.
     parts: &'a [Part<'a>],
-    /// Whether it lacks topics that its query would return, because they are too large.
-    pub(crate) is_cut: bool,
+    fit: Fit,
+}
+
+/// How much of an object a query could read within the limit of its size. It always has the newest topic.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Fit {
+    /// All that the query needs.
+    #[default]
+    Needed,
+    /// The topics that decide about it, but not those that it would return.
+    Deciding,
+    /// Not even the former.
+    Nothing,
 }
 
 /// Some [`Members`] of an object, parsed. It serves every query that reads the same ones.
@@ -44,7 +57,8 @@ pub struct Folded {
     publisher_at: usize,
     json_at: usize,
     value: Value,
-    pub(crate) times: Times,
+    times: Times,
+    pub(crate) fit: Fit,
 }
 
 /// The latest timestamp of a subtree, and those of its children if a condition needs them.
@@ -60,7 +74,7 @@ pub struct Members {
     is_all: bool,
     names: BTreeSet<String>,
     /// Whether the timestamps within them are read too.
-    pub(crate) has_times: bool,
+    has_times: bool,
     /// Whether the timestamp or the publisher of the object is read. They are those of its newest topic.
     has_newest: bool,
 }
@@ -73,13 +87,16 @@ impl Members {
         has_newest: false,
     };
 
-    /// Whether a condition reads their ages.
-    pub const fn has_times(&self) -> bool {
-        self.has_times
+    /// Those that `inputs` read.
+    pub fn of<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
+        let mut members = Self::default();
+        inputs.into_iter().for_each(|input| members.add(input));
+        members
     }
 
-    pub(crate) fn add(&mut self, path: &SingularPath) {
-        match path {
+    pub(crate) fn add(&mut self, input: &Input) {
+        self.has_times |= input.reading == Reading::Time;
+        match &input.path {
             SingularPath::Payload(selectors) => match selectors.first() {
                 Some(Selector::Name(name)) => self.add_name(name),
                 Some(Selector::Index(_)) | None => self.is_all = true,
@@ -90,7 +107,7 @@ impl Members {
     }
 
     /// The members whose new values can change what these or the `other` ones give.
-    pub(crate) fn influencing(&self, other: &Self) -> Self {
+    pub fn influencing(&self, other: &Self) -> Self {
         match [self, other].iter().any(|one| one.is_all || one.has_newest) {
             true => Self::ALL,
             false => Self {
@@ -107,11 +124,11 @@ impl Members {
     /// Whether they need `topic`, whose first `root_bytes` are the root of its object.
     pub fn need(&self, root_bytes: usize, topic: &str) -> bool {
         let level = topic.get(root_bytes + 1..).and_then(|rest| rest.split('/').next());
-        level.is_none_or(|name| self.contain(name))
+        self.contain(level.unwrap_or(OWN_VALUE))
     }
 
     fn contain(&self, name: &str) -> bool {
-        self.is_all || self.names.contains(name)
+        self.is_all || self.names.contains(name) || name == OWN_VALUE && !self.names.is_empty()
     }
 }
 
@@ -127,26 +144,40 @@ impl Folded {
         size_of::<Self>() + self.texts.capacity() + self.texts.len() + 2 * size_of::<Value>() * value_count
     }
 
-    /// The object as paths see it: `timestamp` and `publisher` are those of its newest topic.
-    pub(crate) fn document(&self) -> Document<'_> {
+    /// Calls `work` with the object as paths see it: `timestamp` and `publisher` are those of its newest topic.
+    pub(crate) fn with_source<T>(&self, work: impl FnOnce(&Parsed<'_>) -> T) -> T {
         let fields = Fields {
             topic: self.root(),
             timestamp_us: self.times.newest_us,
             publisher: &self.texts[self.publisher_at..self.json_at],
             content_type: None,
         };
-        Document::with_text(fields, Cow::Borrowed(&self.value), &self.texts[self.json_at..])
+        work(&Parsed {
+            document: &Document::with_text(fields, Cow::Borrowed(&self.value), self.json()),
+            times: Some(&self.times),
+        })
+    }
+
+    /// Its parsed members as text, where numbers keep their digits.
+    pub(crate) fn json(&self) -> &str {
+        &self.texts[self.json_at..]
     }
 }
 
 impl Times {
     /// The latest timestamp of the topics at or beneath the path, or that of the topic into whose value the path leads.
     pub fn newest_us(&self, selectors: &[Selector]) -> Option<u64> {
+        let child = |wanted: &str| {
+            self.children
+                .iter()
+                .find(|(name, _)| name == wanted)
+                .map(|(_, times)| times)
+        };
         match selectors.split_first() {
-            Some((Selector::Name(wanted), rest)) if !self.children.is_empty() => {
-                self.children.iter().find(|(name, _)| name == wanted)?.1.newest_us(rest)
-            }
-            _ => Some(self.newest_us),
+            _ if self.children.is_empty() => Some(self.newest_us),
+            None => Some(self.newest_us),
+            Some((Selector::Name(name), rest)) if let Some(child) = child(name) => child.newest_us(rest),
+            Some(_) => child(OWN_VALUE)?.newest_us(selectors),
         }
     }
 }
@@ -158,14 +189,20 @@ impl<'a> Object<'a> {
         (!parts.is_empty()).then_some(Self {
             root_bytes,
             parts,
-            is_cut: false,
+            fit: Fit::Needed,
         })
     }
 
-    /// The same, if it `is_cut`: it has the topics that decide about it, and its newest one, but cannot be returned.
+    /// The same, if it lacks topics.
     #[must_use]
-    pub const fn cut_if(self, is_cut: bool) -> Self {
-        Self { is_cut, ..self }
+    pub const fn cut_to(self, fit: Fit) -> Self {
+        Self { fit, ..self }
+    }
+
+    /// The topic with which all its topics begin.
+    pub fn root(self) -> &'a str {
+        let first = self.parts.first().map(|part| part.fields.topic);
+        first.and_then(|topic| topic.get(..self.root_bytes)).unwrap_or_default()
     }
 
     /// The size of its payloads.
@@ -178,17 +215,23 @@ impl<'a> Object<'a> {
         let Fields { topic, publisher, .. } = self.newest().fields;
         let mut texts = String::with_capacity(topic.len() + publisher.len() + 256);
         texts.extend([&topic[..self.root_bytes], publisher]);
+        let has_value = self.fit != Fit::Nothing && wanted.contain(OWN_VALUE);
         Folded {
             publisher_at: self.root_bytes,
             json_at: texts.len(),
-            value: self.fold(wanted, &mut texts),
+            value: if has_value {
+                self.fold(wanted, &mut texts)
+            } else {
+                Value::Null
+            },
+            fit: self.fit,
             times: self.times(wanted.has_times.then_some(wanted)),
             texts,
         }
     }
 
     /// The object with only the `wanted` children. Appends it to `text` too, where numbers keep their digits.
-    pub(crate) fn fold(self, wanted: &Members, text: &mut String) -> Value {
+    fn fold(self, wanted: &Members, text: &mut String) -> Value {
         if let Some(leaf) = self.leaf() {
             return leaf.fold(text);
         }

@@ -7,8 +7,10 @@
 
 use std::borrow::Cow;
 
+use crate::datum::Datum;
+use crate::object::OWN_VALUE;
 use crate::scanner::Scanner;
-use crate::{Document, SyntaxError, Value};
+use crate::{Document, Fields, SyntaxError, Value};
 
 /// The largest magnitude of an index (§2.1).
 const INDEX_MAX: u64 = (1 << 53) - 1;
@@ -22,7 +24,7 @@ pub struct Path {
 }
 
 /// A path that selects at most one value.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SingularPath {
     Payload(Vec<Selector>),
     Topic,
@@ -32,7 +34,7 @@ pub(crate) enum SingularPath {
     ContentType,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Selector {
     Name(String),
     /// Counts from the end if negative.
@@ -91,7 +93,7 @@ impl Path {
 }
 
 impl SingularPath {
-    /// Consumes a path up to its end or its first wildcard.
+    /// Consumes a path up to its end, or its first wildcard or filter.
     pub fn scan(scanner: &mut Scanner<'_>) -> Result<Self, SyntaxError> {
         if scanner.accept("$") {
             return scan_selectors(scanner).map(Self::Payload);
@@ -115,29 +117,53 @@ impl SingularPath {
     }
 
     pub fn select<'a>(&self, document: &'a Document<'_>) -> Option<Cow<'a, Value>> {
-        let fields = &document.fields;
-        let text = match self {
-            Self::Payload(selectors) => return descend(&document.payload, selectors).map(Cow::Borrowed),
-            Self::Timestamp => return Some(Cow::Owned(Value::Number(fields.timestamp_us as f64))),
-            Self::Topic => fields.topic,
-            Self::TopicLevel(index) => nth(fields.topic.split('/'), *index)?,
-            Self::Publisher => fields.publisher,
-            Self::ContentType => fields.content_type?,
-        };
-        Some(Cow::Owned(Value::String(text.to_owned())))
+        match self {
+            Self::Payload(selectors) => descend(&document.payload, selectors).map(Cow::Borrowed),
+            field => field.in_fields(&document.fields).to_value().map(Cow::Owned),
+        }
+    }
+
+    /// The value of a path that does not lead into the payload.
+    pub fn in_fields<'a>(&self, fields: &Fields<'a>) -> Datum<'a> {
+        match self {
+            Self::Payload(_) => Datum::Absent,
+            Self::Timestamp => Datum::Number(fields.timestamp_us as f64),
+            Self::Topic => Datum::String(fields.topic),
+            Self::TopicLevel(index) => level(fields.topic, *index),
+            Self::Publisher => Datum::String(fields.publisher),
+            Self::ContentType => fields.content_type.map_or(Datum::Absent, Datum::String),
+        }
     }
 }
 
-pub(crate) fn descend<'a>(start: &'a Value, selectors: &[Selector]) -> Option<&'a Value> {
-    selectors
-        .iter()
-        .try_fold(start, |value, selector| match (value, selector) {
-            (Value::Array(elements), Selector::Index(index)) => nth(elements.iter(), *index),
-            (Value::Object(members), Selector::Name(wanted)) => {
-                members.iter().find(|(name, _)| name == wanted).map(|(_, value)| value)
+pub(crate) fn level(topic: &str, index: i64) -> Datum<'_> {
+    nth(topic.split('/'), index).map_or(Datum::Absent, Datum::String)
+}
+
+fn descend<'a>(start: &'a Value, selectors: &[Selector]) -> Option<&'a Value> {
+    descend_in(false, start, selectors)
+}
+
+/// If `is_object`, a selector that finds no child looks in the topic's own value.
+pub(crate) fn descend_in<'a>(is_object: bool, start: &'a Value, selectors: &[Selector]) -> Option<&'a Value> {
+    selectors.iter().try_fold(start, |mut value, selector| {
+        loop {
+            let child = match (value, selector) {
+                (Value::Array(elements), Selector::Index(index)) => nth(elements.iter(), *index),
+                (_, Selector::Name(name)) => member(value, name),
+                _ => None,
+            };
+            if child.is_some() || !is_object {
+                return child;
             }
-            _ => None,
-        })
+            value = member(value, OWN_VALUE)?;
+        }
+    })
+}
+
+fn member<'a>(value: &'a Value, wanted: &str) -> Option<&'a Value> {
+    let Value::Object(members) = value else { return None };
+    members.iter().find(|(name, _)| name == wanted).map(|(_, value)| value)
 }
 
 fn nth<T>(mut items: impl DoubleEndedIterator<Item = T>, index: i64) -> Option<T> {
@@ -156,9 +182,14 @@ pub(crate) fn skip_wildcard(mut scanner: Scanner<'_>) -> Option<Scanner<'_>> {
     found.then_some(scanner)
 }
 
-fn scan_selectors(scanner: &mut Scanner<'_>) -> Result<Vec<Selector>, SyntaxError> {
+/// The position after `[?`, if that comes next.
+pub(crate) fn skip_filter(mut scanner: Scanner<'_>) -> Option<Scanner<'_>> {
+    (scanner.accept_after_blanks("[") && scanner.accept_after_blanks("?")).then_some(scanner)
+}
+
+pub(crate) fn scan_selectors(scanner: &mut Scanner<'_>) -> Result<Vec<Selector>, SyntaxError> {
     let mut selectors = Vec::new();
-    while skip_wildcard(*scanner).is_none() {
+    while skip_wildcard(*scanner).or_else(|| skip_filter(*scanner)).is_none() {
         if scanner.accept_after_blanks(".") {
             match scanner.name() {
                 "" => return Err(scanner.unexpected("a name after the dot, or brackets as in `$['a b'][0]`")),

@@ -104,6 +104,12 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    /// The text that was consumed since `start`.
+    pub fn since(&self, start: Scanner<'_>) -> &'a str {
+        let [from, to] = [start.rest.len(), self.rest.len()].map(|left| self.text.len() - left);
+        self.text.get(from..to).unwrap_or_default()
+    }
+
     /// An error about the next character.
     pub fn unexpected(&self, expected: &str) -> SyntaxError {
         let found = match self.peek() {

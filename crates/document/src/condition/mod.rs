@@ -1,4 +1,4 @@
-//! Conditions: the logical expressions of RFC 9535 (§2.3.5) over paths without wildcards.
+//! Conditions: the logical expressions of RFC 9535 (§2.3.5) over paths without wildcards, with some further functions.
 //!
 //! Any reader can send a condition, so parsing bounds the work: an evaluation reads the document a limited number of
 //! times, and it cannot fail.
@@ -6,42 +6,43 @@
 //! | file | concept |
 //! |---|---|
 //! | `parse` | the grammar and its limits |
-//! | `expression` | the parsed form and its evaluation |
+//! | `expression`, `comparison`, `operand` | the parsed form and its evaluation |
+//! | `scope` | the input of an evaluation |
+//! | `field` | a single operand, outside a condition |
+//! | `constant` | literals |
 //! | `parameters` | the values of `:NAME` |
 //! | `regexp` | regular expressions (RFC 9485) |
 
+mod comparison;
+mod constant;
 mod expression;
+mod field;
+mod operand;
 mod parameters;
 mod parse;
 mod regexp;
+mod scope;
 
-use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
-use expression::{Expression, Scope};
-pub use parameters::Parameters;
-use parse::Parsed;
-
+use self::expression::Expression;
+pub use self::field::Field;
+pub use self::parameters::Parameters;
+use self::parse::{Needs, Parsed};
+pub(crate) use self::scope::{Binding, Findings, Mismatch, Scope};
 use crate::document::alone_if_large;
-use crate::object::{Members, Times};
+use crate::input::{self, Input, Source};
 use crate::{Document, Fields, SyntaxError};
 
-/// The result of a condition for one document.
-#[derive(Clone, Copy)]
-pub(crate) struct ConditionResult {
-    pub is_met: bool,
-    /// Whether a comparison has met another type.
-    pub has_mismatch: bool,
-    /// The clock alone changes nothing before this time, microseconds; `None`: never.
-    pub review_at_us: Option<u64>,
-}
+/// The most memory of a parsed condition for each byte of its text, without regular expressions.
+const PARSED_FACTOR: usize = 64;
 
 /// A test of a document, such as `$.temp > 30 && match(topic[-1], 'room.*')`. Cheap to clone; `==` compares texts.
 #[derive(Clone)]
 pub struct Condition {
     text: Arc<str>,
-    parsed: Arc<Parsed>,
+    parsed: Arc<Parsed<Expression>>,
 }
 
 impl Condition {
@@ -53,13 +54,13 @@ impl Condition {
         Self::parse_of_query(text)?.for_records()
     }
 
-    /// As [`parse`](Self::parse), and also accepts parameters and `age()`.
+    /// As [`parse`](Self::parse), and also accepts parameters, `age()` and `time()`.
     ///
     /// # Errors
     /// As `parse`.
     pub fn parse_of_query(text: &str) -> Result<Self, SyntaxError> {
         Ok(Self {
-            parsed: Arc::new(parse::parse(text)?),
+            parsed: Arc::new(parse::condition(text)?),
             text: text.into(),
         })
     }
@@ -67,7 +68,7 @@ impl Condition {
     /// This condition, if a record suffices to evaluate it.
     ///
     /// # Errors
-    /// It has a parameter or `age()`.
+    /// It has a parameter, `age()` or `time()`.
     pub fn for_records(self) -> Result<Self, SyntaxError> {
         self.parsed.needs.outside_queries.clone().map_or(Ok(self), Err)
     }
@@ -77,14 +78,14 @@ impl Condition {
         self.parsed.needs.has_age
     }
 
-    /// The name of a parameter that it uses, and that `parameters` lack.
-    pub fn missing_in(&self, parameters: &Parameters) -> Option<&str> {
-        let mut names = self.parsed.needs.parameters.iter();
-        names.find(|name| !parameters.0.contains_key(*name)).map(|name| &**name)
+    /// Whether it uses something that version 0.5 cannot parse.
+    pub fn is_extended(&self) -> bool {
+        self.parsed.needs.is_extended
     }
 
-    pub(crate) fn members(&self) -> &Members {
-        &self.parsed.needs.members
+    /// Appends its inputs to `inputs`.
+    pub(crate) fn bind(&self, parameters: &Parameters, inputs: &mut Vec<Input>) -> Result<Binding, String> {
+        bind(&self.parsed.needs, parameters, inputs)
     }
 
     /// Whether parsing `text` may compile a regular expression. Otherwise it takes microseconds.
@@ -94,7 +95,7 @@ impl Condition {
 
     /// Approximate memory of the condition, which its clones share.
     pub fn bytes(&self) -> usize {
-        size_of::<Expression>() * self.text.len().div_ceil(4) + self.parsed.expression.regexp_bytes()
+        PARSED_FACTOR * self.text.len() + self.parsed.root.regexp_bytes()
     }
 
     /// Whether a clone of it exists.
@@ -112,26 +113,17 @@ impl Condition {
     /// A path alone tests for presence, also of `false` and `null`. An absent value equals only another absent value, and
     /// `!=` negates `==`. Only two numbers or two strings can be less than each other (§2.3.5.2.2).
     pub fn is_met(&self, document: &Document<'_>) -> bool {
-        self.evaluate(document, None).is_met
+        self.is_met_in(&Scope {
+            source: &input::Parsed { document, times: None },
+            binding: &Binding::default(),
+            now_us: 0,
+            findings: &Findings::default(),
+        })
     }
 
-    /// `query` is as in [`Scope`].
-    pub(crate) fn evaluate(
-        &self,
-        document: &Document<'_>,
-        query: Option<(&Times, &Parameters, u64)>,
-    ) -> ConditionResult {
-        let scope = Scope {
-            document,
-            query,
-            has_mismatch: Cell::new(false),
-            review_at_us: Cell::new(None),
-        };
-        ConditionResult {
-            is_met: self.parsed.expression.is_met(&scope),
-            has_mismatch: scope.has_mismatch.get(),
-            review_at_us: scope.review_at_us.get(),
-        }
+    #[inline]
+    pub(crate) fn is_met_in<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>) -> bool {
+        self.parsed.root.is_met(scope, None)
     }
 
     /// Whether `payload` is a document that meets the condition. A large payload waits until no other one is being tested.
@@ -139,6 +131,16 @@ impl Condition {
         let _alone = alone_if_large(payload.len());
         Document::parse(fields, payload).is_ok_and(|document| self.is_met(&document))
     }
+}
+
+fn bind(needs: &Needs, parameters: &Parameters, inputs: &mut Vec<Input>) -> Result<Binding, String> {
+    let arguments = needs.parameters.iter().map(|used| parameters.get(used));
+    let binding = Binding {
+        arguments: arguments.collect::<Result<_, _>>()?,
+        first_column: inputs.len(),
+    };
+    inputs.extend_from_slice(&needs.inputs);
+    Ok(binding)
 }
 
 impl PartialEq for Condition {

@@ -1,18 +1,33 @@
 //! The values of `:NAME`. They are never parsed as a condition, so a user's text cannot change its meaning.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde_json::value::RawValue;
 
-use super::expression::Operand;
+use super::constant::Constant;
 use crate::Value;
 
-/// As long as a condition with its literals.
-const TEXT_BYTES_MAX: usize = 4096;
+/// Room for the serial numbers of a thousand devices.
+const TEXT_BYTES_MAX: usize = 16 * 1024;
 
 /// Literals, by name.
 #[derive(Default)]
-pub struct Parameters(pub(super) BTreeMap<Box<str>, Operand>);
+pub struct Parameters(BTreeMap<Box<str>, Arc<Constant>>);
+
+/// A place where a condition or a field uses a parameter.
+pub(super) struct Use {
+    pub name: Box<str>,
+    pub expected: Expected,
+}
+
+/// What the value of a parameter must be.
+#[derive(Clone, Copy)]
+pub(super) enum Expected {
+    Anything,
+    String,
+    Array,
+}
 
 impl Parameters {
     /// Parses a JSON object.
@@ -25,13 +40,45 @@ impl Parameters {
         }
         let members: BTreeMap<Box<str>, &RawValue> =
             serde_json::from_str(json).map_err(|_| r#"write a JSON object such as {"limit":20}"#)?;
-        let literals = members.into_iter().map(|(name, text)| match Value::parse(text.get()) {
-            Ok(number @ Value::Number(_)) => Ok((name, Operand::Number(number, text.get().into()))),
-            Ok(Value::Array(_) | Value::Object(_)) | Err(_) => {
-                Err(format!("write `{name}` as a string, a number, true, false or null"))
-            }
-            Ok(literal) => Ok((name, Operand::Literal(literal))),
-        });
+        let literals = members
+            .into_iter()
+            .map(|(name, text)| match simple(text).or_else(|| list(text)) {
+                Some(literal) => Ok((name, Arc::new(literal))),
+                None => Err(format!(
+                    "write `{name}` as a string, a number, true, false or null, or as an array of those"
+                )),
+            });
         literals.collect::<Result<_, _>>().map(Self)
     }
+
+    /// The value for `used`, or the remedy.
+    pub(super) fn get(&self, Use { name, expected }: &Use) -> Result<Arc<Constant>, String> {
+        let missing = || format!("add a value for `{name}`, which the query uses");
+        let constant = self.0.get(name).ok_or_else(missing)?;
+        match (expected, &constant.value) {
+            (Expected::Anything, _) | (Expected::String, Value::String(_)) | (Expected::Array, Value::Array(_)) => {
+                Ok(Arc::clone(constant))
+            }
+            (Expected::String, _) => Err(format!(
+                "write `{name}` as a string, since `contains()` searches for it"
+            )),
+            (Expected::Array, _) => Err(format!("write `{name}` as an array, since it follows `in`")),
+        }
+    }
+}
+
+fn simple(text: &RawValue) -> Option<Constant> {
+    match Value::parse(text.get()).ok()? {
+        Value::Array(_) | Value::Object(_) => None,
+        value => Some(Constant::new(value, text.get())),
+    }
+}
+
+fn list(text: &RawValue) -> Option<Constant> {
+    let elements: Vec<&RawValue> = serde_json::from_str(text.get()).ok()?;
+    elements
+        .into_iter()
+        .map(simple)
+        .collect::<Option<_>>()
+        .map(Constant::list)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use banyan_api::object::{ObjectGroup, ObjectUpdate};
+use banyan_api::object::{ObjectDoubt, ObjectGroup, ObjectUpdate};
 
 use super::Goal;
 use super::evaluation::{Evaluation, Row};
@@ -12,8 +12,8 @@ use super::groups::Totals;
 /// See the module. The default is that of a client that has nothing.
 #[derive(Default)]
 pub struct ClientCopy {
-    /// `count` and `mismatched`; `None` before the first update.
-    counts: Option<(u64, u64)>,
+    /// `count`, `mismatched`, `doubts` and `after`; `None` before the first update.
+    summary: Option<(u64, u64, Vec<ObjectDoubt>, Option<String>)>,
     rows: BTreeMap<Vec<u8>, Arc<Row>>,
     groups: BTreeMap<Vec<u8>, Totals>,
 }
@@ -27,30 +27,37 @@ struct Difference<V> {
 impl ClientCopy {
     /// The update, without its revision, after which the copy equals `result`. That must be [exact](Evaluation::is_exact).
     pub fn update(&mut self, result: &mut Evaluation) -> Option<ObjectUpdate> {
-        let counts = Some((result.match_count, result.mismatched));
-        let former = std::mem::replace(&mut self.counts, counts);
         let mut update = ObjectUpdate {
-            reset: former.is_none(),
+            reset: self.summary.is_none(),
             ..Self::unchanged(result)
         };
+        let summary = (
+            update.count,
+            update.mismatched,
+            update.doubts.clone(),
+            update.after.clone(),
+        );
+        let former = self.summary.replace(summary);
         if std::mem::take(&mut result.is_touched) {
             self.update_rows(result, &mut update);
             self.update_groups(result, &mut update);
         }
-        (former != counts || update.has_elements()).then_some(update)
+        (former != self.summary || update.has_elements()).then_some(update)
     }
 
     /// Whether it has had an update.
     pub const fn has_result(&self) -> bool {
-        self.counts.is_some()
+        self.summary.is_some()
     }
 
     /// An update that changes nothing in a copy that equals `result`.
     pub fn unchanged(result: &Evaluation) -> ObjectUpdate {
         let has_groups = matches!(result.query.goal, Goal::Groups { .. });
         ObjectUpdate {
-            count: result.match_count,
-            mismatched: result.mismatched,
+            count: result.counts.matches,
+            mismatched: result.counts.mismatched,
+            doubts: result.doubts().cloned().collect(),
+            after: result.after(),
             removed_groups: has_groups.then(Vec::new),
             groups: has_groups.then(Vec::new),
             ..ObjectUpdate::default()

@@ -1,47 +1,47 @@
 //! The result of a query, as objects are added and removed.
 //!
 //! It holds the result and nothing about the other objects. So a change is the removal of the object as it was, and the addition of the
-//! object as it is. A live result also holds a reserve of the next objects, extremes and times. When one of those is used up, it is no
-//! longer [exact](Evaluation::is_exact), and the caller evaluates all objects again.
+//! object as it is. A live result also holds a reserve of the next objects, extremes, doubts and times. When one of those is used up, it is
+//! no longer [exact](Evaluation::is_exact), and the caller evaluates all objects again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use banyan_api::object::{GROUPS_MAX, ObjectItem, ObjectPage, RESULT_BYTES_MAX};
+use banyan_api::object::{DOUBTS_MAX, GROUPS_MAX, ObjectDoubt, ObjectItem, ObjectPage, RESULT_BYTES_MAX};
 use banyan_core::keyspace::topic::put_topic_key;
 
 use super::firsts::Firsts;
 use super::groups::Group;
-use super::{Field, Goal, Query, TooLarge, raw};
-use crate::condition::ConditionResult;
+use super::share::{Doubt, Place, Share};
+use super::{Goal, Order, Query, TooLarge, raw};
 use crate::document::alone_if_large;
-use crate::{Folded, Members, Object, Value, key};
+use crate::{Folded, Members, Object};
 
-/// Values are ordered by this many bytes of their keys.
-const ORDER_BYTES_MAX: usize = 1024;
-/// The reserves of a live result: objects after its last one, numbers at each end of a group, and objects that wait for the clock.
+/// The reserves of a live result: objects after its last one, numbers at each end of a group, doubts, and objects that wait for the clock.
 const SPARE_ROWS: usize = 256;
 const SPARE_EXTREMES: usize = 32;
+const SPARE_DOUBTS: usize = 64;
 const REVIEWS_MAX: usize = 4_096;
-/// Approximate memory of an entry of a map, without its texts, and of the numbers of a group. Bytes.
+/// Approximate memory of an entry of a map, without its texts, of the numbers of a group, and of a doubt. Bytes.
 const ENTRY_BYTES: usize = 128;
 const EXTREMES_BYTES: usize = 1_536;
+const DOUBT_BYTES: usize = 320;
 
 /// An object of the result.
 #[derive(PartialEq, Eq)]
 pub(super) struct Row {
     pub topic: String,
-    /// Empty if the object is too large. That fails the query only once the row is among those that it returns.
     json: String,
+    computed: Option<String>,
 }
 
-/// The part that one object has in a result.
-struct Share {
-    verdict: ConditionResult,
-    /// The key of its group. Or its rank: whether it lacks the value, the key of that, and the key of its root.
-    key: Vec<u8>,
-    /// Its number for the totals.
-    number: Option<f64>,
+/// The numbers of objects in a result.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Counts {
+    pub matches: u64,
+    pub mismatched: u64,
+    /// The matches that are rows, or follow the rows.
+    ranked: u64,
 }
 
 /// See the module.
@@ -50,14 +50,12 @@ pub struct Evaluation {
     is_live: bool,
     /// The time for `age()`, microseconds since the Unix epoch.
     now_us: u64,
-    /// The members that decide about an object, and those that are returned.
-    deciding: Arc<Members>,
-    returned: Arc<Members>,
-    pub(super) match_count: u64,
-    pub(super) mismatched: u64,
+    pub(super) counts: Counts,
     /// By rank.
     pub(super) rows: Firsts<Vec<u8>, Arc<Row>>,
     pub(super) groups: BTreeMap<Vec<u8>, Group>,
+    /// By the key of the root.
+    doubts: Firsts<Vec<u8>, ObjectDoubt>,
     /// The roots whose verdict the clock may change, by that time.
     reviews: Firsts<(u64, String), ()>,
     /// Of the texts of `rows`, and of the keys of `groups`.
@@ -74,11 +72,32 @@ impl Row {
             topic: self.topic.clone(),
             index,
             json: raw(self.json.clone()),
+            computed: self.computed.clone().map(raw),
         }
     }
 
-    const fn bytes(&self, rank: &[u8]) -> usize {
-        rank.len() + self.topic.len() + self.json.len()
+    fn bytes(&self, rank: &[u8]) -> usize {
+        rank.len() + self.topic.len() + self.json.len() + self.computed.as_ref().map_or(0, String::len)
+    }
+}
+
+impl Counts {
+    #[inline]
+    fn of(share: &Share<'_>) -> Self {
+        Self {
+            matches: (share.place != Place::Outside).into(),
+            mismatched: share.doubt.is_some().into(),
+            ranked: matches!(share.place, Place::Row | Place::Beyond).into(),
+        }
+    }
+
+    #[inline]
+    fn combine(self, other: Self, operation: fn(u64, u64) -> Option<u64>) -> Option<Self> {
+        Some(Self {
+            matches: operation(self.matches, other.matches)?,
+            mismatched: operation(self.mismatched, other.mismatched)?,
+            ranked: operation(self.ranked, other.ranked)?,
+        })
     }
 }
 
@@ -86,15 +105,13 @@ impl Evaluation {
     /// Begins a single answer, without objects.
     pub fn new(query: Arc<Query>, now_us: u64) -> Self {
         Self {
-            deciding: Arc::new(query.deciding()),
-            returned: Arc::new(query.selection.members()),
             query,
             is_live: false,
             now_us,
-            match_count: 0,
-            mismatched: 0,
+            counts: Counts::default(),
             rows: Firsts::default(),
             groups: BTreeMap::new(),
+            doubts: Firsts::default(),
             reviews: Firsts::default(),
             bytes: 0,
             is_touched: true,
@@ -110,31 +127,44 @@ impl Evaluation {
         }
     }
 
-    /// The members that the [`Folded`] of [`replace`](Self::replace) must have.
-    pub const fn deciding(&self) -> &Arc<Members> {
-        &self.deciding
+    /// The same question at the same time, without objects.
+    #[must_use]
+    pub fn emptied(&self) -> Self {
+        Self {
+            is_live: self.is_live,
+            ..Self::new(Arc::clone(&self.query), self.now_us)
+        }
     }
 
-    /// The members that the objects of the result have.
-    pub const fn returned(&self) -> &Arc<Members> {
-        &self.returned
+    /// Its question. The [`Folded`] of [`replace`](Self::replace) must have the members that [decide](Query::deciding) it.
+    pub const fn query(&self) -> &Arc<Query> {
+        &self.query
     }
 
     /// The members on whose values the result depends. Other topics matter only when they are created or deleted.
     pub fn watched(&self) -> Members {
-        self.deciding.influencing(match self.query.goal {
-            Goal::Page { .. } | Goal::Ordered { .. } => &self.returned,
-            Goal::Count | Goal::Groups { .. } => &self.deciding,
-        })
+        self.query.deciding().influencing(self.query.returned())
     }
 
-    fn is_paged(&self) -> bool {
+    /// Whether it is a page, which takes its objects in the order of their topics until it is full.
+    pub(super) fn is_paged(&self) -> bool {
         !self.is_live && matches!(self.query.goal, Goal::Page { .. })
     }
 
-    /// Whether a page is full, so that it takes no further object. Its objects come in the order of their topics.
+    /// Whether it is a page that takes no further object.
     pub fn is_full(&self) -> bool {
-        self.is_paged() && (self.rows.held.len() >= self.query.limit() || self.bytes >= RESULT_BYTES_MAX)
+        self.fills_within(1)
+    }
+
+    /// Whether it is a page that `factor` times the objects so far would fill.
+    pub fn fills_within(&self, factor: usize) -> bool {
+        self.is_paged()
+            && (self.rows.held.len() * factor >= self.query.limit() || self.bytes * factor >= RESULT_BYTES_MAX)
+    }
+
+    /// Whether it is a page that returns each object that it reads.
+    pub fn takes_all(&self) -> bool {
+        self.is_paged() && self.query.condition.is_none()
     }
 
     /// Takes a further object.
@@ -142,11 +172,7 @@ impl Evaluation {
     /// # Errors
     /// There are too many groups.
     pub fn add(&mut self, object: Object<'_>) -> Result<(), TooLarge> {
-        let _alone = alone_if_large(object.bytes());
-        let folded = object.parse(&self.deciding);
-        if let Some(rank) = self.insert(&folded, self.now_us) {
-            self.insert_row(rank, folded.root(), object);
-        }
+        self.replace_unparsed([None, Some(object)], self.now_us);
         self.check_groups()
     }
 
@@ -158,13 +184,22 @@ impl Evaluation {
         now_us: u64,
         read: impl FnOnce(&mut dyn FnMut(Object<'_>)),
     ) {
+        let (query, mut key) = (Arc::clone(&self.query), Vec::new());
         if let Some(before) = before {
-            self.remove(before);
+            before.with_source(|source| {
+                let share = query.share_of((source, before.fit), self.now_us, self.rows.horizon(), &mut key);
+                self.remove(&share, before.root(), &key);
+            });
         }
-        if let Some(after) = after
-            && let Some(mut rank) = self.insert(after, now_us)
-        {
-            read(&mut |object| self.insert_row(std::mem::take(&mut rank), after.root(), object));
+        if let Some(after) = after {
+            let place = after.with_source(|source| {
+                let share = query.share_of((source, after.fit), now_us, self.rows.horizon(), &mut key);
+                self.insert(&share, || after.root(), &key);
+                share.place
+            });
+            if place == Place::Row {
+                read(&mut |object| self.insert_row(std::mem::take(&mut key), object));
+            }
         }
     }
 
@@ -172,11 +207,14 @@ impl Evaluation {
     pub fn replace_unparsed(&mut self, objects: [Option<Object<'_>>; 2], now_us: u64) {
         let _alone = alone_if_large(objects.iter().flatten().map(|object| object.bytes()).sum());
         let [before, after] = objects;
-        let before = before.map(|object| object.parse(&self.deciding));
-        self.replace([before.as_ref(), None], now_us, |_| ());
-        drop(before);
-        let folded = after.map(|object| object.parse(&self.deciding));
-        self.replace([None, folded.as_ref()], now_us, |take| after.into_iter().for_each(take));
+        if let Some(before) = before {
+            self.replace([Some(&before.parse(self.query.deciding())), None], now_us, |_| ());
+        }
+        if let Some(after) = after {
+            self.replace([None, Some(&after.parse(self.query.deciding()))], now_us, |take| {
+                take(after)
+            });
+        }
     }
 
     /// The roots that must be [replaced](Self::replace) at `now_us`, also if they have not changed.
@@ -200,6 +238,7 @@ impl Evaluation {
     pub fn is_exact(&self) -> bool {
         !self.is_miscounted
             && self.rows.has(self.query.limit())
+            && self.doubts.has(DOUBTS_MAX)
             && self.reviews.admits(&(self.now_us + 1, String::new()))
             && (!self.is_touched || self.groups.values().all(Group::is_exact))
     }
@@ -212,14 +251,8 @@ impl Evaluation {
     }
 
     /// # Errors
-    /// The first objects have not fitted, or one of them has not.
+    /// The first objects have not fitted.
     pub fn check_rows(&self) -> Result<(), TooLarge> {
-        let mut returned = self.rows.held.values().take(self.query.limit());
-        if self.is_touched
-            && let Some(row) = returned.find(|row| row.json.is_empty())
-        {
-            return Err(TooLarge::Object(row.topic.clone()));
-        }
         self.rows.has(self.query.limit()).then_some(()).ok_or(TooLarge::Items)
     }
 
@@ -236,6 +269,7 @@ impl Evaluation {
         self.bytes
             + self.rows.held.len() * ENTRY_BYTES
             + self.groups.len() * group_bytes
+            + self.doubts.held.len() * DOUBT_BYTES
             + self.reviews.held.len() * (ENTRY_BYTES / 2 + root_bytes)
     }
 
@@ -248,139 +282,126 @@ impl Evaluation {
         let groups = self.groups.iter().map(|(key, group)| group.totals().render(key));
         let rows = self.rows.held.values().take(self.query.limit());
         Ok(ObjectPage {
-            count: Some(self.match_count).filter(|_| !self.is_paged()),
-            mismatched: self.mismatched,
+            count: Some(self.counts.matches).filter(|_| !self.is_paged()),
+            mismatched: self.counts.mismatched,
+            doubts: self.doubts().cloned().collect(),
             items: rows.map(|row| row.render(None)).collect(),
             groups: matches!(self.query.goal, Goal::Groups { .. }).then(|| groups.collect()),
+            after: self.after().filter(|_| !self.is_paged()),
             ..ObjectPage::default()
         })
     }
 
-    fn share_of(&self, folded: &Folded, now_us: u64) -> Share {
-        let (query, document) = (&*self.query, folded.document());
-        let verdict = match &query.condition {
-            Some(condition) => condition.evaluate(&document, Some((&folded.times, &query.parameters, now_us))),
-            None => ConditionResult {
-                is_met: true,
-                has_mismatch: false,
-                review_at_us: None,
-            },
-        };
-        let mut share = Share {
-            verdict,
-            key: Vec::new(),
-            number: None,
-        };
-        let key_of = |field: &Field| field.0.select(&document).map(|value| key::encode(&value));
-        match &query.goal {
-            _ if !verdict.is_met => {}
-            Goal::Count => {}
-            Goal::Page { .. } => put_topic_key(folded.root().as_bytes(), &mut share.key),
-            Goal::Ordered { by, is_descending, .. } => {
-                // No key is a prefix of another, so inverted bytes have the opposite order.
-                let mask = if *is_descending { u8::MAX } else { 0 };
-                let key = key_of(by).unwrap_or_default();
-                share
-                    .key
-                    .reserve(key.len().min(ORDER_BYTES_MAX) + folded.root().len() + 2);
-                share.key.push(key.is_empty().into());
-                share
-                    .key
-                    .extend(key.iter().take(ORDER_BYTES_MAX).map(|byte| byte ^ mask));
-                put_topic_key(folded.root().as_bytes(), &mut share.key);
-            }
-            Goal::Groups { by, total } => {
-                share.key = by
-                    .as_ref()
-                    .and_then(key_of)
-                    .unwrap_or_else(|| key::encode(&Value::Null));
-                match total.as_ref().and_then(|total| total.0.select(&document)).as_deref() {
-                    Some(Value::Number(number)) => share.number = Some(*number),
-                    Some(Value::Null) | None => {}
-                    Some(_) => share.verdict.has_mismatch = true,
+    pub(super) fn doubts(&self) -> impl Iterator<Item = &ObjectDoubt> {
+        self.doubts.held.values().take(DOUBTS_MAX)
+    }
+
+    /// The position of its last row, if others follow.
+    pub(super) fn after(&self) -> Option<String> {
+        let last = self
+            .query
+            .limit()
+            .checked_sub(1)
+            .filter(|last| self.counts.ranked > *last as u64 + 1)?;
+        let rank = self.rows.held.keys().nth(last)?;
+        Some(match &self.query.goal {
+            Goal::Ordered { order, .. } => order.position_of(rank),
+            _ => Order::default().position_of(rank),
+        })
+    }
+
+    /// The most rows that it holds.
+    pub(super) fn rows_max(&self) -> usize {
+        self.query.limit() + if self.is_live { SPARE_ROWS } else { 0 }
+    }
+
+    /// Counts an object. Its row, if it has one, [follows](Self::insert_row).
+    #[inline]
+    pub(super) fn insert<'a>(&mut self, share: &Share<'_>, root: impl Fn() -> &'a str, key: &[u8]) {
+        self.counts = (self.counts.combine(Counts::of(share), u64::checked_add)).unwrap_or(self.counts);
+        if let Some(doubt) = share.doubt {
+            self.insert_doubt(root(), doubt);
+        }
+        if let Some(at_us) = share.review_at_us.filter(|_| self.is_live) {
+            self.review(at_us, root());
+        }
+        if let Place::Group(number) = share.place {
+            let extremes_max = if self.is_live { SPARE_EXTREMES } else { 1 };
+            match self.groups.get_mut(key) {
+                Some(group) => group.add(number, extremes_max),
+                None => {
+                    self.bytes += key.len();
+                    self.groups.entry(key.to_vec()).or_default().add(number, extremes_max);
                 }
             }
-        }
-        share
-    }
-
-    /// Counts an object. Returns its rank if it needs a row.
-    fn insert(&mut self, folded: &Folded, now_us: u64) -> Option<Vec<u8>> {
-        let Share { verdict, key, number } = self.share_of(folded, now_us);
-        self.match_count += u64::from(verdict.is_met);
-        self.mismatched += u64::from(verdict.has_mismatch);
-        if let Some(at_us) = verdict.review_at_us.filter(|_| self.is_live) {
-            self.review((at_us, folded.root().to_owned()));
-        }
-        match self.query.goal {
-            _ if !verdict.is_met => None,
-            Goal::Count => None,
-            Goal::Page { .. } | Goal::Ordered { .. } => self.rows.admits(&key).then_some(key),
-            Goal::Groups { .. } => {
-                let key_bytes = key.len();
-                let group = self.groups.entry(key).or_default();
-                self.bytes += if group.count == 0 { key_bytes } else { 0 };
-                group.add(number, if self.is_live { SPARE_EXTREMES } else { 1 });
-                self.is_touched = true;
-                None
-            }
+            self.is_touched = true;
         }
     }
 
-    fn review(&mut self, review: (u64, String)) {
-        if self.reviews.admits(&review) {
-            self.reviews.held.insert(review, ());
-        }
-        if self.reviews.held.len() > REVIEWS_MAX {
-            self.reviews.evict();
+    fn insert_doubt(&mut self, root: &str, doubt: Doubt<'_>) {
+        let key = key_of(root);
+        if self.doubts.admits(&key) {
+            let (topic, cause) = (root.to_owned(), doubt.to_string());
+            let count_max = DOUBTS_MAX + if self.is_live { SPARE_DOUBTS } else { 0 };
+            self.doubts.insert(key, ObjectDoubt { topic, cause }, count_max);
         }
     }
 
-    fn insert_row(&mut self, rank: Vec<u8>, root: &str, object: Object<'_>) {
-        let mut json = String::new();
-        if !object.is_cut {
-            object.fold(&self.returned, &mut json);
-            json = self.query.selection.of(&json).unwrap_or_else(|| "{}".to_owned());
+    fn review(&mut self, at_us: u64, root: &str) {
+        if self
+            .reviews
+            .horizon()
+            .is_none_or(|(horizon_us, horizon)| (at_us, root) < (*horizon_us, horizon))
+        {
+            self.reviews.insert((at_us, root.to_owned()), (), REVIEWS_MAX);
         }
-        let topic = root.to_owned();
-        let row = Row { topic, json };
+    }
+
+    pub(super) fn insert_row(&mut self, rank: Vec<u8>, object: Object<'_>) {
+        let (json, computed) = self.query.select(object);
+        let topic = object.root().to_owned();
+        let row = Row { topic, json, computed };
         self.bytes += row.bytes(&rank);
         self.rows.held.insert(rank, Arc::new(row));
         self.is_touched = true;
-        let rows_max = self.query.limit() + if self.is_live { SPARE_ROWS } else { 0 };
         while !self.is_paged()
-            && (self.rows.held.len() > rows_max || self.bytes > RESULT_BYTES_MAX)
+            && (self.rows.held.len() > self.rows_max() || self.bytes > RESULT_BYTES_MAX)
             && let Some((rank, row)) = self.rows.evict()
         {
             self.bytes -= row.bytes(rank);
         }
     }
 
-    fn remove(&mut self, folded: &Folded) {
-        let Share { verdict, key, number } = self.share_of(folded, self.now_us);
-        let match_count = self.match_count.checked_sub(verdict.is_met.into());
-        let Some(counts) = match_count.zip(self.mismatched.checked_sub(verdict.has_mismatch.into())) else {
-            debug_assert!(false, "{} is removed, but was not counted", folded.root());
+    fn remove(&mut self, share: &Share<'_>, root: &str, key: &[u8]) {
+        let Some(counts) = self.counts.combine(Counts::of(share), u64::checked_sub) else {
+            debug_assert!(false, "{root} is removed, but was not counted");
             self.is_miscounted = true;
             return;
         };
-        (self.match_count, self.mismatched) = counts;
-        if let Some(at_us) = verdict.review_at_us {
-            self.reviews.held.remove(&(at_us, folded.root().to_owned()));
+        self.counts = counts;
+        if share.doubt.is_some() {
+            self.doubts.held.remove(&key_of(root));
         }
-        if !verdict.is_met {
-            return;
+        if let Some(at_us) = share.review_at_us {
+            self.reviews.held.remove(&(at_us, root.to_owned()));
         }
-        if let Some(row) = self.rows.held.remove(&key) {
-            self.bytes -= row.bytes(&key);
-            self.is_touched = true;
-        } else if let Some(group) = self.groups.get_mut(&key) {
-            group.remove(number);
-            if group.count == 0 {
-                self.groups.remove(&key);
-                self.bytes -= key.len();
+        match share.place {
+            Place::Row if let Some(row) = self.rows.held.remove(key) => self.bytes -= row.bytes(key),
+            Place::Group(number) if let Some(group) = self.groups.get_mut(key) => {
+                group.remove(number);
+                if group.count == 0 {
+                    self.groups.remove(key);
+                    self.bytes -= key.len();
+                }
             }
-            self.is_touched = true;
+            _ => return,
         }
+        self.is_touched = true;
     }
+}
+
+fn key_of(root: &str) -> Vec<u8> {
+    let mut key = Vec::with_capacity(1 + root.len());
+    put_topic_key(root.as_bytes(), &mut key);
+    key
 }

@@ -26,6 +26,19 @@ impl<K: Ord, V> Firsts<K, V> {
         self.horizon.as_ref().is_none_or(|horizon| key < horizon)
     }
 
+    /// The least key that does not belong in `held`, if there is one.
+    pub const fn horizon(&self) -> Option<&K> {
+        self.horizon.as_ref()
+    }
+
+    /// Adds an element that it [admits](Self::admits), and keeps at most `count_max`.
+    pub fn insert(&mut self, key: K, value: V, count_max: usize) {
+        self.held.insert(key, value);
+        if self.held.len() > count_max {
+            self.evict();
+        }
+    }
+
     /// Lowers the horizon to the last element, and returns that.
     pub fn evict(&mut self) -> Option<(&K, V)> {
         let (key, value) = self.held.pop_last()?;

@@ -2,31 +2,36 @@
 //!
 //! | file | concept |
 //! |---|---|
+//! | `share` | the part that one object has in a result |
 //! | `evaluation` | the result, as objects are added and removed |
+//! | `pass` | adds the objects of a table of columns |
 //! | `firsts` | the least elements of a large set |
 //! | `groups` | counts and totals |
+//! | `order` | the order of a result, and positions in it |
 //! | `copy` | the changes that a client of a live result needs |
-//! | `select` | the paths that are returned |
+//! | `select` | the paths and functions that are returned |
 //! | this one | the question |
 
 mod copy;
 mod evaluation;
 mod firsts;
 mod groups;
+mod order;
+mod pass;
 mod select;
+mod share;
 
 use banyan_api::object::{GROUPS_MAX, OBJECT_BYTES_MAX, RESULT_BYTES_MAX};
 use serde_json::value::RawValue;
 
 pub use self::copy::ClientCopy;
 pub use self::evaluation::Evaluation;
+pub use self::order::Order;
+pub use self::pass::Pass;
 pub use self::select::Selection;
-use crate::path::SingularPath;
-use crate::{Condition, Members, Parameters, Path};
-
-/// A path that selects at most one value.
-#[derive(Debug)]
-pub struct Field(SingularPath);
+use crate::condition::Binding;
+pub use crate::condition::Field;
+use crate::{Condition, Input, Members, Parameters};
 
 /// The form of a result.
 #[derive(Debug)]
@@ -36,18 +41,16 @@ pub enum Goal {
         /// Their greatest number.
         limit: usize,
     },
-    /// The first objects by a value. Those without it come last, and ties are ordered by topic.
+    /// The first objects in an order, and the number of all.
     Ordered {
-        /// The value.
-        by: Field,
-        /// Whether the greatest comes first.
-        is_descending: bool,
+        /// That order.
+        order: Order,
         /// Their greatest number.
         limit: usize,
     },
     /// Only their number.
     Count,
-    /// Their number and totals, for each value of a path.
+    /// Their number and totals, for each value of a field.
     Groups {
         /// Without it, all objects are one group.
         by: Option<Field>,
@@ -59,13 +62,18 @@ pub enum Goal {
 /// A question about objects.
 pub struct Query {
     /// Without it, every object matches.
-    pub condition: Option<Condition>,
-    /// Those of the condition.
-    pub parameters: Parameters,
-    /// The paths that are returned.
-    pub selection: Selection,
-    /// The form of the result.
-    pub goal: Goal,
+    condition: Option<Condition>,
+    selection: Selection,
+    goal: Goal,
+    /// Those of the condition, of each of the [fields](Goal::fields), and of each selected function.
+    of_condition: Binding,
+    of_fields: Vec<Binding>,
+    of_computed: Vec<Binding>,
+    /// What decides whether an object is in the result, and where.
+    inputs: Vec<Input>,
+    /// The members of those inputs, and the members that the objects of the result need.
+    deciding: Members,
+    returned: Members,
 }
 
 /// A result exceeds a limit.
@@ -74,7 +82,7 @@ pub enum TooLarge {
     /// See [`RESULT_BYTES_MAX`].
     #[error("the result exceeds {} MiB; lower the limit, or select fewer paths", RESULT_BYTES_MAX >> 20)]
     Items,
-    /// See [`OBJECT_BYTES_MAX`]. This is the root.
+    /// See [`OBJECT_BYTES_MAX`]. Only a request for this one object fails; a query counts it among its doubts.
     #[error("the query needs more than {mib} MiB of the object `{0}`; select fewer paths, or use a filter with more levels", mib = OBJECT_BYTES_MAX >> 20)]
     Object(String),
     /// See [`GROUPS_MAX`].
@@ -82,29 +90,79 @@ pub enum TooLarge {
     Groups,
 }
 
-impl Field {
-    /// # Errors
-    /// The remedy for a text that is no such path.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let path = Path::parse(text).map_err(|error| error.message)?.into_singular();
-        path.map(Self)
-            .ok_or_else(|| "write a path without a wildcard".to_owned())
+impl Goal {
+    fn fields(&self) -> Vec<&Field> {
+        match self {
+            Self::Page { .. } | Self::Count => Vec::new(),
+            Self::Ordered { order, .. } => order.fields().collect(),
+            Self::Groups { by, total } => by.iter().chain(total).collect(),
+        }
     }
 }
 
 impl Query {
-    /// The members that decide whether an object is in the result, and where.
-    pub fn deciding(&self) -> Members {
-        let condition = self.condition.as_ref();
-        let mut members = condition.map(Condition::members).cloned().unwrap_or_default();
-        members.has_times = condition.is_some_and(Condition::has_age);
-        let fields = match &self.goal {
-            Goal::Page { .. } | Goal::Count => [None, None],
-            Goal::Ordered { by, .. } => [Some(by), None],
-            Goal::Groups { by, total } => [by.as_ref(), total.as_ref()],
-        };
-        fields.into_iter().flatten().for_each(|field| members.add(&field.0));
-        members
+    /// # Errors
+    /// The remedy for a parameter that is missing, or of the wrong type.
+    pub fn new(
+        condition: Option<Condition>,
+        selection: Selection,
+        goal: Goal,
+        parameters: &Parameters,
+    ) -> Result<Self, String> {
+        let (mut inputs, mut selected) = (Vec::new(), Vec::new());
+        let of_condition = condition
+            .as_ref()
+            .map(|condition| condition.bind(parameters, &mut inputs));
+        let of_fields = goal
+            .fields()
+            .into_iter()
+            .map(|field| field.bind(parameters, &mut inputs));
+        let of_computed = selection
+            .functions()
+            .iter()
+            .map(|field| field.bind(parameters, &mut selected));
+        Ok(Self {
+            of_condition: of_condition.transpose()?.unwrap_or_default(),
+            of_fields: of_fields.collect::<Result<_, _>>()?,
+            of_computed: of_computed.collect::<Result<_, _>>()?,
+            deciding: Members::of(&inputs),
+            returned: selection.members(&selected),
+            inputs,
+            condition,
+            selection,
+            goal,
+        })
+    }
+
+    /// Its `where`.
+    pub const fn condition(&self) -> Option<&Condition> {
+        self.condition.as_ref()
+    }
+
+    /// What decides whether an object is in the result, and where. An input may occur several times.
+    pub fn inputs(&self) -> &[Input] {
+        &self.inputs
+    }
+
+    /// The members of the [`inputs`](Self::inputs).
+    pub const fn deciding(&self) -> &Members {
+        &self.deciding
+    }
+
+    /// The members that it needs of an object that it returns.
+    pub const fn returned(&self) -> &Members {
+        if self.limit() > 0 {
+            &self.returned
+        } else {
+            &self.deciding
+        }
+    }
+
+    /// Lets a page by topic have at most `count` objects.
+    pub fn shorten_to(&mut self, count: usize) {
+        if let Goal::Page { limit } = &mut self.goal {
+            *limit = count.min(*limit);
+        }
     }
 
     /// The greatest number of objects in the result.

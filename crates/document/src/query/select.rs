@@ -1,28 +1,74 @@
-//! `select`: some paths of an object, in its own shape. It works on text, so numbers keep their digits.
+//! `select`: some paths of an object, in its own shape, and functions of it. It works on text, so numbers keep their digits.
 
 use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use crate::Path;
-use crate::object::{Members, push_quoted};
+use super::{Field, Query};
+use crate::condition::{Findings, Scope};
+use crate::object::{Members, OWN_VALUE, push_quoted};
 use crate::path::{Selector, SingularPath};
+use crate::{Input, Object, Path, Value};
 
 /// Each name of a path costs another pass over its value.
 const NAMES_MAX: usize = 32;
 
-/// A tree of names. The default selects everything.
+/// The default selects the whole object.
 #[derive(Debug, Default)]
-pub struct Selection(Vec<(String, Selection)>);
+pub struct Selection {
+    names: Names,
+    functions: Vec<Field>,
+}
+
+/// A tree of names. An empty one selects everything.
+#[derive(Debug, Default)]
+struct Names(Vec<(String, Names)>);
+
+impl Query {
+    /// The members `json` and `computed` of `object` in the result.
+    pub(super) fn select(&self, object: Object<'_>) -> (String, Option<String>) {
+        let (folded, Selection { names, functions }) = (object.parse(&self.returned), &self.selection);
+        let json = names
+            .of(folded.json())
+            .filter(|_| !names.0.is_empty() || functions.is_empty());
+        let computed = || {
+            folded.with_source(|source| {
+                let findings = &Findings::default();
+                let values = functions.iter().zip(&self.of_computed).filter_map(|(field, binding)| {
+                    let scope = Scope {
+                        source,
+                        binding,
+                        now_us: 0,
+                        findings,
+                    };
+                    Some((field.as_str().to_owned(), field.value(&scope).to_value()?))
+                });
+                Value::Object(values.collect()).to_string()
+            })
+        };
+        (
+            json.unwrap_or_else(|| "{}".to_owned()),
+            (!functions.is_empty()).then(computed),
+        )
+    }
+}
 
 impl Selection {
-    /// Also selects the path `text`.
+    /// Also selects the path or function `text`.
     ///
     /// # Errors
-    /// The remedy for a text that is no path of names.
+    /// The remedy for a text that is neither a path of names nor a function.
     pub fn add(&mut self, text: &str) -> Result<(), String> {
-        let advice =
-            format!("write a path of 1 to {NAMES_MAX} names, such as `$.state.battery`; an array is returned whole");
+        if !text.starts_with('$')
+            && let Some(function) = Some(Field::parse(text)?).filter(Field::is_function)
+        {
+            self.functions.retain(|other| other.as_str() != text);
+            self.functions.push(function);
+            return Ok(());
+        }
+        let advice = format!(
+            "write a path of 1 to {NAMES_MAX} names, such as `$.state.battery`, or a function; an array is returned whole"
+        );
         let selectors = match Path::parse(text).map_err(|error| error.message)?.into_singular() {
             Some(SingularPath::Payload(selectors)) if (1..=NAMES_MAX).contains(&selectors.len()) => selectors,
             _ => return Err(advice),
@@ -31,10 +77,26 @@ impl Selection {
             Selector::Name(name) => Some(name),
             Selector::Index(_) => None,
         });
-        self.insert(&names.collect::<Option<Vec<_>>>().ok_or(advice)?);
+        self.names.insert(&names.collect::<Option<Vec<_>>>().ok_or(advice)?);
         Ok(())
     }
 
+    pub(super) fn functions(&self) -> &[Field] {
+        &self.functions
+    }
+
+    /// `inputs` are those of its functions.
+    pub(super) fn members(&self, inputs: &[Input]) -> Members {
+        if self.names.0.is_empty() && self.functions.is_empty() {
+            return Members::ALL;
+        }
+        let mut members = Members::of(inputs);
+        self.names.0.iter().for_each(|(name, _)| members.add_name(name));
+        members
+    }
+}
+
+impl Names {
     fn insert(&mut self, names: &[String]) {
         let Some((first, rest)) = names.split_first() else {
             return self.0.clear();
@@ -50,22 +112,19 @@ impl Selection {
         }
     }
 
-    pub(super) fn members(&self) -> Members {
-        let mut members = if self.0.is_empty() {
-            Members::ALL
-        } else {
-            Members::default()
-        };
-        self.0.iter().for_each(|(name, _)| members.add_name(name));
-        members
-    }
-
     /// The selected members of `json`; `None` if it has none of them.
-    pub(super) fn of(&self, json: &str) -> Option<String> {
+    fn of(&self, json: &str) -> Option<String> {
         if self.0.is_empty() {
             return Some(json.to_owned());
         }
-        let members: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
+        let mut members: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
+        let mut own = members.get(OWN_VALUE).copied();
+        while self.0.iter().any(|(name, _)| !members.contains_key(name))
+            && let Some(inner) = own.and_then(|own| serde_json::from_str::<BTreeMap<String, &RawValue>>(own.get()).ok())
+        {
+            own = inner.get(OWN_VALUE).copied();
+            members = inner.into_iter().chain(members).collect();
+        }
         let mut text = String::new();
         for (name, within) in &self.0 {
             if let Some(value) = members.get(name).and_then(|member| within.of(member.get())) {

@@ -268,8 +268,86 @@ fn functions_have_their_types_and_arguments() {
 fn other_functions_and_paths_with_several_values_are_refused() {
     let functions = ["count($.*) == 1", "value($..a) == 1", "match($.a, $.b)", "search($, 1)"];
     functions.into_iter().for_each(assert_refused);
-    for path in ["$.*", "$[*].a", "$..a", "$[0:1]", "$[0,1]", "$[?@.a]"] {
+    for path in ["$.*", "$[*].a", "$..a", "$[0:1]", "$[0,1]", "$[?@.a].b"] {
         assert_refused(path);
         assert_refused(&format!("{path} == 1"));
     }
+}
+
+#[test]
+fn filters_lists_and_functions() {
+    let payload = r#"{"tags":["beta",7],"ids":[9007199254740993],"parts":{"x":{"on":true,"n":[1,2]}},"name":"Große Straße","n":" 5.50",
+        "lat":52.52,"lon":13.405}"#;
+    for (condition, expected) in [
+        ("$.tags[?@ == 'beta']", true),
+        ("$.tags[ ? @ > 7 ]", false),
+        ("!$.name[?@]", true),
+        ("$.parts[?@.on == true && @.n[?@ == 2]]", true),
+        ("$.ids[?@ == 9007199254740993] && !$.ids[?@ == 9007199254740992]", true),
+        ("$.tags[?contains(@, 'ET') && @ in ['beta']]", true),
+        ("7.0 in $.tags && !(9007199254740992 in $.ids)", true),
+        ("$.lat in [] || $.absent in [null] || $.lat in ['52.52']", false),
+        ("contains($.name, 'SSE STR') && contains($.name, '')", true),
+        ("contains($.lat, '52')", false),
+        (
+            "number($.n) == 5.5 && number($.lat) == $.lat && number($.name) == $.absent",
+            true,
+        ),
+        // From Berlin to Paris.
+        (
+            "distance($.lat, $.lon, 48.8566, 2.3522) > 877000 && distance($.lat, $.lon, 48.8566, 2.3522) < 878000",
+            true,
+        ),
+        ("distance($.lat, $.n, 0, 0) >= 0", false),
+    ] {
+        assert_eq!(is_met(condition, payload), expected, "{condition}");
+        assert!(Condition::parse(condition).unwrap().is_extended());
+    }
+    assert!(
+        !Condition::parse("length($.in) == 1 && match($.a, 'in')")
+            .unwrap()
+            .is_extended()
+    );
+}
+
+/// XXH3 with 64 bits and without a seed, modulo 100.
+#[test]
+fn buckets_never_change() {
+    assert!(is_met("bucket('') == 38 && bucket($) == bucket('17')", "17.0"));
+    let count = (0..10_000)
+        .filter(|id| is_met("bucket($) < 10", &format!(r#""fleet/{id}""#)))
+        .count();
+    assert!((900..1_100).contains(&count), "{count}");
+}
+
+#[test]
+fn nothing_that_would_be_repeated_for_each_element_is_accepted() {
+    let many = format!("$.a[?{}]", ["@ == 1"; 17].join(" || "));
+    let within = [
+        "$.a[?@ == $.b]",
+        "$.a[?topic == @]",
+        "$.a[?length('a') == 1]",
+        "$.a[?match('a', 'a')]",
+        &many,
+    ];
+    let malformed = [
+        "@ == 1",
+        "$.a in 1",
+        "$.a in [[1]]",
+        "$.a in [1,]",
+        "!$.a in [1]",
+        "contains($.a, $.b)",
+        "contains($.a, 1)",
+    ];
+    let functions = [
+        "text(topic) == ''",
+        "distance(1, 2, 3) < 1",
+        "number($.a)",
+        "$.a[?@] == 1",
+    ];
+    within
+        .into_iter()
+        .chain(malformed)
+        .chain(functions)
+        .for_each(assert_refused);
 }

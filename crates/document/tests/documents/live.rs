@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use banyan_api::object::{ObjectPage, ObjectUpdate};
-use banyan_document::query::{ClientCopy, Evaluation, Field, Goal, Query, Selection};
+use banyan_document::query::{ClientCopy, Evaluation, Field, Goal, Order, Query, Selection};
 use banyan_document::{Condition, Fields, Object, Parameters, Part};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -45,11 +45,8 @@ fn field(path: &str) -> Field {
 }
 
 fn ordered(path: &str, is_descending: bool, limit: usize) -> Goal {
-    Goal::Ordered {
-        by: field(path),
-        is_descending,
-        limit,
-    }
+    let order = Order::default().then_by(field(path), is_descending).unwrap();
+    Goal::Ordered { order, limit }
 }
 
 fn groups(by: Option<&str>) -> Goal {
@@ -61,12 +58,8 @@ fn groups(by: Option<&str>) -> Goal {
 
 impl Followed {
     fn new(condition: &str, goal: Goal) -> Self {
-        let query = Arc::new(Query {
-            condition: (!condition.is_empty()).then(|| Condition::parse_of_query(condition).unwrap()),
-            parameters: Parameters::default(),
-            selection: Selection::default(),
-            goal,
-        });
+        let condition = (!condition.is_empty()).then(|| Condition::parse_of_query(condition).unwrap());
+        let query = Arc::new(Query::new(condition, Selection::default(), goal, &Parameters::default()).unwrap());
         let now_us = 1_800_000_000 * SECOND_US;
         Self {
             live: Evaluation::live(Arc::clone(&query), now_us),
@@ -103,9 +96,9 @@ impl Followed {
             roots.insert(root);
         }
         for root in &roots {
-            let members = Arc::clone(self.live.deciding());
+            let members = self.query.deciding();
             let folded =
-                [&before, &self.objects].map(|all| with_object(root, all.get(root), |object| object.parse(&members)));
+                [&before, &self.objects].map(|all| with_object(root, all.get(root), |object| object.parse(members)));
             self.live
                 .replace(folded.each_ref().map(Option::as_ref), now_us, |take| {
                     with_object(root, self.objects.get(root), take);
@@ -132,6 +125,7 @@ impl Followed {
         if fresh.count.is_none() {
             // A page does not count the objects after it.
             (fresh.count, fresh.mismatched) = (self.copy.count, self.copy.mismatched);
+            (fresh.doubts, fresh.after) = (self.copy.doubts.clone(), self.copy.after.clone());
         }
         assert_eq!(json!(self.copy), json!(fresh), "{context}");
     }

@@ -41,7 +41,6 @@ fn json(text: &str) -> Value {
 
 #[track_caller]
 fn is_met(condition: &str, payload: &str) -> bool {
-    Condition::parse(condition)
-        .expect(condition)
-        .is_met(&document(json(payload)))
+    let document = Document::parse_text(document(json(payload)).fields, payload).expect(payload);
+    Condition::parse(condition).expect(condition).is_met(&document)
 }

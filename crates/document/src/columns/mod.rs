@@ -1,0 +1,29 @@
+//! The [inputs](crate::Input) of many objects as arrays, so that a query need not read and parse the objects.
+//!
+//! ```text
+//!            roots           $.meta.model   $.state.battery
+//! chunk 0    fleet/berlin/1  "T2"           15
+//!            fleet/berlin/2  "T1"           absent
+//! chunk 1    fleet/bonn/1    …
+//! ```
+//!
+//! A chunk never changes. A [`Table`] after a change shares all other chunks with the table before it, so each reader has one revision.
+//!
+//! | file | concept |
+//! |---|---|
+//! | `cells` | one column of one chunk |
+//! | `roots` | the roots of one chunk |
+//! | `rows` | objects as a chunk of all columns |
+//! | `table` | all chunks, and their changes |
+//! | `span` | the rows that match some filters |
+
+mod cells;
+mod roots;
+mod rows;
+mod span;
+mod table;
+
+pub use self::roots::compare as compare_roots;
+pub use self::rows::Rows;
+pub(crate) use self::span::Span;
+pub use self::table::Table;

@@ -1,0 +1,72 @@
+//! The roots of the objects of one chunk, in the order of their keys.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Roots {
+    texts: String,
+    ends: Vec<u32>,
+    /// The rows whose objects may exceed the limit of their size. The outcome then depends on the query, so they have no values.
+    pub large: Vec<usize>,
+}
+
+/// The order of keys, which compares level by level.
+pub fn compare(one: &str, other: &str) -> Ordering {
+    let stored = |byte| if byte == b'/' { 0 } else { byte };
+    one.bytes().map(stored).cmp(other.bytes().map(stored))
+}
+
+impl Roots {
+    pub const fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    /// Empty after the last row.
+    #[inline]
+    pub fn get(&self, row: usize) -> &str {
+        let end = |row: usize| self.ends.get(row).map_or(0, |end| *end as usize);
+        let start = row.checked_sub(1).map_or(0, end);
+        self.texts.get(start..end(row)).unwrap_or_default()
+    }
+
+    pub fn last(&self) -> &str {
+        self.get(self.len().saturating_sub(1))
+    }
+
+    pub fn is_large(&self, row: usize) -> bool {
+        self.large.binary_search(&row).is_ok()
+    }
+
+    /// The number of rows that come first, and satisfy `precedes`.
+    pub fn partition_point(&self, precedes: impl Fn(&str) -> bool) -> usize {
+        let (mut low, mut high) = (0, self.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            (low, high) = if precedes(self.get(middle)) {
+                (middle + 1, high)
+            } else {
+                (low, middle)
+            };
+        }
+        low
+    }
+
+    pub fn push(&mut self, root: &str, is_large: bool) {
+        self.large.extend(is_large.then_some(self.len()));
+        self.texts.push_str(root);
+        self.ends.push(self.texts.len() as u32);
+    }
+
+    /// Releases its spare memory.
+    pub fn seal(mut self) -> Arc<Self> {
+        self.texts.shrink_to_fit();
+        self.ends.shrink_to_fit();
+        Arc::new(self)
+    }
+
+    pub fn bytes(&self) -> usize {
+        2 * size_of::<Self>() + self.texts.len() + size_of_val(&*self.ends) + size_of_val(&*self.large)
+    }
+}

@@ -1,0 +1,70 @@
+//! Some objects as rows, on their way into a table.
+
+use std::collections::BTreeMap;
+
+use super::cells::Cells;
+use super::roots::Roots;
+use crate::datum::Datum;
+use crate::document::alone_if_large;
+use crate::input::Source;
+use crate::{Input, Members, Object};
+
+/// The rows of a new chunk. A changed value costs a copy of its chunk, and a query visits each chunk.
+pub(super) const CHUNK_ROWS: usize = 256;
+
+/// See the module. They are added in the [order of their roots](super::compare_roots).
+pub struct Rows {
+    members: Members,
+    pub(super) roots: Roots,
+    pub(super) columns: BTreeMap<Input, Cells>,
+    /// The rows whose objects do not exist.
+    pub(super) deleted: Vec<usize>,
+}
+
+impl Rows {
+    /// No rows, of these columns.
+    pub fn new<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
+        let columns = BTreeMap::from_iter(inputs.into_iter().map(|input| (input.clone(), Cells::default())));
+        Self {
+            members: Members::of(columns.keys()),
+            roots: Roots::default(),
+            columns,
+            deleted: Vec::new(),
+        }
+    }
+
+    /// The members that it reads of an object.
+    pub const fn members(&self) -> &Members {
+        &self.members
+    }
+
+    /// Whether they fill a chunk.
+    pub const fn is_full(&self) -> bool {
+        self.roots.len() >= CHUNK_ROWS
+    }
+
+    /// Adds an object that is within the limit of its size for every query.
+    pub fn push(&mut self, object: Object<'_>) {
+        let _alone = alone_if_large(object.bytes());
+        self.roots.push(object.root(), false);
+        object.parse(&self.members).with_source(|source| {
+            for (input, cells) in &mut self.columns {
+                cells.push(source.get(input, 0), || source.spelled(input, 0));
+            }
+        });
+    }
+
+    /// Adds any other object. Each query reads it.
+    pub fn push_large(&mut self, root: &str) {
+        self.roots.push(root, true);
+        self.columns
+            .values_mut()
+            .for_each(|cells| cells.push(Datum::Absent, || None));
+    }
+
+    /// Adds an object that does not exist.
+    pub fn push_deleted(&mut self, root: &str) {
+        self.deleted.push(self.roots.len());
+        self.push_large(root);
+    }
+}

@@ -1,0 +1,87 @@
+//! The rows of a table whose roots match some topic filters. The levels before a filter's first wildcard bound a range of rows.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::roots::compare;
+use super::table::{Chunk, Table};
+
+/// Some rows of one chunk.
+pub(crate) struct Span {
+    pub chunk: usize,
+    rows: Range<usize>,
+    /// A root must match one of them; `None`: all do.
+    filters: Option<Arc<[String]>>,
+}
+
+/// The rows that can match a filter, by chunk and row.
+struct Bounds<'a> {
+    rows: Range<(usize, usize)>,
+    filter: &'a str,
+    /// Whether all of them match.
+    is_exact: bool,
+}
+
+impl Span {
+    #[inline]
+    pub fn next_row(&mut self, chunk: &Chunk<'_>) -> Option<usize> {
+        match &self.filters {
+            None => self.rows.next(),
+            Some(filters) => {
+                (self.rows).find(|row| filters.iter().any(|filter| matches(filter, chunk.roots.get(*row))))
+            }
+        }
+    }
+}
+
+impl Table {
+    /// The most objects whose roots match one of `filters`.
+    pub fn count_within(&self, filters: &[&str]) -> usize {
+        self.spans(filters, None).iter().map(|span| span.rows.len()).sum()
+    }
+
+    /// In the order of the rows. `filters` have as many levels as the roots.
+    pub(crate) fn spans(&self, filters: &[&str], after: Option<&str>) -> Vec<Span> {
+        let mut bounds = Vec::from_iter(filters.iter().map(|filter| self.bounds(filter)));
+        // Two ranges are apart, or one contains the other.
+        bounds.sort_by_key(|bounds| (bounds.rows.start, std::cmp::Reverse(bounds.rows.end), !bounds.is_exact));
+        let first = after.map_or((0, 0), |after| self.locate(|root| compare(root, after).is_le()));
+        let (mut bounds, mut spans) = (bounds.into_iter().peekable(), Vec::new());
+        while let Some(outer) = bounds.next() {
+            let within = std::iter::from_fn(|| bounds.next_if(|inner| inner.rows.start < outer.rows.end));
+            let filters: Arc<[String]> = within
+                .map(|inner| inner.filter)
+                .chain([outer.filter])
+                .map(str::to_owned)
+                .collect();
+            let (start, end) = (outer.rows.start.max(first), outer.rows.end);
+            let chunks = self.roots.all.iter().enumerate().take(end.0 + 1).skip(start.0);
+            spans.extend(chunks.map(|(chunk, roots)| Span {
+                chunk,
+                rows: if chunk == start.0 { start.1 } else { 0 }..if chunk == end.0 { end.1 } else { roots.len() },
+                filters: (!outer.is_exact).then(|| Arc::clone(&filters)),
+            }));
+        }
+        spans
+    }
+
+    fn bounds<'a>(&self, filter: &'a str) -> Bounds<'a> {
+        let prefix = Vec::from_iter(filter.split('/').take_while(|level| *level != "+"));
+        let order = |root: &str| root.split('/').take(prefix.len()).cmp(prefix.iter().copied());
+        let first_from = |text| self.locate(|root| compare(root, text).is_lt());
+        let has_reserved = || first_from("$") != first_from("%");
+        Bounds {
+            rows: self.locate(|root| order(root).is_lt())..self.locate(|root| order(root).is_le()),
+            filter,
+            is_exact: filter.split('/').skip(prefix.len()).all(|level| level == "+")
+                && !(prefix.is_empty() && has_reserved()),
+        }
+    }
+}
+
+fn matches(filter: &str, root: &str) -> bool {
+    let mut levels = filter.split('/').zip(root.split('/'));
+    // [MQTT-4.7.2-1]
+    !(filter.starts_with('+') && root.starts_with('$'))
+        && levels.all(|(wanted, level)| wanted == "+" || wanted == level)
+}

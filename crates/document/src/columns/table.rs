@@ -1,0 +1,285 @@
+//! The roots of all objects of some filters, and their columns.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::cells::Cells;
+use super::roots::{Roots, compare};
+use super::rows::{CHUNK_ROWS, Rows};
+use crate::datum::Datum;
+use crate::input::Source;
+use crate::{Input, Value};
+
+/// See the module. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct Table {
+    /// Invariant: no chunk is empty, and each column has the same chunks.
+    pub(super) roots: Chunks<Roots>,
+    columns: BTreeMap<Input, Chunks<Cells>>,
+    row_count: usize,
+}
+
+pub(super) struct Chunks<T> {
+    pub all: Arc<Vec<Arc<T>>>,
+    bytes: usize,
+}
+
+/// The origin of a row of a changed chunk: the chunk as it was, or the changes.
+#[derive(Clone, Copy)]
+enum Pick {
+    Old(usize),
+    New(usize),
+}
+
+/// The columns of one chunk, in the order of the inputs of a query.
+pub(crate) struct Chunk<'a> {
+    pub(super) roots: &'a Roots,
+    columns: Vec<&'a Cells>,
+    knows_all: bool,
+}
+
+/// One object of a [`Chunk`].
+pub(crate) struct Row<'c, 'a> {
+    chunk: &'c Chunk<'a>,
+    row: usize,
+}
+
+impl<T> Default for Chunks<T> {
+    fn default() -> Self {
+        Self {
+            all: Arc::default(),
+            bytes: 0,
+        }
+    }
+}
+
+impl<T> Clone for Chunks<T> {
+    fn clone(&self) -> Self {
+        Self {
+            all: Arc::clone(&self.all),
+            bytes: self.bytes,
+        }
+    }
+}
+
+impl<T: Default> Chunks<T> {
+    fn splice(&mut self, places: Range<usize>, chunks: impl IntoIterator<Item = Arc<T>>, bytes: fn(&T) -> usize) {
+        let chunks = Vec::from_iter(chunks);
+        self.bytes += chunks.iter().map(|chunk| bytes(chunk)).sum::<usize>();
+        let former = Arc::make_mut(&mut self.all).splice(places, chunks);
+        self.bytes -= former.map(|chunk| bytes(&chunk)).sum::<usize>();
+    }
+
+    /// An empty one after the last.
+    fn get(&self, place: usize) -> Arc<T> {
+        self.all.get(place).cloned().unwrap_or_default()
+    }
+}
+
+impl Table {
+    /// No objects, with these columns.
+    pub fn new<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
+        Self {
+            columns: inputs
+                .into_iter()
+                .map(|input| (input.clone(), Chunks::default()))
+                .collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Those of its columns.
+    pub fn inputs(&self) -> impl Iterator<Item = &Input> {
+        self.columns.keys()
+    }
+
+    /// The number of objects.
+    pub const fn row_count(&self) -> usize {
+        self.row_count
+    }
+
+    /// The memory of the column of `input`, if it has that. Without an input, that of the roots.
+    pub fn bytes_of(&self, input: Option<&Input>) -> Option<usize> {
+        input.map_or(Some(self.roots.bytes), |input| Some(self.columns.get(input)?.bytes))
+    }
+
+    /// Drops the columns that are not `wanted`.
+    pub fn retain(&mut self, wanted: impl Fn(&Input) -> bool) {
+        self.columns.retain(|input, _| wanted(input));
+    }
+
+    /// Adds `rows` as one chunk. They have all its columns, follow its objects, and all exist.
+    pub fn append(&mut self, mut rows: Rows) {
+        let end = self.roots.all.len()..self.roots.all.len();
+        if rows.roots.len() > 0 {
+            for (input, column) in &mut self.columns {
+                column.splice(
+                    end.clone(),
+                    [rows.columns.remove(input).unwrap_or_default().seal()],
+                    Cells::bytes,
+                );
+            }
+            self.row_count += rows.roots.len();
+            self.roots.splice(end, [rows.roots.seal()], Roots::bytes);
+        }
+    }
+
+    /// Adds, replaces and removes the objects of `changes`, which have all its columns.
+    pub fn update(&mut self, changes: &Rows) {
+        let mut first = 0;
+        while first < changes.roots.len() {
+            let (chunks, root) = (&self.roots.all, changes.roots.get(first));
+            let last_place = chunks.len().saturating_sub(1);
+            let place = last_place.min(chunks.partition_point(|chunk| compare(chunk.last(), root).is_lt()));
+            let end = match chunks.get(place).filter(|_| place < last_place) {
+                Some(chunk) => (changes.roots).partition_point(|root| compare(root, chunk.last()).is_le()),
+                None => changes.roots.len(),
+            };
+            // It is greater unless the changes are out of order.
+            let end = end.max(first + 1);
+            self.update_chunk(place, changes, first..end);
+            first = end;
+        }
+    }
+
+    fn update_chunk(&mut self, place: usize, changes: &Rows, rows: Range<usize>) {
+        let old = self.roots.get(place);
+        let (mut picks, mut replaced, mut next) = (Vec::with_capacity(old.len()), Vec::new(), 0);
+        let mut has_same_roots = true;
+        for row in rows {
+            let root = changes.roots.get(row);
+            let at = old.partition_point(|other| compare(other, root).is_lt());
+            let (has_existed, exists) = (
+                at < old.len() && old.get(at) == root,
+                changes.deleted.binary_search(&row).is_err(),
+            );
+            picks.extend((next..at).map(Pick::Old).chain(exists.then_some(Pick::New(row))));
+            next = at + usize::from(has_existed);
+            replaced.extend(has_existed.then_some((at, row)));
+            has_same_roots &= has_existed == exists && (!exists || old.is_large(at) == changes.roots.is_large(row));
+        }
+        picks.extend((next..old.len()).map(Pick::Old));
+        let pieces = || picks.chunks(picks.len().div_ceil(picks.len().div_ceil(2 * CHUNK_ROWS).max(1)).max(1));
+        let places = place..self.roots.all.len().min(place + 1);
+        for (input, column) in &mut self.columns {
+            let (old, Some(new)) = (column.get(place), changes.columns.get(input)) else {
+                continue;
+            };
+            if !has_same_roots || !replaced.iter().all(|(at, row)| old.equals(*at, new, *row)) {
+                let piece = |picks: &[Pick]| {
+                    let mut cells = Cells::default();
+                    for (origin, row) in picks.iter().map(|pick| pick.of(&*old, new)) {
+                        cells.push_from(origin, row);
+                    }
+                    cells.seal()
+                };
+                column.splice(places.clone(), pieces().map(piece), Cells::bytes);
+            }
+        }
+        if !has_same_roots {
+            let piece = |picks: &[Pick]| {
+                let mut roots = Roots::default();
+                for (origin, row) in picks.iter().map(|pick| pick.of(&*old, &changes.roots)) {
+                    roots.push(origin.get(row), origin.is_large(row));
+                }
+                roots.seal()
+            };
+            self.roots.splice(places, pieces().map(piece), Roots::bytes);
+            self.row_count = self.row_count + picks.len() - old.len();
+        }
+    }
+
+    /// Adds the columns of `other`, which has the same objects, perhaps in other chunks.
+    pub fn join(&mut self, other: &Self) {
+        debug_assert_eq!(
+            self.row_count, other.row_count,
+            "tables of one revision have the same objects"
+        );
+        for (input, column) in &other.columns {
+            let chunks = column.all.iter().zip(other.roots.all.iter());
+            let mut rows = chunks.flat_map(|(cells, roots)| (0..roots.len()).map(move |row| (cells, row)));
+            let pieces = self.roots.all.iter().map(|roots| {
+                let mut cells = Cells::default();
+                (rows.by_ref().take(roots.len())).for_each(|(origin, row)| cells.push_from(origin, row));
+                cells.seal()
+            });
+            let mut joined = Chunks::default();
+            joined.splice(0..0, pieces, Cells::bytes);
+            self.columns.insert(input.clone(), joined);
+        }
+        // An object that has become small again is large until it is read, so the tables may disagree.
+        for roots in other.roots.all.iter().filter(|roots| !roots.large.is_empty()) {
+            let mut large = Rows::new(self.inputs());
+            roots.large.iter().for_each(|row| large.push_large(roots.get(*row)));
+            self.update(&large);
+        }
+    }
+
+    /// The chunk and the row of the first object that does not satisfy `precedes`.
+    pub(super) fn locate(&self, precedes: impl Fn(&str) -> bool) -> (usize, usize) {
+        let place = self.roots.all.partition_point(|chunk| precedes(chunk.last()));
+        (
+            place,
+            self.roots
+                .all
+                .get(place)
+                .map_or(0, |chunk| chunk.partition_point(precedes)),
+        )
+    }
+
+    /// `None` if it lacks one of the `inputs`.
+    pub(crate) fn chunk(&self, place: usize, inputs: &[Input]) -> Option<Chunk<'_>> {
+        let roots = self.roots.all.get(place)?;
+        let columns = inputs
+            .iter()
+            .map(|input| Some(&**self.columns.get(input)?.all.get(place)?));
+        let columns: Vec<&Cells> = columns.collect::<Option<_>>()?;
+        Some(Chunk {
+            knows_all: roots.large.is_empty() && columns.iter().all(|cells| !cells.has_unknown),
+            roots,
+            columns,
+        })
+    }
+}
+
+impl Pick {
+    const fn of<'a, T>(self, old: &'a T, new: &'a T) -> (&'a T, usize) {
+        match self {
+            Self::Old(row) => (old, row),
+            Self::New(row) => (new, row),
+        }
+    }
+}
+
+impl<'a> Chunk<'a> {
+    /// Whether it has all inputs of the object in `row`.
+    #[inline]
+    pub fn knows(&self, row: usize) -> bool {
+        self.knows_all || !self.roots.is_large(row) && self.columns.iter().all(|cells| cells.knows(row))
+    }
+
+    pub const fn row(&self, row: usize) -> Row<'_, 'a> {
+        Row { chunk: self, row }
+    }
+}
+
+impl<'a> Source<'a> for Row<'_, 'a> {
+    fn is_object(&self) -> bool {
+        true
+    }
+
+    #[inline]
+    fn topic(&self) -> &'a str {
+        self.chunk.roots.get(self.row)
+    }
+
+    #[inline]
+    fn get(&self, _: &Input, column: usize) -> Datum<'a> {
+        (self.chunk.columns.get(column)).map_or(Datum::Absent, |cells| cells.get(self.row))
+    }
+
+    fn spelled(&self, _: &Input, column: usize) -> Option<&'a Value> {
+        self.chunk.columns.get(column)?.spelled(self.row)
+    }
+}

@@ -1,0 +1,188 @@
+//! The comparison of two values (RFC 9535 §2.3.5.2.2), with times in any form and long integers by their digits.
+
+use std::cmp::Ordering;
+use std::collections::HashMap;
+
+use banyan_api::timestamp::parse_date;
+use banyan_core::timestamp::{MICROSECONDS_FROM, parse_timestamp_us};
+
+use super::operand::{At, Operand};
+use super::scope::Scope;
+use crate::Value;
+use crate::datum::{Datum, ROUNDED_MIN};
+use crate::input::Source;
+
+pub(super) struct Comparison {
+    left: Operand,
+    operator: Operator,
+    right: Operand,
+    /// As it is written.
+    text: Box<str>,
+    /// Whether an operand is a time or an age.
+    has_time: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Operator {
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+}
+
+impl Comparison {
+    pub fn new(left: Operand, operator: Operator, right: Operand, text: &str) -> Self {
+        let is_of_time = |operand: &Operand| operand.is_time() || matches!(operand, Operand::Age(_));
+        Self {
+            has_time: is_of_time(&left) || is_of_time(&right),
+            left,
+            operator,
+            right,
+            text: text.into(),
+        }
+    }
+
+    #[inline]
+    pub fn holds<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>, at: At<'_, 'a>) -> bool {
+        let (one, other) = (self.left.value(scope, at), self.right.value(scope, at));
+        match (one, other) {
+            _ if self.has_time => self.holds_with_time(scope, at, one, other),
+            (Datum::Number(one), Datum::Number(other)) if one.abs() < ROUNDED_MIN => self
+                .operator
+                .accepts(one.partial_cmp(&other).unwrap_or(Ordering::Equal)),
+            (Datum::String(one), Datum::String(other)) => match self.operator {
+                Operator::Equal => one == other,
+                Operator::NotEqual => one != other,
+                operator => operator.accepts(one.cmp(other)),
+            },
+            _ => self.holds_for(scope, at, one, other),
+        }
+    }
+
+    fn holds_with_time<'a>(
+        &'a self,
+        scope: &Scope<'_, 'a, impl Source<'a>>,
+        at: At<'_, 'a>,
+        one: Datum<'a>,
+        other: Datum<'a>,
+    ) -> bool {
+        let (left, right) = (&self.left, &self.right);
+        let (one, other) = (
+            beside(scope, (left, one), (right, other)),
+            beside(scope, (right, other), (left, one)),
+        );
+        watch_age(scope, left, (right, other));
+        watch_age(scope, right, (left, one));
+        self.holds_for(scope, at, one, other)
+    }
+
+    fn holds_for<'a>(
+        &'a self,
+        scope: &Scope<'_, 'a, impl Source<'a>>,
+        at: At<'_, 'a>,
+        one: Datum<'_>,
+        other: Datum<'_>,
+    ) -> bool {
+        let (found, model) = if self.left.is_constant() {
+            (other, one)
+        } else {
+            (one, other)
+        };
+        if let Some(needed) = model.kind() {
+            scope.findings.expect(&self.text, found, needed);
+        }
+        let order = match (one, other) {
+            (Datum::Number(one), Datum::Number(other)) => {
+                let is_rounded = one == other && one.abs() >= ROUNDED_MIN;
+                let both = is_rounded.then(|| self.left.digits(scope, at).zip(self.right.digits(scope, at)));
+                match both.flatten() {
+                    Some((left, right)) if one < 0.0 => (right.len(), right).cmp(&(left.len(), left)),
+                    Some((left, right)) => (left.len(), left).cmp(&(right.len(), right)),
+                    None => one.partial_cmp(&other).unwrap_or(Ordering::Equal),
+                }
+            }
+            (Datum::String(one), Datum::String(other)) => one.cmp(other),
+            _ if equal(one, other) => Ordering::Equal,
+            _ => return matches!(self.operator, Operator::NotEqual),
+        };
+        self.operator.accepts(order)
+    }
+}
+
+impl Operator {
+    const fn accepts(self, order: Ordering) -> bool {
+        match self {
+            Self::Equal => order.is_eq(),
+            Self::NotEqual => order.is_ne(),
+            Self::Less => order.is_lt(),
+            Self::LessOrEqual => order.is_le(),
+            Self::Greater => order.is_gt(),
+            Self::GreaterOrEqual => order.is_ge(),
+        }
+    }
+}
+
+/// The value of `operand` for a comparison with `other`. Beside a time it is a time in any form, and becomes microseconds.
+fn beside<'a, S>(
+    scope: &Scope<'_, 'a, S>,
+    (operand, value): (&'a Operand, Datum<'a>),
+    (other, time): (&Operand, Datum<'_>),
+) -> Datum<'a> {
+    if !other.is_time() || operand.is_time() || matches!(operand, Operand::Age(_)) {
+        return value;
+    }
+    let parse = |text: &str| parse_timestamp_us(text).ok()?.or_else(|| parse_date(text));
+    let written = operand.constant(scope).and_then(|constant| constant.text());
+    let time_us = match (value, written, time) {
+        (Datum::String(text), ..) => parse(text),
+        // Such a timestamp is a counter, which a client compares with another one that it has read.
+        (.., Datum::Number(time_us)) if time_us < MICROSECONDS_FROM as f64 => None,
+        (_, Some(text), _) if !text.contains(['e', 'E']) => parse(text),
+        (Datum::Number(number), ..) => parse(&number.to_string()),
+        _ => None,
+    };
+    time_us.map_or(value, |time_us| Datum::Number(time_us as f64))
+}
+
+/// Notes when `operand`, if it is an age, reaches `value`, which is that of `other`.
+fn watch_age<'a>(scope: &Scope<'_, 'a, impl Source<'a>>, operand: &'a Operand, (other, value): (&Operand, Datum<'_>)) {
+    if let (Operand::Age(time), Datum::Number(seconds)) = (operand, value)
+        && let Datum::Number(newest_us) = time.value(scope, None)
+    {
+        // Two ages keep their difference, once neither timestamp is in the future.
+        let seconds = if matches!(other, Operand::Age(_)) { 0.0 } else { seconds };
+        // This may be a microsecond early, and `>` holds a microsecond later than `==`.
+        let reached_us = (newest_us as u64).saturating_add((seconds * 1e6) as u64);
+        if scope.now_us <= reached_us.saturating_add(1) {
+            scope.findings.review_at(reached_us.max(scope.now_us + 1));
+        }
+    }
+}
+
+/// Unlike the equality of keys, this ignores the order of members.
+pub(super) fn equal(left: Datum<'_>, right: Datum<'_>) -> bool {
+    let are_equal = |left, right| equal(Datum::of(Some(left)), Datum::of(right));
+    match (left, right) {
+        (Datum::Compound(left), Datum::Compound(right)) => match (left, right) {
+            _ if std::ptr::eq(left, right) => true,
+            (Value::Array(left), Value::Array(right)) if left.len() == right.len() => {
+                left.iter().zip(right).all(|(left, right)| are_equal(left, Some(right)))
+            }
+            (Value::Object(left), Value::Object(right)) if left.len() == right.len() => {
+                if left.iter().zip(right).all(|((one, _), (other, _))| one == other) {
+                    return left
+                        .iter()
+                        .zip(right)
+                        .all(|((_, left), (_, right))| are_equal(left, Some(right)));
+                }
+                let right: HashMap<_, _> = right.iter().map(|(name, value)| (name, value)).collect();
+                left.iter()
+                    .all(|(name, value)| are_equal(value, right.get(name).copied()))
+            }
+            _ => false,
+        },
+        _ => left == right,
+    }
+}

@@ -1,0 +1,61 @@
+//! One value of an object, by which a query sorts, groups or adds up, or which it returns.
+
+use std::fmt;
+
+use super::operand::Operand;
+use super::parse::{self, Parsed};
+use super::{Binding, Parameters, Scope};
+use crate::datum::Datum;
+use crate::input::{Input, Reading, Source};
+
+/// A path that selects at most one value, or a function.
+pub struct Field {
+    text: Box<str>,
+    parsed: Parsed<Operand>,
+}
+
+impl Field {
+    /// # Errors
+    /// The remedy for a text that is no field.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let parsed = parse::field(text).map_err(|error| error.message)?;
+        if parsed.needs.has_age {
+            return Err(
+                "`age()` is available only in `where`: write `time()`, the timestamp from which it counts".to_owned(),
+            );
+        }
+        if parsed.root.is_constant() {
+            return Err("write a path such as `$.name`, or a function".to_owned());
+        }
+        let text = text.into();
+        Ok(Self { text, parsed })
+    }
+
+    /// The text as it was written.
+    pub fn as_str(&self) -> &str {
+        &self.text
+    }
+
+    pub(crate) fn is_function(&self) -> bool {
+        match &self.parsed.root {
+            Operand::Input(input, _) => input.reading != Reading::Value,
+            other => matches!(other, Operand::Call(_)),
+        }
+    }
+
+    /// Appends its inputs to `inputs`.
+    pub(crate) fn bind(&self, parameters: &Parameters, inputs: &mut Vec<Input>) -> Result<Binding, String> {
+        super::bind(&self.parsed.needs, parameters, inputs)
+    }
+
+    #[inline]
+    pub(crate) fn value<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>) -> Datum<'a> {
+        self.parsed.root.value(scope, None)
+    }
+}
+
+impl fmt::Debug for Field {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("Field").field(&self.text).finish()
+    }
+}

@@ -1,0 +1,139 @@
+//! The part that one object has in a result. It is the same whether the object is parsed, or comes from columns.
+
+use std::fmt;
+
+use banyan_api::object::OBJECT_BYTES_MAX;
+use banyan_core::keyspace::topic::put_topic_key;
+
+use super::order::put_rank;
+use super::{Goal, Query};
+use crate::condition::{Findings, Mismatch, Scope};
+use crate::datum::{Datum, Kind};
+use crate::input::Source;
+use crate::{Fit, key};
+
+/// See the module.
+pub(super) struct Share<'a> {
+    pub place: Place,
+    pub doubt: Option<Doubt<'a>>,
+    /// The clock alone changes nothing before this time, microseconds; `None`: never.
+    pub review_at_us: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Place {
+    /// It does not meet the condition.
+    Outside,
+    /// It is only counted.
+    Counted,
+    /// It follows all rows that the result holds.
+    Beyond,
+    /// It belongs to the rows, at the rank in the key.
+    Row,
+    /// It belongs to the group of the key, with this number for the totals.
+    Group(Option<f64>),
+}
+
+/// Why a query cannot judge an object.
+#[derive(Clone, Copy)]
+pub(super) enum Doubt<'a> {
+    Mismatch(Mismatch<'a>),
+    TooLarge,
+}
+
+impl Query {
+    /// Writes the key of its place into `key`. `horizon` is the least rank that is [beyond](Place::Beyond) the rows.
+    #[inline]
+    pub(super) fn share_of<'a>(
+        &'a self,
+        (source, fit): (&impl Source<'a>, Fit),
+        now_us: u64,
+        horizon: Option<&Vec<u8>>,
+        key: &mut Vec<u8>,
+    ) -> Share<'a> {
+        let findings = Findings::default();
+        let scope = Scope {
+            source,
+            binding: &self.of_condition,
+            now_us,
+            findings: &findings,
+        };
+        let is_met = fit != Fit::Nothing
+            && self
+                .condition
+                .as_ref()
+                .is_none_or(|condition| condition.is_met_in(&scope));
+        let is_cut = fit == Fit::Nothing || fit == Fit::Deciding && is_met && self.limit() > 0;
+        let place = match is_met {
+            false => Place::Outside,
+            true if is_cut => Place::Counted,
+            true => self.place_of(&scope, horizon, key),
+        };
+        Share {
+            place,
+            doubt: if is_cut {
+                Some(Doubt::TooLarge)
+            } else {
+                findings.mismatch.get().map(Doubt::Mismatch)
+            },
+            review_at_us: findings.review_at_us.get(),
+        }
+    }
+
+    #[inline]
+    fn place_of<'a>(
+        &'a self,
+        scope: &Scope<'_, 'a, impl Source<'a>>,
+        horizon: Option<&Vec<u8>>,
+        key: &mut Vec<u8>,
+    ) -> Place {
+        let mut scopes = self.of_fields.iter().map(|binding| Scope { binding, ..*scope });
+        let is_beyond = |rank: &Vec<u8>| horizon.is_some_and(|horizon| rank >= horizon);
+        key.clear();
+        let after = match &self.goal {
+            Goal::Count => return Place::Counted,
+            Goal::Page { .. } => None,
+            Goal::Ordered { order, .. } => {
+                for ((field, is_descending), scope) in order.fields.iter().zip(scopes) {
+                    put_rank(field.value(&scope), *is_descending, key);
+                }
+                // Most objects of a large set end here.
+                if is_beyond(key) {
+                    return Place::Beyond;
+                }
+                order.after.as_ref()
+            }
+            Goal::Groups { by, total } => {
+                let mut value =
+                    |field: &'a super::Field| scopes.next().map_or(Datum::Absent, |scope| field.value(&scope));
+                key::put(by.as_ref().map_or(Datum::Null, &mut value), key);
+                return Place::Group(total.as_ref().and_then(|total| match value(total) {
+                    Datum::Number(number) => Some(number),
+                    other => {
+                        scope.findings.expect(total.as_str(), other, Kind::Number);
+                        None
+                    }
+                }));
+            }
+        };
+        put_topic_key(scope.source.topic().as_bytes(), key);
+        match after {
+            Some(after) if *key <= *after => Place::Counted,
+            _ if is_beyond(key) => Place::Beyond,
+            _ => Place::Row,
+        }
+    }
+}
+
+impl fmt::Display for Doubt<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Mismatch(mismatch) => mismatch.fmt(formatter),
+            Self::TooLarge => write!(
+                formatter,
+                "the query needs more than {} MiB of it; select fewer paths, or use a filter with more levels",
+                OBJECT_BYTES_MAX >> 20
+            ),
+        }
+    }
+}
