@@ -62,6 +62,8 @@ pub struct Budgets {
     pub feeds: FairSemaphore,
     /// For queries of objects that take longer than a page, and hold their results meanwhile.
     pub queries: PermitPool,
+    /// For a long pass over the store. A few that end serve their clients better than many that run out of time together.
+    pub passes: FairSemaphore,
     /// The memory of live results, one permit for each byte.
     pub results: PermitPool,
     /// The same for the changed objects that live queries share. They count for the query that has read them.
@@ -92,6 +94,7 @@ impl Default for Budgets {
             pages: FairSemaphore::new(permits),
             feeds: FairSemaphore::new(permits),
             queries: PermitPool::new(2 * permits),
+            passes: FairSemaphore::in_order(permits / 2),
             results: PermitPool::new(BYTES_MAX / 2),
             steps: PermitPool::new(BYTES_MAX / 2),
             refresh: FairSemaphore::new(permits),

@@ -52,6 +52,8 @@ pub enum Part {
     Connections,
     /// The changes and caches of indexes.
     Views,
+    /// The paths that queries use.
+    Columns,
     /// The results of live queries.
     Queries,
     /// The processes that run functions.
@@ -62,7 +64,7 @@ pub enum Part {
 
 impl Part {
     /// All parts.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Program,
         Self::Log,
         Self::Changes,
@@ -75,6 +77,7 @@ impl Part {
         Self::Users,
         Self::Connections,
         Self::Views,
+        Self::Columns,
         Self::Queries,
         Self::Functions,
         Self::Allocator,
@@ -96,6 +99,7 @@ impl Part {
             Self::Users => "users",
             Self::Connections => "connections",
             Self::Views => "views",
+            Self::Columns => "columns",
             Self::Queries => "queries",
             Self::Functions => "functions",
             Self::Allocator => "allocator",

@@ -140,6 +140,11 @@ pub fn is_triggered(point: FaultPoint) -> bool {
     drawn.unwrap_or(false)
 }
 
+/// Whether something of this `probability` happens now. Unlike a fault point, it does so in every simulation, while its faults last.
+pub fn happens(probability: f64) -> bool {
+    with_enabled(|enabled| Some(enabled.random.random_bool(probability))).unwrap_or(false)
+}
+
 /// Delay of the next answer, if it is late.
 pub fn late_answer() -> Option<Duration> {
     if !is_triggered(FaultPoint::LateAnswer) {

@@ -11,7 +11,8 @@
 //! | `remote` | pages requested by and from other nodes |
 //! | `search` | topics whose name or value contains a text, or that meet a condition |
 //! | `children` | the next level below a topic |
-//! | `objects`, `object_rows` | queries of subtrees; the rows of one subtree |
+//! | `objects`, `folder`, `object_rows` | queries of subtrees; the subtrees of a list; the rows of one subtree |
+//! | `columns` | the paths that queries use, in memory |
 //! | `node_topics` | topics beneath `$SYS`, which are not part of the state |
 //! | this one | [`List`] |
 //!
@@ -22,7 +23,9 @@
 )]
 
 mod children;
+mod columns;
 mod cursor;
+mod folder;
 mod node_topics;
 mod object_rows;
 mod objects;
@@ -47,9 +50,11 @@ use banyan_security::{Access, Readable};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub use self::children::{Child, Children};
+pub use self::columns::Columns;
 use self::cursor::{ANY_NODE, ListPosition};
 pub use self::cursor::{Cursor, Listing};
 pub(crate) use self::object_rows::{Needs, ObjectRows};
+pub(crate) use self::objects::{Attempt, Tries};
 pub use self::objects::{QueryError, Roots};
 use self::page::LocalPages;
 pub use self::page::{PAGE_BYTES_MAX, Page, Row, row_bytes};
@@ -138,7 +143,9 @@ pub struct Lists {
     /// Time limit for a page from another node.
     read_timeout: Duration,
     leases: ListSnapshots,
-    /// The passes of queries over their objects, and the topics that they have read.
+    /// The paths that queries use.
+    pub columns: Columns,
+    /// The passes of queries over the store, and the topics that they have read.
     pub(crate) query_scans: AtomicU64,
     pub(crate) query_rows: AtomicU64,
 }
@@ -152,6 +159,7 @@ impl Lists {
             clock: Arc::clone(&layers.components.clock),
             read_timeout,
             leases: ListSnapshots::new(lease, LIST_SNAPSHOTS_MAX, StateSnapshot::outdated_bytes),
+            columns: Columns::default(),
             query_scans: AtomicU64::new(0),
             query_rows: AtomicU64::new(0),
         }

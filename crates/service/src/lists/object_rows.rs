@@ -1,14 +1,23 @@
-//! The rows of one object, in bounded memory. A large object keeps only the topics that its query needs, so one careless device fails
-//! only the queries that name its large topics or return them.
+//! The rows of one object, in bounded memory. A large object keeps only the topics that its query needs, so only the queries that name its
+//! large topics or return them cannot judge it.
 
 use std::sync::Arc;
 
 use banyan_api::object::OBJECT_BYTES_MAX;
-use banyan_core::topic::TopicName;
-use banyan_document::query::{Evaluation, TooLarge};
-use banyan_document::{Members, Object, Part};
+use banyan_core::keyspace::{Scan, Selection};
+use banyan_core::state::StateSnapshot;
+use banyan_core::store::{Direction, StoreError};
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_document::columns::Rows;
+use banyan_document::query::Query;
+use banyan_document::{Fit, Members, Object, Part};
 
 use super::{Row, row_bytes};
+
+/// Columns assume that each row may have grown to this size, so that they need not follow the topics that they do not read. Bytes.
+pub(super) const SMALL_ROW_BYTES: usize = 1024;
+/// The approximate size of the rows that are read at a time, bytes.
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// The topics that an object keeps. It takes the next step whenever they exceed its limit.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -17,11 +26,12 @@ enum Kept {
     All,
     Needed,
     Deciding,
+    Nothing,
 }
 
 /// The members that decide about an object, and those that are returned.
 #[derive(Clone)]
-pub(crate) struct Needs([Arc<Members>; 2]);
+pub(crate) struct Needs(Arc<[Members; 2]>);
 
 /// See the module.
 #[derive(Default)]
@@ -34,15 +44,46 @@ pub(crate) struct ObjectRows {
     newest_at: Option<usize>,
     /// Of all rows that it has got.
     pub read_bytes: usize,
+    pub read_count: u64,
+    /// The same, if none were smaller than [`SMALL_ROW_BYTES`].
+    padded_bytes: usize,
 }
 
 impl Needs {
-    pub fn of(evaluation: &Evaluation) -> Self {
-        Self([evaluation.deciding(), evaluation.returned()].map(Arc::clone))
+    pub fn of(query: &Query) -> Self {
+        Self(Arc::new([query.deciding(), query.returned()].map(Members::clone)))
+    }
+
+    pub fn only(members: &Members) -> Self {
+        Self(Arc::new([members.clone(), Members::default()]))
     }
 }
 
 impl ObjectRows {
+    /// Reads the topics of the object at `root`.
+    pub fn scan(snapshot: &StateSnapshot, root: &str) -> Scan {
+        let subtree = match (TopicName::parse(root), TopicFilter::parse("/#")) {
+            // An empty first level is no topic.
+            (Err(_), Ok(filter)) => Selection::Filter(filter),
+            (root, _) => Selection::Range {
+                prefix: root.ok(),
+                start: None,
+                end: None,
+            },
+        };
+        snapshot.scan(subtree, Direction::Ascending)
+    }
+
+    /// The object at `root`, from its [`scan`](Self::scan). Ends early once it has read more than `bytes_max`.
+    pub fn read(mut scan: Scan, root: &str, needs: &Needs, bytes_max: usize) -> Result<Self, StoreError> {
+        let (mut rows, mut chunk, mut has_more) = (Self::default(), Vec::new(), true);
+        while has_more && rows.read_bytes <= bytes_max {
+            has_more = scan.next_chunk(usize::MAX, CHUNK_BYTES, &mut chunk)?;
+            chunk.drain(..).for_each(|row| rows.push(row, root.len(), needs));
+        }
+        Ok(rows)
+    }
+
     /// Its rows, which are all unless it is large.
     pub fn rows(&self) -> &[Row] {
         &self.rows
@@ -54,29 +95,34 @@ impl ObjectRows {
     }
 
     /// Takes the next row in key order. Its first `root_bytes` are the root.
-    pub fn push(&mut self, row: Row, root_bytes: usize, needs: &Needs) -> Result<(), TooLarge> {
+    pub fn push(&mut self, row: Row, root_bytes: usize, needs: &Needs) {
         self.read_bytes += row_bytes(&row);
+        self.padded_bytes += row_bytes(&row).max(SMALL_ROW_BYTES);
+        self.read_count += 1;
         self.keep(row, root_bytes, needs);
         while self.kept_bytes > OBJECT_BYTES_MAX {
             self.kept = match self.kept {
                 Kept::All => Kept::Needed,
                 Kept::Needed => Kept::Deciding,
-                Kept::Deciding => {
-                    let root = self.topic().and_then(|topic| topic.as_str().get(..root_bytes));
-                    return Err(TooLarge::Object(root.unwrap_or_default().to_owned()));
-                }
+                Kept::Deciding | Kept::Nothing => Kept::Nothing,
             };
             (self.kept_bytes, self.newest_at) = (0, None);
             for row in std::mem::take(&mut self.rows) {
                 self.keep(row, root_bytes, needs);
             }
         }
-        Ok(())
     }
 
-    fn keep(&mut self, row: Row, root_bytes: usize, Needs([deciding, returned]): &Needs) {
+    fn keep(&mut self, row: Row, root_bytes: usize, needs: &Needs) {
+        let [deciding, returned] = &*needs.0;
         let is_in = |members: &Members| members.need(root_bytes, row.0.as_str());
-        if self.kept == Kept::All || is_in(deciding) || self.kept == Kept::Needed && is_in(returned) {
+        let is_kept = match self.kept {
+            Kept::All => true,
+            Kept::Needed => is_in(deciding) || is_in(returned),
+            Kept::Deciding => is_in(deciding),
+            Kept::Nothing => false,
+        };
+        if is_kept {
             self.kept_bytes += row_bytes(&row);
             return self.rows.push(row);
         }
@@ -107,6 +153,22 @@ impl ObjectRows {
             fields: banyan_index::fields(topic, record, metadata),
             payload: record.payload_bytes(),
         }));
-        work(Object::new(root, &parts).map(|object| object.cut_if(self.kept == Kept::Deciding)))
+        let fit = match self.kept {
+            Kept::All | Kept::Needed => Fit::Needed,
+            Kept::Deciding => Fit::Deciding,
+            Kept::Nothing => Fit::Nothing,
+        };
+        work(Object::new(root, &parts).map(|object| object.cut_to(fit)))
+    }
+
+    /// Adds the object, or its absence, to `rows` of columns.
+    pub fn add_to(&self, rows: &mut Rows, root: &str) {
+        if self.padded_bytes > OBJECT_BYTES_MAX {
+            return rows.push_large(root);
+        }
+        self.with_object(root, |object| match object {
+            Some(object) => rows.push(object),
+            None => rows.push_deleted(root),
+        });
     }
 }

@@ -1,29 +1,38 @@
-//! Answers a query of objects from one list. The topics of an object are adjacent there, so one object is held at a time.
+//! Answers a query of objects: from its list if that is short, and otherwise from [columns](super::columns) if it can get them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_api::object::ObjectPage;
-use banyan_budget::{Busy, Permit, PoolPermit};
+use banyan_budget::{Busy, PoolPermit};
 use banyan_core::keyspace::Selection;
 use banyan_core::limits::TOPIC_BYTES_MAX;
+use banyan_core::party::PartyMember;
+use banyan_core::state::StateSnapshot;
 use banyan_core::store::Direction;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Object;
-use banyan_document::query::{Evaluation, TooLarge};
+use banyan_document::columns::Table;
+use banyan_document::query::{Evaluation, Pass, TooLarge};
 use banyan_runtime::blocking;
 use banyan_security::Refused;
+use tokio::time::{Instant, timeout};
 
 use super::children::branch;
-use super::{Cursor, List, ListError, Listing, Needs, ObjectRows, Page, row_bytes};
+use super::columns::{Demand, Scope, Wanted};
+use super::folder::Folder;
+use super::{Cursor, List, ListError, Listing, Needs, ObjectRows, row_bytes};
 
-/// The longest time of a query.
+/// The longest time for which a query waits for its pass, and the longest time of that pass.
 const TIME_MAX: Duration = Duration::from_secs(30);
-/// Topics that are read at a time, and their approximate size in bytes.
-const CHUNK: (usize, usize) = (2_048, 256 * 1024);
 /// Chunks that a query reads with the permit of one page. A longer query needs a permit for queries, and one for pages for each further chunk.
 const SHORT_CHUNKS: usize = 8;
+/// The same for a pass over columns, which works in turns of about this time.
+const SHORT_TURNS: usize = 32;
+const TURN_TIME: Duration = Duration::from_millis(10);
+/// A page that is likely to be full within so many chunks does not ask for columns.
+const PAGE_CHUNKS_MAX: usize = 32;
 /// A list of at most this size is evaluated in the task of its request, bytes.
 const INLINE_BYTES_MAX: usize = 4 * 1024;
 
@@ -45,15 +54,15 @@ pub enum QueryError {
     /// The result exceeds a limit.
     #[error(transparent)]
     Result(#[from] TooLarge),
-    /// It has taken too long.
-    #[error("the query has taken more than {} s; use a narrower filter, or a view", TIME_MAX.as_secs())]
+    /// It has taken too long. The columns that it has asked for are still filled.
+    #[error("the query has not ended within {} s; try again soon, or use a narrower filter", TIME_MAX.as_secs())]
     Time,
 }
 
 /// The roots of objects.
 #[derive(Debug, Clone)]
 pub struct Roots {
-    levels: u16,
+    pub(super) levels: u16,
     pub(crate) subtrees: TopicFilter,
 }
 
@@ -91,62 +100,54 @@ impl Roots {
     }
 }
 
-/// Groups the rows of a list into objects.
-struct Folder {
-    evaluation: Evaluation,
-    needs: Needs,
-    levels: u16,
-    /// The object that may continue in the next chunk, and the length of its root.
-    open: ObjectRows,
-    root_bytes: usize,
-    /// A topic of the last object, once a page is full before the end of the list.
-    continues_after: Option<TopicName>,
+/// A result, and a topic of its last object if it is a page that is full before the end of the list.
+pub(crate) type Evaluated = (Evaluation, Option<TopicName>);
+
+/// The end of one attempt of a query.
+pub(crate) enum Attempt {
+    Done(Box<Evaluated>),
+    /// It should begin again at a new snapshot once these columns are there, [as one that has waited](Tries::has_waited).
+    Waits(Wanted),
 }
 
-impl Folder {
-    fn take(&mut self, chunk: Page) -> Result<(), QueryError> {
-        for row in chunk.rows {
-            if !self.is_of_open(&row.0) {
-                self.close()?;
-                if self.evaluation.is_full() {
-                    self.continues_after = self.open.topic().cloned();
-                    return Ok(());
-                }
-                self.open.clear();
-                self.root_bytes = branch(&row.0, self.levels).len();
-            }
-            self.open.push(row, self.root_bytes, &self.needs)?;
-        }
-        if chunk.more { Ok(()) } else { self.close() }
-    }
+/// What a query brings from its earlier attempts.
+#[derive(Default)]
+pub(crate) struct Tries {
+    /// Whether it has waited for columns. It then takes what there is, and does not wait again.
+    pub has_waited: bool,
+    /// That of a long query.
+    pub permit: Option<PoolPermit>,
+}
 
-    fn is_of_open(&self, topic: &TopicName) -> bool {
-        let root = self
-            .open
-            .topic()
-            .and_then(|first| first.as_bytes().get(..self.root_bytes));
-        let rest = root.and_then(|root| topic.as_bytes().strip_prefix(root));
-        rest.is_some_and(|rest| rest.starts_with(b"/"))
-    }
-
-    fn close(&mut self) -> Result<(), QueryError> {
-        let root = self
-            .open
-            .topic()
-            .and_then(|topic| topic.as_str().get(..self.root_bytes));
-        let add = |object: Option<Object<'_>>| object.map_or(Ok(()), |object| self.evaluation.add(object));
-        Ok(self.open.with_object(root.unwrap_or_default(), add)?)
+impl Tries {
+    /// Waits for the `wanted` columns.
+    pub async fn wait_for(&mut self, wanted: Wanted) -> Result<(), QueryError> {
+        *self = Self {
+            has_waited: true,
+            permit: None,
+        };
+        timeout(TIME_MAX, wanted.settled()).await.map_err(|_| QueryError::Time)
     }
 }
 
 impl List {
     /// Completes `evaluation` from the rest of this list, which is the [listing](Roots::listing) of `roots`. After a
-    /// [`rewind`](Self::rewind), the list continues with the next page.
+    /// [`rewind`](Self::rewind), the list continues with the next page. A first page may move the list to a later revision.
     ///
     /// # Errors
     /// See [`QueryError`].
     pub async fn query(&mut self, roots: &Roots, evaluation: Evaluation) -> Result<ObjectPage, QueryError> {
-        let (evaluation, continues_after) = self.evaluate(roots, evaluation, None).await?;
+        let mut tries = Tries::default();
+        let (evaluation, continues_after) = loop {
+            match self.evaluate(roots, &evaluation, &mut tries).await? {
+                Attempt::Done(evaluated) => break *evaluated,
+                Attempt::Waits(wanted) => tries.wait_for(wanted).await?,
+            }
+            let later = (self.lists).start(&self.access, self.lists.replica.snapshot(), roots.listing());
+            if std::mem::replace(self, later).readable != self.readable {
+                return Err(ListError::RulesChanged.into());
+            }
+        };
         let next = continues_after.as_ref().map(|last| self.cursor(last, roots.levels));
         if let Some(last) = continues_after {
             self.confirm_branch(last, roots.levels);
@@ -158,75 +159,163 @@ impl List {
         })
     }
 
-    /// Adds the objects to `evaluation`. If that becomes full, also returns a topic of its last object. `query_permit` is that of a long query,
-    /// if the caller has one already.
+    /// Adds the objects to an evaluation like `empty`.
     pub(crate) async fn evaluate(
         &mut self,
         roots: &Roots,
-        evaluation: Evaluation,
-        query_permit: Option<PoolPermit>,
-    ) -> Result<(Evaluation, Option<TopicName>), QueryError> {
-        let folder = Folder {
-            needs: Needs::of(&evaluation),
-            evaluation,
-            levels: roots.levels,
-            open: ObjectRows::default(),
-            root_bytes: 0,
-            continues_after: None,
-        };
-        self.lists.query_scans.fetch_add(1, Ordering::Relaxed);
-        let folded = tokio::time::timeout(TIME_MAX, self.fold(folder, query_permit)).await;
-        let folder = folded.map_err(|_| QueryError::Time)??;
-        Ok((folder.evaluation, folder.continues_after))
-    }
-
-    async fn fold(&mut self, mut folder: Folder, query_permit: Option<PoolPermit>) -> Result<Folder, QueryError> {
-        let broker = Arc::clone(&self.lists.broker);
-        let budgets = broker.budgets();
-        let mut permit = budgets.pages.take_soon(&self.access).await?;
-        for chunk_count in 0..SHORT_CHUNKS {
-            let chunk = self.next_chunk((chunk_count == 0).then_some(&mut permit)).await?;
-            let has_more = chunk.more;
-            if chunk_count == 0 && !has_more && chunk.rows.iter().map(row_bytes).sum::<usize>() <= INLINE_BYTES_MAX {
+        empty: &Evaluation,
+        tries: &mut Tries,
+    ) -> Result<Attempt, QueryError> {
+        let lists = Arc::clone(&self.lists);
+        let mut demand = self.demand(roots, empty);
+        let is_long =
+            |demand: &mut Demand| tries.has_waited || lists.columns.is_eager() || lists.columns.serve_many(demand);
+        if let Some(demand) = demand.take_if(is_long)
+            && let Some(attempt) = self.ask_columns(&demand, empty, tries).await?
+        {
+            return Ok(attempt);
+        }
+        let budgets = lists.broker.budgets();
+        let mut folder = Folder::new(empty.emptied(), Needs::of(empty.query()), roots.levels);
+        let (mut held, mut has_more) = (None, true);
+        for chunk_count in 1..=SHORT_CHUNKS {
+            let mut permit = match held.take() {
+                Some(permit) => permit,
+                None => budgets.pages.take_soon(&self.access).await?,
+            };
+            let chunk = self.next_chunk((chunk_count == 1).then_some(&mut permit)).await?;
+            has_more = chunk.more;
+            if chunk_count == 1 && !has_more && chunk.rows.iter().map(row_bytes).sum::<usize>() <= INLINE_BYTES_MAX {
                 folder.take(chunk)?;
             } else {
                 // The thread holds the permit, because it continues if the client disconnects.
-                (folder, permit) =
-                    blocking::run_in_background(move || folder.take(chunk).map(|()| (folder, permit))).await?;
+                (folder, held) =
+                    blocking::run_in_background(move || folder.take(chunk).map(|()| (folder, Some(permit)))).await?;
             }
-            if !has_more || folder.continues_after.is_some() {
-                return Ok(folder);
+            has_more &= folder.continues_after.is_none();
+            if !has_more {
+                break;
+            }
+            if let Some(demand) = demand.take_if(|_| !folder.taker.fills_within(PAGE_CHUNKS_MAX / chunk_count)) {
+                held = None;
+                if let Some(attempt) = self.ask_columns(&demand, empty, tries).await? {
+                    return Ok(attempt);
+                }
             }
         }
-        let _query_permit = query_permit
-            .or_else(|| budgets.queries.try_take(&self.access))
-            .ok_or(Busy)?;
-        drop(permit);
-        let mut next = Some(self.next_chunk(None).await?);
-        while let Some(chunk) = next.filter(|_| folder.continues_after.is_none()) {
-            let (permit, has_more) = (budgets.pages.take(&self.access).await, chunk.more);
-            let folding = blocking::run_in_background(move || {
-                let _permit = permit;
-                folder.take(chunk).map(|()| folder)
-            });
-            // Reading takes about as long as folding, so they overlap.
-            let reading = async {
-                Ok(if has_more {
-                    Some(self.next_chunk(None).await?)
-                } else {
-                    None
-                })
-            };
-            (folder, next) = tokio::try_join!(biased; folding, reading)?;
+        drop(held);
+        lists.query_scans.fetch_add(1, Ordering::Relaxed);
+        if has_more {
+            let _permit = self.long_permit(tries)?;
+            let _pass = timeout(TIME_MAX, budgets.passes.take(&self.access))
+                .await
+                .map_err(|_| Busy)?;
+            folder = timeout(TIME_MAX, self.fold_rest(folder))
+                .await
+                .map_err(|_| QueryError::Time)??;
         }
-        Ok(folder)
+        Ok(Attempt::Done(Box::new((folder.taker, folder.continues_after))))
     }
 
-    async fn next_chunk(&mut self, permit: Option<&mut Permit>) -> Result<Page, QueryError> {
-        let chunk = self.next(CHUNK.0, CHUNK.1, permit).await?;
-        self.lists
-            .query_rows
-            .fetch_add(chunk.rows.len() as u64, Ordering::Relaxed);
-        Ok(chunk)
+    fn long_permit(&self, tries: &mut Tries) -> Result<PoolPermit, Busy> {
+        let free = || self.lists.broker.budgets().queries.try_take(&self.access);
+        tries.permit.take().or_else(free).ok_or(Busy)
+    }
+
+    /// The columns that would answer the query; `None` if only the store does.
+    fn demand(&self, roots: &Roots, empty: &Evaluation) -> Option<Demand> {
+        // Those of another node, of `$SYS` and of histories are not in the state.
+        self.snapshot
+            .as_ref()
+            .filter(|snapshot| !snapshot.is_earlier() && !empty.takes_all())?;
+        Some(Demand {
+            scope: Scope::of(roots, &self.readable)?,
+            inputs: empty.query().inputs().to_vec(),
+            party: self.access.party(),
+        })
+    }
+
+    /// `None` if the query must read the store.
+    async fn ask_columns(
+        &mut self,
+        demand: &Demand,
+        empty: &Evaluation,
+        tries: &mut Tries,
+    ) -> Result<Option<Attempt>, QueryError> {
+        let Some(snapshot) = self.snapshot.clone() else {
+            return Ok(None);
+        };
+        let Some(table) = self.lists.table_at(demand, &snapshot, tries.has_waited).await? else {
+            // A further page cannot move to the revision of new columns.
+            let may_wait = !tries.has_waited && self.confirmed.is_none();
+            return Ok(may_wait.then(|| self.lists.want(demand)).flatten().map(Attempt::Waits));
+        };
+        let passing = self.pass_over(table, (&demand.scope, snapshot), empty.emptied(), tries);
+        let evaluated = timeout(TIME_MAX, passing).await.map_err(|_| QueryError::Time)??;
+        match self.is_still_readable() {
+            true => Ok(Some(Attempt::Done(Box::new(evaluated)))),
+            false => Err(ListError::RulesChanged.into()),
+        }
+    }
+
+    async fn pass_over(
+        &self,
+        table: Arc<Table>,
+        (scope, snapshot): (&Scope, StateSnapshot),
+        evaluation: Evaluation,
+        tries: &mut Tries,
+    ) -> Result<Evaluated, QueryError> {
+        let after = (self.confirmed.as_ref()).map(|position| scope.roots.root_of(&position.after));
+        let mut reading = Reading {
+            needs: Needs::of(evaluation.query()),
+            pass: Pass::new(evaluation, table, &scope.root_filters(), after),
+            snapshot,
+            last: None,
+        };
+        let pages = &self.lists.broker.budgets().pages;
+        let (mut permit, mut _long_permit) = (pages.take_soon(&self.access).await?, None);
+        for turn_count in 1.. {
+            let worked;
+            (worked, reading, permit) = blocking::run_in_background(move || (reading.work(), reading, permit)).await;
+            let (has_ended, row_count) = worked?;
+            self.lists.query_rows.fetch_add(row_count, Ordering::Relaxed);
+            if has_ended {
+                break;
+            }
+            if turn_count == SHORT_TURNS {
+                _long_permit = Some(self.long_permit(tries)?);
+            }
+            if turn_count >= SHORT_TURNS {
+                drop(permit);
+                permit = pages.take(&self.access).await;
+            }
+        }
+        let (evaluation, has_further) = reading.pass.finish();
+        Ok((evaluation, reading.last.filter(|_| has_further)))
+    }
+}
+
+/// A pass over columns, with the state from which it reads single objects.
+struct Reading {
+    pass: Pass,
+    snapshot: StateSnapshot,
+    needs: Needs,
+    /// A topic of the last one.
+    last: Option<TopicName>,
+}
+
+impl Reading {
+    /// Does the work of one turn, and blocks. Returns whether the pass has ended, and the number of topics that it has read.
+    fn work(&mut self) -> Result<(bool, u64), QueryError> {
+        let (due_at, mut row_count) = (Instant::now() + TURN_TIME, 0);
+        let read = |root: &str, take: &mut dyn FnMut(Object<'_>)| {
+            let rows = ObjectRows::read(ObjectRows::scan(&self.snapshot, root), root, &self.needs, usize::MAX);
+            let rows = rows.map_err(ListError::from)?;
+            rows.with_object(root, |object| object.into_iter().for_each(take));
+            (self.last, row_count) = (rows.topic().cloned(), row_count + rows.read_count);
+            Ok::<_, QueryError>(())
+        };
+        let has_ended = self.pass.work(read, || Instant::now() >= due_at)?;
+        Ok((has_ended, row_count))
     }
 }

@@ -6,10 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use banyan_budget::PoolPermit;
-use banyan_core::keyspace::{Selection, TopicRecord, topic_key};
+use banyan_core::keyspace::{TopicRecord, topic_key};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeScan, StateSnapshot};
-use banyan_core::store::Direction;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::query::Evaluation;
 use banyan_document::{Folded, Members};
@@ -20,7 +19,7 @@ use crate::feeds::ChangeWatch;
 use crate::lists::{ListError, Needs, ObjectRows, QueryError, Roots};
 use crate::record::weight;
 
-/// Changes that are read at a time, and the approximate size of those or of the rows of an object, bytes.
+/// Changes that are read at a time, and the approximate size of those, bytes.
 const CHUNK: (usize, usize) = (256, 256 * 1024);
 /// The changes and objects of one turn. A kibibyte counts as one more.
 const TURN_WEIGHT: usize = 4_096;
@@ -44,7 +43,7 @@ pub(super) struct StepKey {
     /// The readable parts of the `subtrees`.
     among: Option<Vec<TopicFilter>>,
     /// The members to parse.
-    deciding: Arc<Members>,
+    deciding: Members,
     /// See [`Evaluation::watched`].
     watched: Members,
 }
@@ -217,9 +216,9 @@ impl ChangedReader {
         latest.extend(earlier.chain(writes).map(|row| (topic_key(&row.0), row)));
         let mut after = ObjectRows::default();
         for (topic, record) in latest.into_values() {
-            record.map_or(Ok(()), |record| {
-                after.push((topic, record), root.len(), &self.scope.needs)
-            })?;
+            if let Some(record) = record {
+                after.push((topic, record), root.len(), &self.scope.needs);
+            }
         }
         Ok(Some((before, after)))
     }
@@ -275,10 +274,10 @@ impl Scope {
             step_key: Arc::new(StepKey {
                 subtrees: roots.subtrees.clone(),
                 among: readable.among().map(<[_]>::to_vec),
-                deciding: Arc::clone(evaluation.deciding()),
+                deciding: evaluation.query().deciding().clone(),
                 watched: evaluation.watched(),
             }),
-            needs: Needs::of(evaluation),
+            needs: Needs::of(evaluation.query()),
             roots,
             readable,
             watch,
@@ -292,29 +291,9 @@ impl Scope {
         root: &str,
         row_count: &mut u64,
     ) -> Result<Option<ObjectRows>, QueryError> {
-        let subtree = match TopicName::parse(root) {
-            Ok(root) => Selection::Range {
-                prefix: Some(root),
-                start: None,
-                end: None,
-            },
-            // An empty first level is no topic.
-            Err(_) => Selection::Filter(TopicFilter::parse("/#").expect("a filter")),
-        };
-        let mut scan = self.readable.narrow(snapshot.scan(subtree, Direction::Ascending));
-        let (mut rows, mut chunk) = (ObjectRows::default(), Vec::new());
-        while rows.read_bytes <= READ_BYTES_MAX {
-            let has_more = scan
-                .next_chunk(usize::MAX, CHUNK.1, &mut chunk)
-                .map_err(ListError::from)?;
-            *row_count += chunk.len() as u64;
-            chunk
-                .drain(..)
-                .try_for_each(|row| rows.push(row, root.len(), &self.needs))?;
-            if !has_more {
-                return Ok(Some(rows));
-            }
-        }
-        Ok(None)
+        let scan = self.readable.narrow(ObjectRows::scan(snapshot, root));
+        let rows = ObjectRows::read(scan, root, &self.needs, READ_BYTES_MAX).map_err(ListError::from)?;
+        *row_count += rows.read_count;
+        Ok(Some(rows).filter(|rows| rows.read_bytes <= READ_BYTES_MAX))
     }
 }

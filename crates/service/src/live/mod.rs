@@ -24,7 +24,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use banyan_api::object::ObjectUpdate;
-use banyan_budget::{Busy, PoolPermit};
+use banyan_budget::PoolPermit;
 use banyan_document::Condition;
 use banyan_document::query::{ClientCopy, Evaluation, Query};
 use banyan_runtime::blocking;
@@ -38,7 +38,7 @@ use self::changed::Scope;
 use self::refresh::Current;
 use self::snapshots::RecentSnapshots;
 use crate::Service;
-use crate::lists::{ListError, Lists, QueryError, Roots};
+use crate::lists::{Attempt, ListError, Lists, QueryError, Roots, Tries};
 
 /// Interval at which a result without changes follows the clock, and releases its snapshot.
 const TICK: Duration = Duration::from_secs(1);
@@ -72,7 +72,8 @@ impl Queries {
 
     pub(crate) fn gather(&self, lists: &Lists, families: &mut Families) {
         families.add([
-            counter("banyan_query_scans", lists.query_scans.load(Ordering::Relaxed), "Passes of queries over their objects. A live query makes one at its start, and rarely more."),
+            counter("banyan_query_scans", lists.query_scans.load(Ordering::Relaxed), "Passes over the stored topics of objects, for a query or for columns."),
+            gauge("banyan_query_columns", lists.columns.count() as u64, "Paths whose values this node keeps for queries."),
             counter("banyan_query_rows", lists.query_rows.load(Ordering::Relaxed), "Topics that queries of objects have read."),
             gauge("banyan_live_queries", self.live.read(), "Queries of objects whose results this node keeps current."),
             histogram("banyan_live_query_lag", self.lag.read(), "Age of the state from which a live query has computed its next result."),
@@ -115,9 +116,7 @@ impl LiveQuery {
         let filters = readable.filters().unwrap_or_default().iter();
         let text_bytes = parameter_bytes + filters.map(|filter| filter.as_str().len()).sum::<usize>();
         let mut live = Self {
-            question_bytes: BASE_BYTES
-                + PARSED_FACTOR * text_bytes
-                + query.condition.as_ref().map_or(0, Condition::bytes),
+            question_bytes: BASE_BYTES + PARSED_FACTOR * text_bytes + query.condition().map_or(0, Condition::bytes),
             service: service.clone(),
             access: Arc::clone(access),
             roots,
@@ -192,24 +191,25 @@ impl LiveQuery {
     /// Evaluates all objects. Waits while other queries take the permits for that.
     async fn scan(&mut self) -> Result<Current, QueryError> {
         tokio::time::sleep_until(self.scan_at).await;
-        let mut query_permit = None;
+        let mut tries = Tries::default();
         loop {
-            match self.scan_once(query_permit.take()).await {
-                Err(QueryError::List(ListError::RulesChanged)) => {}
+            match self.scan_once(&mut tries).await {
+                Ok(Some(current)) => return Ok(current),
+                Ok(None) | Err(QueryError::List(ListError::RulesChanged)) => {}
                 Err(QueryError::Busy(_)) => {
-                    while query_permit.is_none() {
+                    tries.permit = None;
+                    while tries.permit.is_none() {
                         tokio::time::sleep(PERMIT_INTERVAL).await;
-                        query_permit = self.service.budgets().queries.try_take(&self.access);
+                        tries.permit = self.service.budgets().queries.try_take(&self.access);
                     }
                 }
-                // An earlier scan was in time, so the node is busy. The client shows its result as stale, and begins again.
-                Err(QueryError::Time) if self.copy.has_result() => return Err(Busy.into()),
-                scanned => return scanned,
+                Err(error) => return Err(error),
             }
         }
     }
 
-    async fn scan_once(&mut self, query_permit: Option<PoolPermit>) -> Result<Current, QueryError> {
+    /// `None` if it has waited for columns instead.
+    async fn scan_once(&mut self, tries: &mut Tries) -> Result<Option<Current>, QueryError> {
         if let Permissions::Ended(ended) = self.access.permissions() {
             return Err(QueryError::Refused(ended.into()));
         }
@@ -227,15 +227,21 @@ impl LiveQuery {
             Evaluation::live(Arc::clone(&self.query), snapshot.now_us),
             Instant::now(),
         );
-        let (evaluation, _) = list.evaluate(&self.roots, evaluation, query_permit).await?;
+        let (evaluation, _) = match list.evaluate(&self.roots, &evaluation, tries).await? {
+            Attempt::Done(evaluated) => *evaluated,
+            Attempt::Waits(wanted) => {
+                drop((list, snapshot, watch));
+                return tries.wait_for(wanted).await.map(|()| None);
+            }
+        };
         self.scan_at = Instant::now() + begun.elapsed().min(SCAN_PAUSE_MAX);
         let scope = Arc::new(Scope::new(self.roots.clone(), (readable, watch), &evaluation));
-        Ok(Current {
+        Ok(Some(Current {
             evaluation,
             scope,
             snapshot,
             snapshots,
-        })
+        }))
     }
 
     /// Waits for a change or a tick, and returns the result after it; `None` if only a scan finds that.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use banyan_budget::PoolPermit;
 use banyan_core::position::MessagePosition;
+use banyan_document::Condition;
 use banyan_document::query::Evaluation;
 
 use super::changed::{ChangedReader, Scope};
@@ -51,7 +52,8 @@ impl Current {
             .snapshots
             .after(service, (&self.snapshot, unchanged_through), &self.scope.step_key)
             .await;
-        if self.evaluation.deciding().has_times() && target.now_us + CLOCK_SLACK_US < self.evaluation.now_us() {
+        let has_age = self.evaluation.query().condition().is_some_and(Condition::has_age);
+        if has_age && target.now_us + CLOCK_SLACK_US < self.evaluation.now_us() {
             return None;
         }
         let now_us = target.now_us.max(self.evaluation.now_us());

@@ -5,7 +5,7 @@
 //! | snapshots keep a sixteenth of the limit alive | first pages that their client has requested again |
 //! | half of the limit is used | the freed memory that the allocator keeps for its speed |
 //! | snapshots exceed their allowance | all cursors that were never continued; then [`Pressure::PausedReaders`] |
-//! | 70 % is used | half of the topic cache; the budgets of clients shrink; [`Pressure::PausedReaders`] |
+//! | 70 % is used | three quarters of the room for columns; half of the topic cache; the budgets of clients shrink; [`Pressure::PausedReaders`] |
 //! | 80 %, or snapshots exceed their allowance by half | [`Pressure::Writes`] |
 //! | 90 % | [`Pressure::AllReaders`] |
 //! | 95 % | [`Pressure::Connections`] |
@@ -48,6 +48,9 @@ const THRIFTY_PERCENT: u64 = 50;
 const SNAPSHOTS_PERCENT: u64 = 65;
 /// The most that first pages keep alive after their clients have requested them again, bytes.
 const REPEATED_BYTES_MAX: u64 = 64 << 20;
+/// The fraction of the limit that columns may take, and the one during a shortage.
+const COLUMNS_SHARE: u64 = 8;
+const SHORT_COLUMNS_SHARE: u64 = 32;
 /// The time without a shortage after which the topic cache, the layers and the allocator may take more again.
 const CALM_TIME: Duration = Duration::from_secs(60);
 
@@ -152,6 +155,12 @@ pub(crate) async fn keep_bounding(service: Service) {
         } else if step.is_some() && cached_bytes > usage.limit_bytes / 32 {
             replica.resize_topic_cache(cached_bytes as usize / 2).await;
         }
+        let share = if shortage.0.is_some() {
+            SHORT_COLUMNS_SHARE
+        } else {
+            COLUMNS_SHARE
+        };
+        (service.lists().columns).trim(usize::try_from(usage.limit_bytes / share).unwrap_or(usize::MAX));
         // Afterwards, since it can take long on a busy processor.
         of_snapshots = end_first_pages(&service, &usage).await;
         if pressure >= Pressure::PausedReaders {

@@ -56,6 +56,7 @@ pub(super) fn measure(service: &Service) -> MemoryUsage {
             (idle_bytes + layers.origin.waiting_bytes()) as u64 + budgets.memory.reserved_bytes()
         }
         Part::Views => rounded(views.change_bytes) + indexes.cache_bytes + indexes.table_bytes,
+        Part::Columns => rounded(service.lists().columns.bytes()),
         Part::Queries => budgets.results.taken_count() + budgets.steps.taken_count(),
         Part::Functions => function_bytes,
         Part::Allocator => allocator_bytes().unwrap_or(0),

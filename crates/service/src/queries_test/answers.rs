@@ -92,7 +92,8 @@ async fn long_queries_need_a_permit_and_short_ones_do_not() {
     node.put_each((0..3_000).map(|index| (format!("many/{index}/a"), &value)))
         .await;
     node.put("few/1/a", 1).await;
-    let bob = node.add_reader("bob", &["allow read #"]).await;
+    // With rights to a part of each object, it gets no columns.
+    let bob = node.add_reader("bob", &["allow read +/+/a"]).await;
     let count = async |filter| Ok::<_, QueryError>(node.ask(&bob, filter, query("", &[], Goal::Count)).await?.count);
     let pool = &node.service.budgets().queries;
     let parties = (0..100).flat_map(|party| [party; 40]).map(Party::User);
@@ -105,7 +106,7 @@ async fn long_queries_need_a_permit_and_short_ones_do_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_object_fails_only_the_queries_that_need_its_large_topics() {
+async fn a_large_object_is_a_doubt_of_the_queries_that_need_its_large_topics() {
     let node = Node::start().await;
     node.put("d/small/level", 2).await;
     node.put("d/large/level", 1).await;
@@ -120,9 +121,18 @@ async fn a_large_object_fails_only_the_queries_that_need_its_large_topics() {
         topics(&ask(&[], ordered("$.level", true, 1)).await.unwrap()),
         ["d/small"]
     );
-    let refused = ask(&[], ordered("$.level", false, 1)).await;
-    assert!(
-        matches!(&refused, Err(QueryError::Result(TooLarge::Object(root))) if root == "d/large"),
-        "{refused:?}"
-    );
+    for (question, count) in [
+        (query("", &[], ordered("$.level", false, 1)), 2),
+        (query("!$.log", &[], ordered("topic", false, 1)), 1),
+    ] {
+        let page = node.ask(&Access::free(), "d/+", question).await.unwrap();
+        assert_eq!(
+            (topics(&page), page.count, page.mismatched),
+            (vec!["d/small"], Some(count), 1)
+        );
+        assert!(
+            page.doubts[0].topic == "d/large" && page.doubts[0].cause.contains("1 MiB"),
+            "{page:?}"
+        );
+    }
 }

@@ -190,7 +190,7 @@ async fn a_result_follows_the_rights_of_its_user_and_ends_with_that_user() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_result_ends_when_an_object_outgrows_the_limit_in_topics_that_the_query_needs() {
+async fn an_object_is_a_doubt_while_the_topics_that_the_query_needs_exceed_the_limit() {
     let node = Node::start().await;
     node.put("d/a/state", json!({"level": 1})).await;
     let mut follower = node.follow("d/+", query("", &["$.state.level"], PAGE)).await;
@@ -198,11 +198,14 @@ async fn a_result_ends_when_an_object_outgrows_the_limit_in_topics_that_the_quer
     node.put("d/a/state", json!({"level": 2})).await;
     assert_eq!(follower.next_object().await, json!({"state": {"level": 2}}));
     node.put_each(oversized("d/a/state")).await;
-    let ended = follower.try_next().await;
-    assert!(
-        matches!(&ended, Err(QueryError::Result(TooLarge::Object(root))) if root == "d/a"),
-        "{ended:?}"
+    let result = follower.next().await;
+    assert_eq!(
+        (result.items.len(), result.mismatched, &*result.doubts[0].topic),
+        (0, 1, "d/a")
     );
+    node.delete("d/a/state/0").await;
+    assert_eq!(follower.next_object().await, json!({"state": {"level": 2}}));
+    assert!(follower.result.doubts.is_empty());
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,7 @@
 //! Queries of objects at a node that is alone in its cluster, with a paused clock. `banyan-document` tests the evaluation itself.
 
 mod answers;
+mod columns;
 mod live;
 
 use std::ops::Deref;
@@ -13,7 +14,7 @@ use banyan_broker::Broker;
 use banyan_core::party::Party;
 use banyan_core::state::Retention;
 use banyan_delivery::session::Registry;
-use banyan_document::query::{Evaluation, Field, Goal, Query, Selection, TooLarge};
+use banyan_document::query::{Evaluation, Field, Goal, Order, Query, Selection};
 use banyan_document::{Condition, Parameters};
 use banyan_function::InPlace;
 use banyan_runtime::net::Tcp;
@@ -132,20 +133,15 @@ fn roots_of(filter: &str) -> Roots {
 fn query(condition: &str, selected: &[&str], goal: Goal) -> Query {
     let mut selection = Selection::default();
     selected.iter().for_each(|path| selection.add(path).unwrap());
-    Query {
-        condition: (!condition.is_empty()).then(|| Condition::parse_of_query(condition).unwrap()),
-        parameters: Parameters::parse("{}").unwrap(),
-        selection,
-        goal,
-    }
+    let condition = (!condition.is_empty()).then(|| Condition::parse_of_query(condition).unwrap());
+    Query::new(condition, selection, goal, &Parameters::default()).unwrap()
 }
 
 fn ordered(path: &str, is_descending: bool, limit: usize) -> Goal {
-    Goal::Ordered {
-        by: Field::parse(path).unwrap(),
-        is_descending,
-        limit,
-    }
+    let order = Order::default()
+        .then_by(Field::parse(path).unwrap(), is_descending)
+        .unwrap();
+    Goal::Ordered { order, limit }
 }
 
 fn topics(page: &ObjectPage) -> Vec<&str> {

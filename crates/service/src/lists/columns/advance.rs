@@ -1,0 +1,113 @@
+//! Brings a table to another revision, by reading the objects that have changed in between.
+//!
+//! That revision may also be an earlier one: queries take their snapshots in one order, and reach the table in another.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use banyan_core::position::MessagePosition;
+use banyan_core::state::{ChangeRow, ChangeScan, StateSnapshot};
+use banyan_document::Members;
+use banyan_document::columns::{Rows, Table, compare_roots};
+
+use super::Scope;
+use super::sets::Version;
+use crate::lists::object_rows::SMALL_ROW_BYTES;
+use crate::lists::{ListError, Lists, Needs, ObjectRows};
+
+/// Changes that are read at a time, and their approximate size in bytes.
+const CHUNK: (usize, usize) = (256, 256 * 1024);
+/// A pass over all objects costs about as much as reading one of so many by itself. This many are always read.
+const OBJECTS_PER_READ: usize = 4;
+const READS_MIN: usize = 1_024;
+/// The changes that cost as much as one such read, and the changes of other topics that cost as much as one change.
+const CHANGES_PER_READ: usize = 4;
+const PASSED_PER_CHANGE: usize = 8;
+
+/// How much work a table is worth.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effort {
+    LessThanPass,
+    Any,
+}
+
+/// The table of `version` at `target`; `None` if the changes are too many, or no longer known. Blocks.
+pub(super) fn advance(
+    lists: &Lists,
+    scope: &Scope,
+    version: &Version,
+    target: &StateSnapshot,
+    effort: Effort,
+) -> Result<Option<Arc<Table>>, ListError> {
+    if version.revision == target.revision {
+        return Ok(Some(Arc::clone(&version.table)));
+    }
+    let is_forward = version.revision < target.revision;
+    let latest = if is_forward {
+        target.clone()
+    } else {
+        lists.replica.snapshot()
+    };
+    let since = MessagePosition::end_of(version.revision.min(target.revision));
+    if latest.revision < version.revision || !latest.has_deletions_after(since) {
+        return Ok(None);
+    }
+    let mut table = Table::clone(&version.table);
+    let watched = Members::of(table.inputs()).influencing(&Members::default());
+    let reads_max = READS_MIN + table.row_count() / OBJECTS_PER_READ;
+    let (mut scan, mut position, mut roots, mut change_count) =
+        (ChangeScan::default(), Some(since), BTreeSet::new(), 0);
+    while let Some(after) = position {
+        let changes = scan.read(&latest, &scope.subtrees, after, CHUNK.0, CHUNK.1)?;
+        (position, change_count) = (
+            changes.next,
+            change_count + changes.rows.len() + changes.passed_count / PASSED_PER_CHANGE,
+        );
+        for change in &changes.rows {
+            let root = scope.roots.root_of(&change.topic);
+            let is_watched = || watched.need(root.len(), change.topic.as_str());
+            if !is_forward || !is_small_overwrite(change, version.revision) || is_watched() {
+                roots.insert(root.to_owned());
+            }
+        }
+        let are_many = roots.len() > reads_max;
+        if effort == Effort::LessThanPass && (are_many || change_count > CHANGES_PER_READ * reads_max) {
+            return Ok(None);
+        }
+        if are_many || position.is_none() {
+            read_again(lists, &mut table, std::mem::take(&mut roots), target)?;
+        }
+    }
+    Ok(Some(Arc::new(table)))
+}
+
+/// Whether `change` has neither added a topic since `revision`, nor removed one, nor made its object large.
+fn is_small_overwrite(change: &ChangeRow, revision: u64) -> bool {
+    (change.record.as_ref()).is_some_and(|record| {
+        record.created_revision() <= revision && change.topic.len() + record.as_bytes().len() <= SMALL_ROW_BYTES
+    })
+}
+
+fn read_again(
+    lists: &Lists,
+    table: &mut Table,
+    roots: BTreeSet<String>,
+    target: &StateSnapshot,
+) -> Result<(), ListError> {
+    let mut roots = Vec::from_iter(roots);
+    roots.sort_by(|one, other| compare_roots(one, other));
+    let mut rows = Rows::new(table.inputs());
+    let needs = Needs::only(rows.members());
+    for root in &roots {
+        let object = ObjectRows::read(ObjectRows::scan(target, root), root, &needs, usize::MAX)?;
+        lists.query_rows.fetch_add(object.read_count, Ordering::Relaxed);
+        object.add_to(&mut rows, root);
+        if rows.is_full() {
+            table.update(&rows);
+            rows = Rows::new(table.inputs());
+        }
+    }
+    table.update(&rows);
+    Ok(())
+}

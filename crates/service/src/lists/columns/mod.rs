@@ -1,0 +1,178 @@
+//! The paths that queries use, kept as [columns](banyan_document::columns) in memory.
+//!
+//! ```text
+//! query ──► has a table all its inputs? ── yes ──► advance it to the query's revision ──► pass over the columns
+//!                     └─ no ──► wanted ──► one pass over the store fills the columns of all waiting queries
+//! ```
+//!
+//! Columns are a cache. Writes do not know of them, and a query that gets none reads the store.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `scope` | the objects of a table, and those that a client reads |
+//! | `sets` | the tables, who uses their columns, and who gives way |
+//! | `fill` | the pass over the store |
+//! | `advance` | brings a table to another revision |
+//! | this one | what queries call |
+
+mod advance;
+mod fill;
+mod scope;
+mod sets;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use banyan_core::party::Party;
+use banyan_core::state::StateSnapshot;
+use banyan_document::Input;
+use banyan_document::columns::Table;
+use banyan_runtime::{blocking, simulation, tasks};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use self::advance::{Effort, advance};
+pub(super) use self::scope::Scope;
+use self::sets::{SetId, Sets, Version};
+use super::{ListError, Lists, QueryError};
+
+/// With fewer objects, reading them is about as fast as advancing a table.
+const ROWS_MIN: usize = 256;
+
+/// The columns of one node.
+#[derive(Default)]
+pub struct Columns {
+    sets: Mutex<Sets>,
+    /// Notified when columns have been filled or dropped.
+    changed: Notify,
+    /// Whether queries of few objects use columns too. For tests.
+    pub(crate) is_eager: AtomicBool,
+}
+
+/// What a query needs of the columns.
+pub(super) struct Demand {
+    pub scope: Scope,
+    pub inputs: Vec<Input>,
+    pub party: Party,
+}
+
+/// Columns that a pass will fill.
+pub(crate) struct Wanted {
+    lists: Arc<Lists>,
+    id: SetId,
+    inputs: Vec<Input>,
+}
+
+impl Columns {
+    /// Their memory.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.sets.lock().bytes()
+    }
+
+    /// Their number, without those of the roots.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.sets.lock().column_count()
+    }
+
+    /// Drops the columns that have not been used for long, and keeps the others within `bytes_max` from now on.
+    pub fn trim(&self, bytes_max: usize) {
+        self.change(|sets| sets.trim(bytes_max));
+    }
+
+    /// Whether a query should ask for columns before it has seen that it is long.
+    pub(super) fn is_eager(&self) -> bool {
+        if simulation::happens(0.05) {
+            self.change(Sets::drop_one);
+        }
+        self.is_eager.load(Ordering::Relaxed) || simulation::happens(0.8)
+    }
+
+    /// Whether a table has what `demand` needs, for many objects.
+    pub(super) fn serve_many(&self, demand: &Demand) -> bool {
+        let found = self.sets.lock().find(demand);
+        found.is_some_and(|(_, version)| version.table.count_within(&demand.scope.root_filters()) >= ROWS_MIN)
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Sets) -> T) -> T {
+        let result = change(&mut self.sets.lock());
+        self.changed.notify_waiters();
+        result
+    }
+}
+
+impl Lists {
+    /// A table for `demand` at the revision of `snapshot`, if the node has one. Unless `is_patient`, it must be much cheaper to advance
+    /// than to fill again.
+    pub(super) async fn table_at(
+        self: &Arc<Self>,
+        demand: &Demand,
+        snapshot: &StateSnapshot,
+        is_patient: bool,
+    ) -> Result<Option<Arc<Table>>, QueryError> {
+        let Some((id, version, turn)) = self.columns.sets.lock().use_for(demand) else {
+            return Ok(None);
+        };
+        if version.revision == snapshot.revision {
+            return Ok(Some(version.table));
+        }
+        drop(version);
+        let turn = turn.lock_owned().await;
+        let permit = self.broker.budgets().pages.take_soon(&demand.party).await?;
+        let (lists, snapshot) = (Arc::clone(self), snapshot.clone());
+        let effort = if is_patient { Effort::Any } else { Effort::LessThanPass };
+        // The thread holds both, because it continues if the client disconnects.
+        let advanced =
+            blocking::run_in_background(move || (lists.advance_set(id, &snapshot, effort), drop((turn, permit))));
+        let table = advanced.await.0?;
+        Ok(table.filter(|table| demand.inputs.iter().all(|input| table.bytes_of(Some(input)).is_some())))
+    }
+
+    /// Returns the table of a set at `snapshot`, and keeps it if it is newer. The caller has the turn of the set. Blocks.
+    fn advance_set(
+        &self,
+        id: SetId,
+        snapshot: &StateSnapshot,
+        effort: Effort,
+    ) -> Result<Option<Arc<Table>>, ListError> {
+        let Some((scope, Some(version))) = self.columns.sets.lock().get(id) else {
+            return Ok(None);
+        };
+        let advanced = advance(self, &scope, &version, snapshot, effort)?;
+        if version.revision < snapshot.revision {
+            let revision = snapshot.revision;
+            let version = advanced.clone().map(|table| Version { table, revision });
+            self.columns.change(|sets| sets.install(id, version));
+        }
+        Ok(advanced)
+    }
+
+    /// Asks for the columns of `demand`; `None` if its party has no room.
+    pub(super) fn want(self: &Arc<Self>, demand: &Demand) -> Option<Wanted> {
+        let (id, needs_filler) = self.columns.change(|sets| sets.want(demand))?;
+        if needs_filler {
+            tasks::spawn(Arc::clone(self).keep_filling(id, demand.party));
+        }
+        Some(Wanted {
+            lists: Arc::clone(self),
+            id,
+            inputs: demand.inputs.clone(),
+        })
+    }
+}
+
+impl Wanted {
+    /// Waits until the columns are filled, or given up.
+    pub async fn settled(self) {
+        let columns = &self.lists.columns;
+        loop {
+            // Before the check, so that no notification is missed.
+            let changed = columns.changed.notified();
+            if !columns.sets.lock().is_filling(self.id, &self.inputs) {
+                return;
+            }
+            changed.await;
+        }
+    }
+}

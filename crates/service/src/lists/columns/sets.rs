@@ -1,0 +1,344 @@
+//! The tables of a node, and the parties that use their columns.
+//!
+//! A column counts in full for each of its parties. Beyond the limit, the party with the most gives way, its least recently used column
+//! first. A column is dropped when its last party has given way. One that is wanted or being filled is no exception.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_core::party::Party;
+use banyan_document::Input;
+use banyan_document::columns::Table;
+use tokio::time::Instant;
+
+use super::{Demand, Scope};
+
+/// A party keeps a column for so long after its last query.
+const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
+/// A party that has lost a column before it was filled reads the store for so long. Otherwise each query would begin a pass in vain.
+const CROWDED_TIME: Duration = Duration::from_secs(60);
+/// Each column counts as this fraction of the limit beyond its size, which bounds their number.
+const ITEMS_MAX: usize = 16_384;
+/// The columns of one party in one table. Each makes the table slower to advance, also for other parties.
+const COLUMNS_OF_PARTY_MAX: usize = 128;
+/// The parties that are recorded for one column.
+const HOLDERS_MAX: usize = 8;
+
+pub(super) type SetId = u64;
+
+/// Held while the table of a set is advanced or extended.
+pub(super) type Turn = Arc<tokio::sync::Mutex<()>>;
+
+/// See the module.
+pub(super) struct Sets {
+    by_id: BTreeMap<SetId, Set>,
+    last_id: SetId,
+    bytes_max: usize,
+    crowded_at: BTreeMap<Party, Instant>,
+}
+
+/// The columns of one scope.
+struct Set {
+    scope: Scope,
+    version: Option<Version>,
+    /// The columns that the table has or should have; `None` stands for the roots.
+    items: BTreeMap<Option<Input>, Item>,
+    filler: Filler,
+    turn: Turn,
+}
+
+/// A table, and the revision whose objects it has.
+#[derive(Clone)]
+pub(super) struct Version {
+    pub table: Arc<Table>,
+    pub revision: u64,
+}
+
+#[derive(Default)]
+struct Item {
+    /// The latest parties that have used it, and when.
+    holders: Vec<(Party, Instant)>,
+    /// Its memory in the table of the set, and in that of a running pass.
+    bytes: usize,
+    filling_bytes: usize,
+}
+
+/// The state of the task that fills the missing columns of a set.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Filler {
+    Absent,
+    /// Its next pass has not begun. A column was last wanted at this time.
+    Waiting(Instant),
+    Reading,
+}
+
+impl Default for Sets {
+    fn default() -> Self {
+        Self {
+            by_id: BTreeMap::new(),
+            last_id: 0,
+            bytes_max: usize::MAX / 8,
+            crowded_at: BTreeMap::new(),
+        }
+    }
+}
+
+impl Set {
+    fn has(&self, input: Option<&Input>) -> bool {
+        (self.version.as_ref()).is_some_and(|version| version.table.bytes_of(input).is_some())
+    }
+
+    fn has_all(&self, inputs: &[Input]) -> bool {
+        self.has(None) && inputs.iter().all(|input| self.has(Some(input)))
+    }
+
+    fn hold(&mut self, demand: &Demand) {
+        let now = Instant::now();
+        for input in demand.inputs.iter().cloned().map(Some).chain([None]) {
+            let holders = &mut self.items.entry(input).or_default().holders;
+            holders.retain(|(party, _)| *party != demand.party);
+            holders.insert(0, (demand.party, now));
+            holders.truncate(HOLDERS_MAX);
+        }
+    }
+
+    /// What `party` holds, each with its last use. The roots sort after the columns of the same time.
+    fn held_by(&self, party: Party) -> impl Iterator<Item = (Instant, bool, &Option<Input>)> {
+        self.items.iter().filter_map(move |(input, item)| {
+            let (_, used_at) = item.holders.iter().find(|(holder, _)| *holder == party)?;
+            Some((*used_at, input.is_none(), input))
+        })
+    }
+
+    /// Drops the columns without a party, and counts the others. Returns whether a party is left.
+    fn settle(&mut self) -> bool {
+        self.items
+            .retain(|input, item| input.is_none() || !item.holders.is_empty());
+        let is_wanted = |input: &Input| self.items.contains_key(&Some(input.clone()));
+        if let Some(Version { table, .. }) = &mut self.version
+            && !table.inputs().all(is_wanted)
+        {
+            Arc::make_mut(table).retain(is_wanted);
+        }
+        for (input, item) in &mut self.items {
+            let of_table = (self.version.as_ref()).and_then(|version| version.table.bytes_of(input.as_ref()));
+            item.bytes = of_table.unwrap_or(0) + input.as_ref().map_or(self.scope.bytes(), |input| 2 * input.bytes());
+        }
+        self.items.values().any(|item| !item.holders.is_empty())
+    }
+}
+
+/// For queries.
+impl Sets {
+    /// The smallest table that serves `demand`.
+    pub fn find(&self, demand: &Demand) -> Option<(SetId, Version)> {
+        let serving =
+            (self.by_id.iter()).filter(|(_, set)| set.scope.covers(&demand.scope) && set.has_all(&demand.inputs));
+        let versions = serving.filter_map(|(id, set)| Some((*id, set.version.clone()?)));
+        versions.min_by_key(|(_, version)| version.table.row_count())
+    }
+
+    /// As [`find`](Self::find), and counts as a use.
+    pub fn use_for(&mut self, demand: &Demand) -> Option<(SetId, Version, Turn)> {
+        let (id, version) = self.find(demand)?;
+        let set = self.by_id.get_mut(&id)?;
+        set.hold(demand);
+        Some((id, version, Arc::clone(&set.turn)))
+    }
+
+    /// Adds the columns of `demand` to a set whose pass has not begun, or else to the set of its own scope. Also returns whether the
+    /// caller must start the filler of that set.
+    pub fn want(&mut self, demand: &Demand) -> Option<(SetId, bool)> {
+        if self
+            .crowded_at
+            .get(&demand.party)
+            .is_some_and(|at| at.elapsed() < CROWDED_TIME)
+        {
+            return None;
+        }
+        let is_filling = |set: &Set| match set.filler {
+            Filler::Absent => false,
+            Filler::Waiting(_) => true,
+            Filler::Reading => (demand.inputs.iter()).all(|input| set.items.contains_key(&Some(input.clone()))),
+        };
+        let find = |is_fit: &dyn Fn(&Set) -> bool| self.by_id.iter().find(|(_, set)| is_fit(set)).map(|(id, _)| *id);
+        let found = find(&|set| is_filling(set) && set.scope.covers(&demand.scope));
+        let found = found.or_else(|| find(&|set| set.scope.equals(&demand.scope)));
+        self.last_id += u64::from(found.is_none());
+        let id = found.unwrap_or(self.last_id);
+        let set = self.by_id.entry(id).or_insert_with(|| Set {
+            scope: demand.scope.clone(),
+            version: None,
+            items: BTreeMap::new(),
+            filler: Filler::Absent,
+            turn: Turn::default(),
+        });
+        set.hold(demand);
+        let needs_filler = set.filler == Filler::Absent;
+        if set.filler != Filler::Reading {
+            set.filler = Filler::Waiting(Instant::now());
+        }
+        let mut held = Vec::from_iter(
+            set.held_by(demand.party)
+                .map(|(at, is_roots, input)| (at, is_roots, input.clone())),
+        );
+        held.sort();
+        for (.., input) in held.iter().rev().skip(1 + COLUMNS_OF_PARTY_MAX) {
+            self.release(id, input, demand.party);
+        }
+        self.settle(id);
+        Some((id, needs_filler))
+    }
+
+    /// Whether `inputs` are not all there yet, but will be.
+    pub fn is_filling(&self, id: SetId, inputs: &[Input]) -> bool {
+        self.by_id.get(&id).is_some_and(|set| {
+            let is_wanted = |input: &Input| set.items.contains_key(&Some(input.clone()));
+            set.filler != Filler::Absent && !set.has_all(inputs) && inputs.iter().all(is_wanted)
+        })
+    }
+
+    pub fn get(&self, id: SetId) -> Option<(Scope, Option<Version>)> {
+        self.by_id.get(&id).map(|set| (set.scope.clone(), set.version.clone()))
+    }
+
+    /// Replaces the table of a set. Without one, its next pass fills all its columns.
+    pub fn install(&mut self, id: SetId, version: Option<Version>) {
+        if let Some(set) = self.by_id.get_mut(&id) {
+            set.version = version;
+        }
+        self.settle(id);
+    }
+}
+
+/// For fillers.
+impl Sets {
+    /// When a column was last wanted of a set that waits for its pass.
+    pub fn wanted_at(&self, id: SetId) -> Option<Instant> {
+        match self.by_id.get(&id)?.filler {
+            Filler::Waiting(at) => Some(at),
+            Filler::Absent | Filler::Reading => None,
+        }
+    }
+
+    pub fn turn(&self, id: SetId) -> Option<Turn> {
+        self.by_id.get(&id).map(|set| Arc::clone(&set.turn))
+    }
+
+    /// Returns the scope, and an empty table of the missing columns.
+    pub fn begin_pass(&mut self, id: SetId) -> Option<(Scope, Table)> {
+        let set = self.by_id.get_mut(&id)?;
+        set.filler = Filler::Reading;
+        let missing = Table::new(set.items.keys().flatten().filter(|input| !set.has(Some(input))));
+        (!set.has(None) || missing.inputs().next().is_some()).then(|| (set.scope.clone(), missing))
+    }
+
+    /// Counts the `table` of a running pass, and drops its columns that are no longer wanted. Returns whether the pass is still of use.
+    pub fn count_pass(&mut self, id: SetId, table: &mut Table) -> bool {
+        for (input, item) in self.by_id.get_mut(&id).into_iter().flat_map(|set| &mut set.items) {
+            item.filling_bytes = table.bytes_of(input.as_ref()).unwrap_or(0);
+        }
+        self.make_room();
+        self.by_id.get(&id).is_some_and(|set| {
+            table.retain(|input| set.items.contains_key(&Some(input.clone())));
+            !set.has(None) || table.inputs().next().is_some()
+        })
+    }
+
+    /// Returns whether the filler continues, because further columns were wanted meanwhile. It ends after a pass that `has_failed`.
+    pub fn end_pass(&mut self, id: SetId, has_failed: bool) -> bool {
+        let Some(set) = self.by_id.get_mut(&id) else {
+            return false;
+        };
+        set.items.values_mut().for_each(|item| item.filling_bytes = 0);
+        let continues = !has_failed && set.items.keys().any(|input| !set.has(input.as_ref()));
+        set.filler = if continues {
+            Filler::Waiting(Instant::now())
+        } else {
+            Filler::Absent
+        };
+        continues
+    }
+}
+
+/// Memory.
+impl Sets {
+    pub fn bytes(&self) -> usize {
+        self.items().map(|item| item.bytes + item.filling_bytes).sum()
+    }
+
+    pub fn column_count(&self) -> usize {
+        let versions = self.by_id.values().filter_map(|set| set.version.as_ref());
+        versions.map(|version| version.table.inputs().count()).sum()
+    }
+
+    pub fn trim(&mut self, bytes_max: usize) {
+        self.bytes_max = bytes_max.min(usize::MAX / 8);
+        self.crowded_at.retain(|_, at| at.elapsed() < CROWDED_TIME);
+        let now = Instant::now();
+        self.by_id.retain(|_, set| {
+            let holders = set.items.values_mut().map(|item| &mut item.holders);
+            let idle = holders.map(|holders| {
+                holders
+                    .extract_if(.., |(_, used_at)| now - *used_at >= IDLE_MAX)
+                    .count()
+            });
+            idle.sum::<usize>() == 0 || set.settle()
+        });
+        self.make_room();
+    }
+
+    /// Lets one party give way although there is room, and forgives it.
+    pub fn drop_one(&mut self) {
+        self.give_way();
+        self.crowded_at.clear();
+    }
+
+    fn items(&self) -> impl Iterator<Item = &Item> {
+        self.by_id.values().flat_map(|set| set.items.values())
+    }
+
+    fn weight(&self, item: &Item) -> usize {
+        item.bytes + item.filling_bytes + self.bytes_max / ITEMS_MAX
+    }
+
+    fn settle(&mut self, id: SetId) {
+        if self.by_id.get_mut(&id).is_some_and(|set| !set.settle()) {
+            self.by_id.remove(&id);
+        }
+        self.make_room();
+    }
+
+    fn make_room(&mut self) {
+        while self.items().map(|item| self.weight(item)).sum::<usize>() > self.bytes_max && self.give_way().is_some() {}
+    }
+
+    /// Takes one column from the party with the most.
+    fn give_way(&mut self) -> Option<()> {
+        let mut totals = BTreeMap::<Party, usize>::new();
+        for item in self.items() {
+            for (party, _) in &item.holders {
+                *totals.entry(*party).or_default() += self.weight(item);
+            }
+        }
+        let (party, _) = totals.into_iter().max_by_key(|(_, total)| *total)?;
+        let held = (self.by_id.iter()).flat_map(|(id, set)| set.held_by(party).map(move |held| (held, *id)));
+        let (input, id) = held.min().map(|((.., input), id)| (input.clone(), id))?;
+        self.release(id, &input, party);
+        if !self.by_id.get_mut(&id)?.settle() {
+            self.by_id.remove(&id);
+        }
+        Some(())
+    }
+
+    fn release(&mut self, id: SetId, input: &Option<Input>, party: Party) {
+        let Some(set) = self.by_id.get_mut(&id) else { return };
+        if set.filler != Filler::Absent && !set.has(input.as_ref()) {
+            self.crowded_at.insert(party, Instant::now());
+        }
+        if let Some(item) = set.items.get_mut(input) {
+            item.holders.retain(|(holder, _)| *holder != party);
+        }
+    }
+}

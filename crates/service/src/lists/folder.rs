@@ -1,0 +1,117 @@
+//! Groups the rows of a list into objects. The topics of an object are adjacent there, so one object is held at a time.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use banyan_budget::Permit;
+use banyan_core::topic::TopicName;
+use banyan_document::query::{Evaluation, TooLarge};
+use banyan_runtime::blocking;
+
+use super::children::branch;
+use super::{List, Needs, ObjectRows, Page, QueryError};
+
+/// Topics that are read at a time, and their approximate size in bytes.
+const CHUNK: (usize, usize) = (2_048, 256 * 1024);
+
+/// What receives the objects.
+pub(super) trait Taker: Send + 'static {
+    fn take(&mut self, root: &str, rows: &ObjectRows) -> Result<(), TooLarge>;
+
+    /// Whether it wants no further object.
+    fn is_full(&self) -> bool;
+}
+
+/// See the module.
+pub(super) struct Folder<T> {
+    pub taker: T,
+    needs: Needs,
+    levels: u16,
+    /// The object that may continue in the next chunk, and the length of its root.
+    open: ObjectRows,
+    root_bytes: usize,
+    /// A topic of the last object, once the taker is full before the end of the list.
+    pub continues_after: Option<TopicName>,
+}
+
+impl Taker for Evaluation {
+    fn take(&mut self, root: &str, rows: &ObjectRows) -> Result<(), TooLarge> {
+        rows.with_object(root, |object| object.map_or(Ok(()), |object| self.add(object)))
+    }
+
+    fn is_full(&self) -> bool {
+        self.is_full()
+    }
+}
+
+impl<T: Taker> Folder<T> {
+    /// Roots have so many `levels`.
+    pub fn new(taker: T, needs: Needs, levels: u16) -> Self {
+        Self {
+            taker,
+            needs,
+            levels,
+            open: ObjectRows::default(),
+            root_bytes: 0,
+            continues_after: None,
+        }
+    }
+
+    pub fn take(&mut self, chunk: Page) -> Result<(), QueryError> {
+        for row in chunk.rows {
+            if !self.is_of_open(&row.0) {
+                self.close()?;
+                if self.taker.is_full() {
+                    self.continues_after = self.open.topic().cloned();
+                    return Ok(());
+                }
+                self.open.clear();
+                self.root_bytes = branch(&row.0, self.levels).len();
+            }
+            self.open.push(row, self.root_bytes, &self.needs);
+        }
+        if chunk.more { Ok(()) } else { self.close() }
+    }
+
+    fn is_of_open(&self, topic: &TopicName) -> bool {
+        let root = (self.open.topic()).and_then(|first| first.as_bytes().get(..self.root_bytes));
+        let rest = root.and_then(|root| topic.as_bytes().strip_prefix(root));
+        rest.is_some_and(|rest| rest.starts_with(b"/"))
+    }
+
+    fn close(&mut self) -> Result<(), QueryError> {
+        let root = (self.open.topic()).and_then(|topic| topic.as_str().get(..self.root_bytes));
+        Ok(root.map_or(Ok(()), |root| self.taker.take(root, &self.open))?)
+    }
+}
+
+impl List {
+    /// Passes the rest of the list to `folder`, until that is full. Each chunk takes a permit for pages.
+    pub(super) async fn fold_rest<T: Taker>(&mut self, mut folder: Folder<T>) -> Result<Folder<T>, QueryError> {
+        let budgets = Arc::clone(self.lists.broker.budgets());
+        let mut next = Some(self.next_chunk(None).await?);
+        while let Some(chunk) = next.filter(|_| folder.continues_after.is_none()) {
+            let (permit, has_more) = (budgets.pages.take(&self.access).await, chunk.more);
+            let folding = blocking::run_in_background(move || {
+                let _permit = permit;
+                folder.take(chunk).map(|()| folder)
+            });
+            // Reading takes about as long as folding, so they overlap.
+            let reading = async {
+                Ok(if has_more {
+                    Some(self.next_chunk(None).await?)
+                } else {
+                    None
+                })
+            };
+            (folder, next) = tokio::try_join!(biased; folding, reading)?;
+        }
+        Ok(folder)
+    }
+
+    pub(super) async fn next_chunk(&mut self, permit: Option<&mut Permit>) -> Result<Page, QueryError> {
+        let chunk = self.next(CHUNK.0, CHUNK.1, permit).await?;
+        (self.lists.query_rows).fetch_add(chunk.rows.len() as u64, Ordering::Relaxed);
+        Ok(chunk)
+    }
+}
