@@ -29,7 +29,7 @@ use crate::request::query::Query;
 
 #[rustfmt::skip]
 const PARAMETERS: &[&str] = &[
-    "filter", "where", "params", "select", "order_by", "order", "limit", "count", "group_by", "total", "consistency", "at_least",
+    "filter", "where", "params", "select", "order_by", "order", "after", "limit", "count", "group_by", "total", "consistency", "at_least",
 ];
 
 /// The queries of one connection.
@@ -168,7 +168,11 @@ async fn run(
     sender: &mpsc::Sender<Vec<u8>>,
 ) -> Result<Infallible, Failure> {
     let advice = r#"Subscribe with the user property banyan-query of MQTT 5, such as {"filter":"fleet/+/+"}."#;
-    let query = Query::of_json_text(&parameters.ok_or_else(|| Failure::body(advice))?, PARAMETERS, "select")?;
+    let query = Query::of_json_text(
+        &parameters.ok_or_else(|| Failure::body(advice))?,
+        PARAMETERS,
+        &["select", "order_by", "order"],
+    )?;
     let consistency = match query.consistency()? {
         at_least @ Consistency::AtLeast(_) => at_least,
         Consistency::Linearizable | Consistency::Local => Consistency::Local,

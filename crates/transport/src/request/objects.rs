@@ -7,7 +7,7 @@ use banyan_api::object::{ObjectUpdate, QueryFailed};
 use banyan_core::store::Direction;
 use banyan_core::topic::TopicFilter;
 use banyan_document::Parameters;
-use banyan_document::query::{self, Field, Goal, Selection};
+use banyan_document::query::{self, Field, Goal, Order, Selection};
 use banyan_runtime::blocking;
 use banyan_security::Access;
 use banyan_service::Service;
@@ -21,7 +21,7 @@ use super::query::Query;
 const INLINE_MAX: (usize, usize) = (200, 64 * 1024);
 
 pub(crate) fn roots(filter: Option<TopicFilter>) -> Result<Roots, Failure> {
-    let advice = "write the roots of the objects without `#` and in at most 1,022 bytes, such as fleet/+/+; also beside a cursor.";
+    let advice = "write the roots of the objects without `#` and in at most 1,022 bytes, such as fleet/+/+.";
     filter
         .and_then(Roots::of)
         .ok_or_else(|| Failure::parameter("filter", advice))
@@ -40,21 +40,7 @@ pub(crate) async fn question(service: &Service, access: &Access, query: &Query) 
         Some(text) => Some(service.budgets().conditions.parse_of_query(text, access).await?),
         None => None,
     };
-    if let Some(name) = condition
-        .as_ref()
-        .and_then(|condition| condition.missing_in(&parameters))
-    {
-        return Err(mistake(
-            "params",
-            &format!("add a value for `{name}`, which the condition uses"),
-        ));
-    }
-    Ok(query::Query {
-        condition,
-        parameters,
-        selection,
-        goal,
-    })
+    query::Query::new(condition, selection, goal, &parameters).map_err(|advice| mistake("params", &advice))
 }
 
 /// Starts a live query. This node must have applied `revision_min`.
@@ -115,7 +101,7 @@ fn goal(query: &Query) -> Result<Goal, Failure> {
     };
     let (by, total, is_count) = (field("group_by")?, field("total")?, query.flag("count", false)?);
     if is_count || by.is_some() || total.is_some() {
-        let of_items = ["order_by", "order", "limit", "select", "cursor"];
+        let of_items = ["order_by", "order", "after", "limit", "select", "cursor"];
         refuse(query, &of_items, "cannot be combined with count, group_by or total.")?;
         let is_grouped = by.is_some() || total.is_some();
         return Ok(if is_grouped {
@@ -125,18 +111,33 @@ fn goal(query: &Query) -> Result<Goal, Failure> {
         });
     }
     let limit = query.number_up_to("limit", LIMIT_MAX)?.unwrap_or(LIMIT_DEFAULT);
-    let is_descending = query.direction()? == Direction::Descending;
-    match field("order_by")? {
-        Some(by) => {
-            refuse(query, &["cursor"], "cannot be combined with order_by; raise limit.")?;
-            Ok(Goal::Ordered {
-                by,
-                is_descending,
-                limit,
-            })
+    let order = order(query)?;
+    match ["order_by", "after"].into_iter().find(|name| query.get(name).is_some()) {
+        Some(name) => {
+            let advice = format!("cannot be combined with {name}; pass the `after` of an answer as after.");
+            refuse(query, &["cursor"], &advice).map(|()| Goal::Ordered { order, limit })
         }
-        None if is_descending => Err(mistake("order", "add order_by, such as order_by=topic")),
         None => Ok(Goal::Page { limit }),
+    }
+}
+
+fn order(query: &Query) -> Result<Order, Failure> {
+    let (texts, directions) = (Vec::from_iter(query.all("order_by")), query.directions()?);
+    if texts.is_empty() && directions.contains(&Direction::Descending) {
+        return Err(mistake("order", "add order_by, such as order_by=topic"));
+    }
+    if directions.len() > 1 && directions.len() != texts.len() {
+        return Err(mistake("order", "give it once, or once for each order_by"));
+    }
+    let mut order = Order::default();
+    for (place, text) in texts.into_iter().enumerate() {
+        let is_descending = directions.get(place).or(directions.first()) == Some(&Direction::Descending);
+        let longer = Field::parse(text).and_then(|field| order.then_by(field, is_descending));
+        order = longer.map_err(|advice| mistake("order_by", &advice))?;
+    }
+    match query.get("after") {
+        Some(position) => order.after(position).map_err(|advice| mistake("after", &advice)),
+        None => Ok(order),
     }
 }
 

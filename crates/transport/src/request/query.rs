@@ -1,4 +1,4 @@
-//! Query parameters: percent-decoded once, each name at most once except for the one that a route repeats.
+//! Query parameters: percent-decoded once, each name at most once except for those that a route repeats.
 //! Unknown names are refused, so that a misspelt `fliter=` does not list everything.
 //!
 //! A `+` is a space, as in HTML forms, with one exception: a whole level `+` of `filter` is MQTT's wildcard, since
@@ -39,7 +39,7 @@ pub(crate) struct Query(Vec<(String, String)>);
 impl Query {
     /// Parses the part of the URI after `?`.
     pub(crate) fn parse(raw: Option<&str>, allowed: &[&str]) -> Result<Self, Failure> {
-        Self::parse_repeating(raw, allowed, None)
+        Self::parse_repeating(raw, allowed, &[])
     }
 
     /// Accepts any names, as CouchDB does. There the topic filter has the name `topic`.
@@ -48,12 +48,8 @@ impl Query {
         pairs.collect::<Result<_, _>>().map(Self)
     }
 
-    /// As [`parse`](Self::parse), and accepts the name `repeated` several times.
-    pub(crate) fn parse_repeating(
-        raw: Option<&str>,
-        allowed: &[&str],
-        repeated: Option<&str>,
-    ) -> Result<Self, Failure> {
+    /// As [`parse`](Self::parse), and accepts the `repeated` names several times.
+    pub(crate) fn parse_repeating(raw: Option<&str>, allowed: &[&str], repeated: &[&str]) -> Result<Self, Failure> {
         let mut pairs: Vec<(String, String)> = Vec::new();
         for (name, value) in split(raw) {
             if !allowed.contains(&name) {
@@ -68,7 +64,7 @@ impl Query {
                     format_args!("unknown parameter. Known: {known}."),
                 ));
             }
-            let count_max = if Some(name) == repeated { REPETITIONS_MAX } else { 1 };
+            let count_max = if repeated.contains(&name) { REPETITIONS_MAX } else { 1 };
             if pairs.iter().filter(|(other, _)| other == name).count() == count_max {
                 return Err(match count_max {
                     1 => Failure::parameter(name, "given twice; give it once."),
@@ -93,20 +89,20 @@ impl Query {
         Self::parse(Some(&pairs.join("&")), allowed)
     }
 
-    /// The members of the JSON object `text` as parameters. Numbers keep their digits, and `repeated` may be an array.
-    pub(crate) fn of_json_text(text: &str, allowed: &[&str], repeated: &str) -> Result<Self, Failure> {
+    /// The members of the JSON object `text` as parameters. Numbers keep their digits, and the `repeated` ones may be arrays.
+    pub(crate) fn of_json_text(text: &str, allowed: &[&str], repeated: &[&str]) -> Result<Self, Failure> {
         let members: BTreeMap<String, Option<&RawValue>> = serde_json::from_str(text)
             .map_err(|error| Failure::body(format!("The parameters are no JSON object: {error}.")))?;
         let mut pairs = Vec::new();
         for (name, value) in members {
-            let elements = value.filter(|_| name == repeated);
+            let elements = value.filter(|_| repeated.contains(&name.as_str()));
             let elements = elements.and_then(|array| serde_json::from_str::<Vec<&RawValue>>(array.get()).ok());
             for json in elements.unwrap_or_else(|| Vec::from_iter(value)) {
                 let text = serde_json::from_str(json.get()).unwrap_or_else(|_| json.get().to_owned());
                 pairs.push(format!("{}={}", encode(&name), encode(&text)));
             }
         }
-        Self::parse_repeating(Some(&pairs.join("&")), allowed, Some(repeated))
+        Self::parse_repeating(Some(&pairs.join("&")), allowed, repeated)
     }
 
     /// A parameter that is a point in time, as microseconds since the Unix epoch.
@@ -128,6 +124,11 @@ impl Query {
     /// The size of all values.
     pub(crate) fn bytes(&self) -> usize {
         self.0.iter().map(|(_, value)| value.len()).sum()
+    }
+
+    /// Continues as if these parameters had been given too.
+    pub(crate) fn extend(&mut self, pairs: Vec<(String, String)>) {
+        self.0.extend(pairs);
     }
 
     /// Continues as if `name` had not been given.
@@ -241,11 +242,17 @@ impl Query {
 
     /// The parameter `order`.
     pub(crate) fn direction(&self) -> Result<Direction, Failure> {
-        match self.get("order") {
-            None | Some("asc") => Ok(Direction::Ascending),
-            Some("desc") => Ok(Direction::Descending),
-            Some(_) => Err(Failure::parameter("order", "write asc or desc.")),
-        }
+        Ok(self.directions()?.pop().unwrap_or(Direction::Ascending))
+    }
+
+    /// The same, for each time that it is given.
+    pub(crate) fn directions(&self) -> Result<Vec<Direction>, Failure> {
+        let direction = |text| match text {
+            "asc" => Ok(Direction::Ascending),
+            "desc" => Ok(Direction::Descending),
+            _ => Err(Failure::parameter("order", "write asc or desc.")),
+        };
+        self.all("order").map(direction).collect()
     }
 
     /// A parameter that is a whole number from 1 to `max`.

@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use banyan_api::object::{ObjectPage, ObjectUpdate};
 use banyan_core::party::Party;
 use banyan_mqtt::ReasonCode;
+use banyan_mqtt::packet::{Packet, Unsubscribe};
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, SubscribeOptions};
 use banyan_testing::packets::{payload_of, topic_of};
 use banyan_testing::wait::until;
@@ -199,6 +200,14 @@ fn each_mistake_and_limit_of_a_query_over_mqtt_is_reported() {
     assert_eq!(refusal(&mut client, "fleet/#"), ReasonCode::ImplementationSpecificError);
     assert!((1..100).all(|number| refusal(&mut client, &format!("$query/{number}")) == ReasonCode::Success));
     assert_eq!(refusal(&mut client, "$query/100"), ReasonCode::QuotaExceeded);
+    // Both packets arrive together.
+    let unsubscribe = Unsubscribe {
+        packet_id: client.next_packet_id(),
+        user_properties: Vec::new(),
+        filters: vec!["$query/1".into()],
+    };
+    client.queue(&Packet::Unsubscribe(unsubscribe));
+    assert_eq!(refusal(&mut client, "$query/100"), ReasonCode::Success);
     options.connect.session_expiry_s = Some(60);
     let mut persistent = Client::connect_soon(node.server().mqtt_addresses()[0], &options);
     assert_eq!(

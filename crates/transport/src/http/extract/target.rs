@@ -26,8 +26,8 @@ pub(in crate::http) struct TargetSyntax {
     takes_rest: bool,
     /// The names of the query parameters.
     parameters: Vec<&'static str>,
-    /// The one that may be repeated.
-    repeated: Option<&'static str>,
+    /// Those that may be repeated.
+    repeated: Vec<&'static str>,
 }
 
 impl TargetSyntax {
@@ -38,13 +38,18 @@ impl TargetSyntax {
             prefix,
             takes_rest: placeholder.starts_with('*'),
             parameters: Vec::new(),
-            repeated: None,
+            repeated: Vec::new(),
         }
     }
 
     pub(in crate::http) fn set_parameters(&mut self, description: &Description) {
         self.parameters = description.names_in("query");
-        self.repeated = self.parameters.iter().copied().find(|name| description.repeats(name));
+        self.repeated = self
+            .parameters
+            .iter()
+            .copied()
+            .filter(|name| description.repeats(name))
+            .collect();
     }
 
     pub(in crate::http) fn has_parameters(&self) -> bool {
@@ -57,7 +62,7 @@ impl TargetSyntax {
     }
 
     fn query_among(&self, uri: &Uri, allowed: &[&str]) -> Result<Query, Failure> {
-        Query::parse_repeating(uri.query(), allowed, self.repeated)
+        Query::parse_repeating(uri.query(), allowed, &self.repeated)
     }
 }
 

@@ -18,22 +18,24 @@ use crate::http::topics::objects;
 const SELECT: Parameter = query(
     "select",
     Like(schema::<Vec<String>>),
-    "Up to 32 paths such as `$.state.battery`. Only these are returned, in the shape of the object.",
+    "Up to 32 paths such as `$.state.battery`. Only these are returned, in the shape of the object. Functions such as \
+     `time($.state)` are returned in `computed`.",
 )
 .repeatable();
 
 #[rustfmt::skip] // one line a row
 const QUESTION: &[Parameter] = &[
-    query("filter", Like(schema::<TopicFilter>), "The roots of the objects: an MQTT topic filter without `#`.").required(),
+    query("filter", Like(schema::<TopicFilter>), "The roots of the objects: an MQTT topic filter without `#`. Required without a cursor."),
     query("where", Text, "A condition such as `$.state.battery < :limit && age($.state) > 3600`."),
     query("params", Text, "A JSON object with the value of each `:name` in the condition."),
-    query("order_by", Text, "A path. Objects that lack it come last. By default, objects are ordered by topic."),
-    query("order", OneOf(&["asc", "desc"]), "With `order_by`; ascending by default."),
+    query("order_by", Text, "A path or a function, up to four times. Objects that lack it come last. By default, objects are ordered by topic.").repeatable(),
+    query("order", OneOf(&["asc", "desc"]), "Once, or once for each `order_by`; ascending by default.").repeatable(),
+    query("after", Text, "The `after` of an answer in the same order. Returns the objects behind that position, at the current revision."),
     query("limit", Between(1, LIMIT_MAX as u64), "The most objects; 1,000 by default."),
     query("count", Flag, "Only counts the objects."),
-    query("group_by", Text, "A path. Counts the objects for each of its values."),
-    query("total", Text, "A path. Adds the sum, minimum and maximum of its numbers to each group."),
-    query("cursor", Text, "The `next` of the previous page. Repeat the other parameters beside it."),
+    query("group_by", Text, "A path or a function. Counts the objects for each of its values."),
+    query("total", Text, "A path or a function. Adds the sum, minimum and maximum of its numbers to each group."),
+    query("cursor", Text, "The `next` of the previous page. Omitted parameters come from it."),
     query("feed", OneOf(&["normal", "continuous", "eventsource"]), "One answer (default), or a live result as NDJSON or server-sent events."),
     query("access_token", Text, "For `eventsource`: a token that may only read."),
 ];

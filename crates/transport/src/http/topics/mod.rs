@@ -25,6 +25,7 @@ pub(super) mod list;
 mod moment;
 pub(super) mod ndjson;
 pub(super) mod node_topics;
+mod object_cursor;
 pub(super) mod objects;
 pub(super) mod patch;
 pub(super) mod publish;

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use axum::Json;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
-use banyan_api::list::LIMIT_DEFAULT;
-use banyan_api::object::{ObjectAt, ObjectEnd, ObjectItem, ObjectPage};
+use banyan_api::object::{DOUBTS_MAX, ObjectAt, ObjectEnd, ObjectItem, ObjectPage};
 use banyan_api::problem::ProblemKind;
+use banyan_core::feature::EXTENDS_QUERIES;
 use banyan_core::topic::TopicFilter;
 use banyan_document::Condition;
-use banyan_document::query::{self, Evaluation, Goal};
+use banyan_document::query::{self, Evaluation, TooLarge};
 use banyan_service::lists::{List, Roots};
 use banyan_service::past::{Coverage, Moment};
 
 use super::ndjson::{self, Broken};
+use super::object_cursor::{self, Carried};
 use super::{list, moment};
 use crate::http::access::Caller;
 use crate::http::extract::consistency::Read;
@@ -33,6 +34,8 @@ struct Pages {
     question: Arc<query::Query>,
     now_us: u64,
     coverage: Coverage,
+    /// `None` while the cluster may have members that cannot read them from a cursor.
+    carried: Option<Carried>,
 }
 
 pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
@@ -40,7 +43,13 @@ pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap)
     let roots = roots(TopicFilter::parse(topic.as_str()).ok())?;
     let (mut pages, read) = Pages::begin(&http, roots, &query).await?;
     let mut page = pages.next(&http).await?;
-    let Some(ObjectItem { topic, json, .. }) = page.items.pop() else {
+    let Some(ObjectItem {
+        topic, json, computed, ..
+    }) = page.items.pop()
+    else {
+        if let Some(doubt) = page.doubts.pop() {
+            return Err(Failure::of_query(&http.access, TooLarge::Object(doubt.topic).into()));
+        }
         return Err(Failure::new(
             ProblemKind::TopicNotFound,
             "No topic at or beneath this one has a value. To find objects, use /v1/objects?filter=.",
@@ -51,6 +60,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap)
         revision,
         topic,
         json,
+        computed,
         partial,
     })
     .into_response();
@@ -63,11 +73,12 @@ pub(crate) async fn find(http: Caller, target: RequestTarget, headers: HeaderMap
         return results::respond(&http, &query, &headers, format).await;
     }
     let is_stream = list::accepts_ndjson(&headers);
+    object_cursor::unpack(&mut query, is_stream);
     // The limit of a stream by topic is that of all its pages.
     let mut remaining = usize::MAX;
     if is_stream
         && !query.flag("count", false)?
-        && ["order_by", "group_by", "total"]
+        && ["order_by", "after", "group_by", "total"]
             .iter()
             .all(|name| query.get(name).is_none())
         && let Some(limit) = query.limit(true)?
@@ -95,7 +106,7 @@ impl Pages {
         let question = question(&http.service, &http.access, query).await?;
         let now_us = match moment::of(query)? {
             Some(Moment::Time(time_us)) => time_us,
-            Some(_) if question.condition.as_ref().is_some_and(Condition::has_age) => {
+            Some(_) if question.condition().is_some_and(Condition::has_age) => {
                 return Err(mistake("as_of", "`age()` needs a time; use as_of_time"));
             }
             _ => http.service.log_time_us(),
@@ -118,29 +129,29 @@ impl Pages {
             question: Arc::new(question),
             now_us,
             coverage,
+            carried: (http.service.levels().current() >= EXTENDS_QUERIES).then(|| Carried::of(query)),
         };
         Ok((pages, read))
     }
 
     /// Lets the next page by topic have at most `remaining` objects.
     fn shorten_to(&mut self, remaining: usize) {
-        if remaining < LIMIT_DEFAULT
-            && let Some(query::Query {
-                goal: Goal::Page { limit },
-                ..
-            }) = Arc::get_mut(&mut self.question)
-        {
-            *limit = remaining;
+        if let Some(question) = Arc::get_mut(&mut self.question) {
+            question.shorten_to(remaining);
         }
     }
 
     async fn next(&mut self, http: &Caller) -> Result<ObjectPage, Failure> {
         let evaluation = Evaluation::new(Arc::clone(&self.question), self.now_us);
         let page = self.list.query(&self.roots, evaluation).await;
+        let mut page = page.map_err(|error| Failure::of_query(&http.access, error))?;
+        if let Some((next, carried)) = page.next.as_mut().zip(self.carried.as_ref()) {
+            *next = carried.cursor(next);
+        }
         Ok(ObjectPage {
             horizon: self.coverage.horizon,
             partial: self.coverage.partial,
-            ..page.map_err(|error| Failure::of_query(&http.access, error))?
+            ..page
         })
     }
 
@@ -152,9 +163,11 @@ impl Pages {
         mut remaining: usize,
         writer: Writer,
     ) -> Result<(), Broken> {
-        let mut mismatched = 0;
+        let (mut mismatched, mut doubts) = (0, Vec::new());
         loop {
             (remaining, mismatched) = (remaining - page.items.len(), mismatched + page.mismatched);
+            doubts.append(&mut page.doubts);
+            doubts.truncate(DOUBTS_MAX);
             // A draining node ends a long stream, which the client continues with the cursor.
             let is_last = page.next.is_none() || remaining == 0 || http.service.drain().ends_lists();
             let end = is_last.then(|| ObjectEnd {
@@ -162,6 +175,8 @@ impl Pages {
                 end: true,
                 count: page.count,
                 mismatched,
+                doubts: std::mem::take(&mut doubts),
+                after: page.after.take(),
                 next: page.next.take(),
                 horizon: page.horizon,
                 partial: page.partial,

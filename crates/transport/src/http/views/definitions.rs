@@ -8,7 +8,7 @@ use axum::response::IntoResponse;
 use banyan_api::view::{ViewDefined, ViewList, ViewState};
 use banyan_api::write::DeleteAnswer;
 use banyan_core::command::{ChangeView, ViewChange};
-use banyan_core::feature::{HAS_DATABASE_VIEWS, INDEXES_ROOTS, Need};
+use banyan_core::feature::{EXTENDS_QUERIES, HAS_DATABASE_VIEWS, INDEXES_ROOTS, Need};
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_index::{Definition, InvalidDefinition};
 use banyan_runtime::blocking;
@@ -105,6 +105,13 @@ pub(in crate::http) async fn plan(http: &Caller, body: Bytes, state: &StateSnaps
 
 async fn parse(http: &Caller, body: Bytes) -> Result<Definition, Failure> {
     let definition = blocking::compute(move || Definition::parse(&body)).await?;
+    if definition.has_extended_condition() {
+        require_level(
+            &http.service,
+            Need::of(EXTENDS_QUERIES, "a view with this kind of condition"),
+        )
+        .await?;
+    }
     if definition.database.is_some() {
         require_level(&http.service, Need::of(HAS_DATABASE_VIEWS, "a view of a database")).await?;
     }

@@ -97,7 +97,8 @@ impl Failure {
                 ProblemKind::TooManyRequests,
                 "This node is busy with other queries. Send fewer at a time, try again soon, or use another node.",
             ),
-            QueryError::Result(_) | QueryError::Time => Self::new(ProblemKind::QueryTooLarge, sentence(&error)),
+            QueryError::Time => Self::new(ProblemKind::TooManyRequests, sentence(&error)),
+            QueryError::Result(_) => Self::new(ProblemKind::QueryTooLarge, sentence(&error)),
         }
     }
 }
