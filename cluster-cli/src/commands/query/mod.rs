@@ -12,7 +12,7 @@ mod watch;
 
 use std::collections::BTreeMap;
 
-use banyan_api::object::ObjectPage;
+use banyan_api::object::{DOUBTS_MAX, ObjectPage};
 use clap::Args;
 use serde_json::value::RawValue;
 
@@ -32,18 +32,24 @@ pub(crate) struct Query {
     /// Only objects that meet a condition such as '$.state.battery < 20 && age($.state) > 3600'
     #[arg(long = "where", value_name = "CONDITION")]
     condition: Option<String>,
-    /// The value of :NAME in the condition, as JSON or else as text; can be repeated
-    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = parameter, requires = "condition")]
+    /// The value of :NAME, as JSON or else as text; can be repeated
+    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = parameter)]
     parameters: Vec<(String, Box<RawValue>)>,
-    /// Print only this path; can be repeated
+    /// Print only this path or function; can be repeated
     #[arg(long, value_name = "PATH")]
     select: Vec<String>,
-    /// Order by this path instead of by topic; prints 1,000 objects unless --limit is given
+    /// Order by this path or function instead of by topic, and ties by the next one; prints 1,000 objects unless --limit is given
     #[arg(long, value_name = "PATH")]
-    order_by: Option<String>,
-    /// The greatest value first
-    #[arg(long, requires = "order_by")]
+    order_by: Vec<String>,
+    /// The greatest values first
+    #[arg(long, requires = "order_by", conflicts_with = "order")]
     reverse: bool,
+    /// The direction of each --order-by, such as desc,asc
+    #[arg(long, requires = "order_by", value_delimiter = ',', value_parser = ["asc", "desc"])]
+    order: Vec<String>,
+    /// Begin behind this position, which an earlier result in the same order has named
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
+    after: Option<String>,
     /// Print at most this many objects
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
@@ -72,7 +78,7 @@ pub(crate) struct Query {
     read: ReadOptions,
 }
 
-const OF_ITEMS: [&str; 3] = ["select", "order_by", "limit"];
+const OF_ITEMS: [&str; 4] = ["select", "order_by", "after", "limit"];
 
 fn parameter(text: &str) -> Result<(String, Box<RawValue>), String> {
     let (name, value) = text.split_once('=').ok_or("write NAME=VALUE, such as limit=20")?;
@@ -100,9 +106,9 @@ impl Query {
     /// Reads all pages at one revision, as one result.
     fn fetch(&self, mut call: Call<'_>, client: &Client) -> Result<ObjectPage, CliError> {
         let limit = self.limit.unwrap_or(u64::MAX);
-        let first_limit = match self.order_by {
-            Some(_) => self.limit.map(|limit| limit.to_string()),
-            None => self.limit.map(page_limit),
+        let first_limit = match self.order_by.is_empty() && self.after.is_none() {
+            false => self.limit.map(|limit| limit.to_string()),
+            true => self.limit.map(page_limit),
         };
         let common = call.query.len();
         call.query.push(("limit", first_limit));
@@ -115,6 +121,8 @@ impl Query {
                 .extend([("cursor", Some(cursor)), ("limit", Some(page_limit(remaining)))]);
             let page: ObjectPage = client.fetch(&call)?;
             whole.items.extend(page.items);
+            whole.doubts.extend(page.doubts);
+            whole.doubts.truncate(DOUBTS_MAX);
             (whole.next, whole.mismatched) = (page.next, whole.mismatched + page.mismatched);
         }
         warn_if_partial(whole.partial);
@@ -130,7 +138,7 @@ impl Query {
                 "params",
                 Some(serde_json::to_string(&parameters)?).filter(|_| !parameters.is_empty()),
             ),
-            ("order_by", self.order_by.clone()),
+            ("after", self.after.clone()),
             ("order", self.reverse.then(|| "desc".to_owned())),
             ("count", self.count.then(|| "true".to_owned())),
             ("group_by", self.group_by.clone()),
@@ -138,7 +146,13 @@ impl Query {
             ("consistency", self.read.consistency.clone()),
             self.moment.parameter(),
         ];
-        query.extend(self.select.iter().map(|path| ("select", Some(path.clone()))));
+        for (name, values) in [
+            ("select", &self.select),
+            ("order_by", &self.order_by),
+            ("order", &self.order),
+        ] {
+            query.extend(values.iter().map(|value| (name, Some(value.clone()))));
+        }
         Ok(Call {
             query,
             ..Call::get("/v1/objects")

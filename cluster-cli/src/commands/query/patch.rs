@@ -1,8 +1,13 @@
 //! `query --patch`: merges the same JSON into one topic of each matching object.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use banyan_api::transaction::OPERATIONS_MAX;
-use serde_json::json;
 use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
 use ureq::http::Method;
 
 use super::Query;
@@ -15,6 +20,14 @@ use crate::{ask, complain};
 const BATCH_BYTES: usize = 128 * 1024;
 /// Topics that are named before the question, and failures that are named afterwards.
 const EXAMPLES: usize = 3;
+/// How often a batch is tried while others delete topics of its objects.
+const ATTEMPTS_MAX: usize = 5;
+
+/// The topic to patch, and the root of its object.
+struct Target {
+    topic: String,
+    root: String,
+}
 
 impl Query {
     pub(super) fn patch_all(
@@ -39,45 +52,52 @@ impl Query {
         call.query.push(("select", Some("$['#']".to_owned())));
         let matches = self.fetch(call, client)?;
         self.warnings(&matches).iter().for_each(|warning| complain(warning));
-        let topics = Vec::from_iter(matches.items.into_iter().map(|item| match subtopic {
-            "." => item.topic,
-            _ => format!("{}/{subtopic}", item.topic),
+        let targets = Vec::from_iter(matches.items.into_iter().map(|item| Target {
+            topic: match subtopic {
+                "." => item.topic.clone(),
+                _ => format!("{}/{subtopic}", item.topic),
+            },
+            root: item.topic,
         }));
-        if !topics.is_empty() {
-            let examples = printable(&topics[..topics.len().min(EXAMPLES)].join(", "));
-            let others = if topics.len() > EXAMPLES { ", …" } else { "" };
+        if !targets.is_empty() {
+            let examples =
+                Vec::from_iter(targets.iter().take(EXAMPLES).map(|target| printable(&target.topic))).join(", ");
+            let others = if targets.len() > EXAMPLES { ", …" } else { "" };
             complain(&format_args!(
                 "{} selected: {examples}{others}",
-                counted(topics.len() as u64, "topic")
+                counted(targets.len() as u64, "topic")
             ));
             if !self.yes {
                 ask::to_confirm("Type yes to patch them:", "yes")?;
             }
         }
-        let (mut nodes, mut failed) = (Retrying::new(client), 0);
-        let batch_max = (BATCH_BYTES / (changes.get().len() + 128)).clamp(1, OPERATIONS_MAX);
-        for (at, batch) in topics.chunks(batch_max).enumerate() {
-            let mut send = |topics| {
-                send(&mut nodes, topics, changes).inspect_err(|_| {
-                    complain(&format_args!(
-                        "stopped after {}",
-                        counted((at * batch_max) as u64, "topic")
-                    ));
-                })
+        let (mut nodes, mut failed, progress) = (Retrying::new(client), 0, Progress::start()?);
+        let batch_max = (BATCH_BYTES / (changes.get().len() + 256)).clamp(1, OPERATIONS_MAX);
+        for batch in targets.chunks(batch_max) {
+            let mut send = |targets| {
+                let sent = patch(&mut nodes, targets, changes).inspect_err(|_| progress.complain())?;
+                Ok::<_, CliError>(sent.map(|count| progress.0.fetch_add(count, Ordering::Relaxed)).err())
             };
             // One topic that cannot be patched fails its whole transaction.
             let singles = send(batch)?.map(|_| batch.chunks(1));
-            for topic in singles.into_iter().flatten() {
-                let Some(refusal) = send(topic)? else { continue };
+            for single in singles.into_iter().flatten() {
+                let Some(refusal) = send(single)? else { continue };
                 failed += 1;
                 if failed <= EXAMPLES {
-                    complain(&printable(&format!("{}: {refusal}", topic[0])));
+                    complain(&printable(&format!("{}: {refusal}", single[0].topic)));
                 }
             }
         }
-        let patched = topics.len() - failed;
+        let patched = progress.0.load(Ordering::Relaxed);
+        let deleted = targets.len() - patched - failed;
+        if deleted > 0 {
+            complain(&format_args!(
+                "left out {}, deleted in the meantime",
+                counted(deleted as u64, "object")
+            ));
+        }
         match output.is_json() {
-            true => output.json(&json!({ "patched": patched, "failed": failed }))?,
+            true => output.json(&json!({ "patched": patched, "failed": failed, "deleted": deleted }))?,
             false => output.line(&format!("patched {}", counted(patched as u64, "topic")))?,
         }
         match failed {
@@ -90,20 +110,85 @@ impl Query {
     }
 }
 
-/// Patches `topics` in one transaction, and returns the reason if that is refused. A merge patch can be repeated.
-fn send(nodes: &mut Retrying<'_>, topics: &[String], changes: &RawValue) -> Result<Option<CliError>, CliError> {
-    let step = |topic| {
-        format!(
-            r#"{{"patch":{{"topic":{},"json":{changes},"create":true}}}}"#,
-            json!(topic)
-        )
-    };
+/// The number of patched topics, which is also printed if a signal ends the command.
+#[derive(Clone, Default)]
+struct Progress(Arc<AtomicUsize>);
+
+impl Progress {
+    fn start() -> Result<Self, CliError> {
+        let (progress, mut signals) = (Self::default(), Signals::new([SIGINT, SIGTERM])?);
+        let watched = progress.clone();
+        std::thread::spawn(move || {
+            for signal in &mut signals {
+                watched.complain();
+                let _ = signal_hook::low_level::emulate_default_handler(signal);
+            }
+        });
+        Ok(progress)
+    }
+
+    fn complain(&self) {
+        let patched = counted(self.0.load(Ordering::Relaxed) as u64, "topic");
+        complain(&format_args!(
+            "stopped after {patched}; the last transaction may have patched more"
+        ));
+    }
+}
+
+/// Patches those `targets` whose objects still exist, in one transaction. Returns their number, or the reason for a refusal. A merge patch
+/// can be repeated.
+fn patch(
+    nodes: &mut Retrying<'_>,
+    targets: &[Target],
+    changes: &RawValue,
+) -> Result<Result<usize, CliError>, CliError> {
+    for _ in 0..ATTEMPTS_MAX {
+        // One topic of each object stands for it.
+        let list = |target: &Target| json!({ "list": { "filter": format!("{}/#", target.root), "limit": 1, "values": false } });
+        let found = match transact(
+            nodes,
+            json!({ "then": Vec::from_iter(targets.iter().map(list)) }).to_string(),
+        )? {
+            Ok(found) => found,
+            Err(refusal) => return Ok(Err(refusal)),
+        };
+        let (mut conditions, mut steps) = (Vec::new(), Vec::new());
+        for (at, target) in targets.iter().enumerate() {
+            if let Some(topic) = found["results"][at]["items"][0].get("topic") {
+                conditions.push(json!({ "topic": topic, "present": true }));
+                steps.push(format!(
+                    r#"{{"patch":{{"topic":{},"json":{changes},"create":true}}}}"#,
+                    json!(target.topic)
+                ));
+            }
+        }
+        if steps.is_empty() {
+            return Ok(Ok(0));
+        }
+        match transact(
+            nodes,
+            format!(r#"{{"if":{},"then":[{}]}}"#, json!(conditions), steps.join(",")),
+        )? {
+            Ok(answer) if answer["succeeded"] == false => {}
+            answer => return Ok(answer.map(|_| steps.len())),
+        }
+    }
+    Ok(Err(CliError::Failed(
+        "its topics are deleted again and again".to_owned(),
+    )))
+}
+
+/// The inner error is a refusal.
+fn transact(nodes: &mut Retrying<'_>, body: String) -> Result<Result<Value, CliError>, CliError> {
     let reply = nodes.send(&Call {
         method: Method::POST,
         path: "/v1/transactions",
         headers: vec![("Content-Type", Some("application/json".to_owned()))],
-        body: format!(r#"{{"then":[{}]}}"#, Vec::from_iter(topics.iter().map(step)).join(",")).into_bytes(),
+        body: body.into_bytes(),
         ..Call::default()
     })?;
-    Ok(reply.err().map(CliError::from))
+    Ok(match reply {
+        Ok(answer) => Ok(serde_json::from_slice(&answer)?),
+        Err(problem) => Err(problem.into()),
+    })
 }

@@ -32,14 +32,24 @@ impl Query {
     pub(super) fn warnings(&self, result: &ObjectPage) -> Vec<String> {
         let mismatched = (result.mismatched > 0).then(|| {
             let objects = counted(result.mismatched, "object");
-            format!(
-                r#"warning: in {objects}, a value has another type than the query expects, such as "7" for a number"#
-            )
+            match result.doubts.is_empty() {
+                // Version 0.5 names none.
+                true => format!(r#"warning: in {objects}, a value has another type than the query expects, such as "7" for a number"#),
+                false => format!("warning: in {objects}, a value has another type or size than the query expects:"),
+            }
         });
+        let doubts = (result.doubts.iter()).map(|doubt| printable(&format!("  {}: {}", doubt.topic, doubt.cause)));
         let is_cut = |count: &u64| *count > LIMIT_DEFAULT as u64 && self.limit.is_none() && !result.items.is_empty();
-        let cut = result.count.filter(is_cut).map(count_text);
-        let cut = cut.map(|count| format!("these are the first of {count} objects; --limit selects more"));
-        mismatched.into_iter().chain(cut).collect()
+        let cut = match (&result.after, result.count.map(count_text)) {
+            (Some(after), Some(count)) if !self.watch => {
+                Some(format!("{count} objects match; --after {} continues", printable(after)))
+            }
+            (_, Some(count)) if self.after.is_none() && result.count.as_ref().is_some_and(is_cut) => {
+                Some(format!("these are the first of {count} objects; --limit selects more"))
+            }
+            _ => None,
+        };
+        mismatched.into_iter().chain(doubts).chain(cut).collect()
     }
 
     fn print_groups(&self, groups: &[ObjectGroup], output: &mut Output<'_>) -> Result<(), CliError> {
@@ -66,7 +76,7 @@ impl Query {
         output: &mut Output<'_>,
         warnings: &mut Vec<String>,
     ) -> Result<(), CliError> {
-        let cells = Vec::from_iter(items.iter().map(|item| cells_of("$", &item.json, COLUMN_LEVELS)));
+        let cells = Vec::from_iter(items.iter().map(cells_of_item));
         let mut columns = Vec::from_iter(BTreeSet::from_iter(cells.iter().flat_map(BTreeMap::keys)));
         columns.sort_by_key(|column| {
             self.select
@@ -88,6 +98,14 @@ impl Query {
         });
         output.table_of(&header, &Vec::from_iter(rows))
     }
+}
+
+fn cells_of_item(item: &ObjectItem) -> BTreeMap<String, &str> {
+    let computed =
+        (item.computed.iter()).filter_map(|json| serde_json::from_str::<BTreeMap<String, &RawValue>>(json.get()).ok());
+    let mut cells = cells_of("$", &item.json, COLUMN_LEVELS);
+    cells.extend(computed.flatten().map(|(text, value)| (text, value.get())));
+    cells
 }
 
 /// The values within `json`, by their paths. Other names than plain ones are in brackets, as `--select` needs them.

@@ -43,7 +43,8 @@ impl Query {
                     Ok(error) => Err(error),
                 };
             };
-            let has_same_counts = (Some(update.count), update.mismatched) == (result.count, result.mismatched);
+            let counts = (Some(update.count), update.mismatched, &update.doubts);
+            let has_same_counts = counts == (result.count, result.mismatched, &result.doubts);
             if has_same_counts && !update.has_elements() {
                 continue;
             }

@@ -146,6 +146,22 @@ fn the_command_prints_columns_groups_and_warnings() {
          fleet/berlin/v3  5                false\n"
     );
     assert!(low.stderr.contains("in 1 object, a value has another type"));
+    assert!(
+        low.stderr
+            .contains("fleet/berlin/v4: `$.state.battery<:max` finds a string, but needs a number")
+    );
+    let order = "--order-by $.presence.online --order-by number($.state.battery) --order desc,asc --select number($.state.battery)";
+    let first = run(&format!("{order} --limit 3"));
+    let after = first
+        .stderr
+        .split_whitespace()
+        .skip_while(|word| *word != "--after")
+        .nth(1)
+        .unwrap();
+    assert_eq!(
+        run(&format!("{order} --after {after}")).stdout,
+        "TOPIC            number($.state.battery)\nfleet/berlin/v1  15\n"
+    );
     assert_eq!(run("--count").stdout, "4\n");
     assert_eq!(
         run("--group-by $.presence.online").stdout,
@@ -255,7 +271,7 @@ fn mistakes_and_limits_are_explained() {
             400,
             "add a value for `limit`",
         ),
-        ("fleet/+/+", &[("params", r#"{"a":[1]}"#)], 400, "a string, a number"),
+        ("fleet/+/+", &[("params", r#"{"a":[[1]]}"#)], 400, "a string, a number"),
         ("fleet/+/+", &[("select", "battery")], 400, "$.battery"),
         ("fleet/+/+", &[("order_by", "$.a[*]")], 400, "without a wildcard"),
         ("fleet/+/+", &[("order", "desc")], 400, "add order_by"),
@@ -277,13 +293,38 @@ fn mistakes_and_limits_are_explained() {
             400,
             "another query",
         ),
-        ("large/+", &[], 422, "1 MiB of the object `large/one`"),
+        ("fleet/+/+", &[("after", "x")], 400, "the same order_by"),
+        (
+            "fleet/+/+",
+            &[("order_by", "$.a"), ("order", "asc"), ("order", "desc")],
+            400,
+            "once for each order_by",
+        ),
     ] {
         let detail = query(&node, ADMIN, &[&[("filter", filter)], more].concat())
             .problem(status)
             .1;
         assert!(detail.contains(advice), "{detail}");
     }
+    let detail = get(&node, ADMIN, "/v1/objects/large/one").problem(422).1;
+    assert!(detail.contains("1 MiB of the object `large/one`"), "{detail}");
+    let others = body(&query(
+        &node,
+        ADMIN,
+        &[("filter", "+/+"), ("select", "$.v1.secret"), ("where", "!$['0']")],
+    ));
+    assert_eq!(
+        (others["items"].as_array().unwrap().len(), &others["mismatched"]),
+        (2, &json!(0))
+    );
+    let doubted = body(&query(&node, ADMIN, &[("filter", "+/+")]));
+    assert_eq!(
+        (
+            doubted["items"].as_array().unwrap().len(),
+            &doubted["doubts"][0]["topic"]
+        ),
+        (2, &json!("large/one"))
+    );
     let outside = get(&node, ADMIN, &format!("/v1/topics?where={}", encode("age($) > 1")));
     assert!(outside.problem(400).1.contains("query of objects"));
 }
@@ -293,7 +334,7 @@ fn a_long_query_without_a_permit_gets_429() {
     let node = secured();
     let large = Vec::from_iter((0..10).map(|index| (format!("many/{index}/a"), json!("x".repeat(300_000)))));
     large.chunks(1).for_each(|value| publish(&node, value));
-    add_user(&node, "bob", &["allow read many/#"]);
+    add_user(&node, "bob", &["allow read many/+/a"]);
     let pool = &node.service().budgets().queries;
     let parties = (0..100)
         .flat_map(|party| [party; 40])
@@ -301,4 +342,61 @@ fn a_long_query_without_a_permit_gets_429() {
     let _taken = Vec::from_iter(parties.filter_map(|party| pool.try_take(&party)));
     let refused = query(&node, By::User("bob"), &[("filter", "many/+"), ("count", "true")]);
     assert!(refused.problem(429).1.contains("fewer at a time"));
+}
+
+#[test]
+fn a_cursor_suffices_alone_and_after_pages_any_order() {
+    let (node, token) = fleet();
+    let topics = |page: &Value| {
+        Value::from_iter(
+            page["items"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|item| item["topic"].clone()),
+        )
+    };
+    let first = [
+        ("filter", "fleet/+/+"),
+        ("where", "$.state.battery < :low"),
+        ("params", r#"{"low":20}"#),
+        ("select", "$.state.battery"),
+        ("limit", "1"),
+    ];
+    let first = body(&query(&node, By::Token(&token), &first));
+    let cursor = ("cursor", first["next"].as_str().unwrap());
+    let second = body(&query(&node, By::Token(&token), &[cursor]));
+    assert_eq!(
+        second["items"],
+        json!([{ "topic": "fleet/berlin/v3", "json": { "state": { "battery": 5 } } }])
+    );
+    let wider = body(&query(
+        &node,
+        By::Token(&token),
+        &[cursor, ("params", r#"{"low":99}"#), ("limit", "9")],
+    ));
+    assert_eq!(topics(&wider), json!(["fleet/berlin/v2", "fleet/berlin/v3"]));
+
+    let order = [
+        ("filter", "fleet/+/+"),
+        ("order_by", "$.desired.interval"),
+        ("order_by", "number($.state.battery)"),
+        ("order", "desc"),
+        ("order", "asc"),
+        ("limit", "3"),
+    ];
+    let first = body(&query(&node, ADMIN, &order));
+    assert_eq!(
+        topics(&first),
+        json!(["fleet/paris/v5", "fleet/berlin/v2", "fleet/berlin/v3"])
+    );
+    let rest = body(&query(
+        &node,
+        ADMIN,
+        &[&order[..], &[("after", first["after"].as_str().unwrap())]].concat(),
+    ));
+    assert_eq!(
+        (topics(&rest), &rest["after"]),
+        (json!(["fleet/berlin/v4", "fleet/berlin/v1"]), &Value::Null)
+    );
 }
