@@ -130,14 +130,17 @@ export interface Change<T = unknown> {
 export interface QueryOptions {
   /** A condition, such as `$.state.battery < :limit`. */
   where?: string
-  /** The value of each `:name` in `where`. Pass the input of users here, where it cannot change the condition. */
+  /** The value of each `:name`, an array for `in :name`. Pass the input of users here, where it cannot change the condition. */
   params?: Readonly<Record<string, unknown>>
-  /** A path, such as `$.state.battery`. Objects that lack it come last. Without it, rows are ordered by topic. */
-  orderBy?: string
-  order?: 'asc' | 'desc'
+  /** Up to four paths or functions, such as `$.state.battery`. Objects that lack one come last. Without it, rows are ordered by topic. */
+  orderBy?: string | readonly string[]
+  /** One for all of `orderBy`, or one for each. */
+  order?: 'asc' | 'desc' | readonly ('asc' | 'desc')[]
+  /** The `after` of a result with the same order. The rows begin behind that position. */
+  after?: string | undefined
   /** The most rows: 1,000 by default, and at most 10,000. */
   limit?: number
-  /** Rows contain only these paths, in the shape of the object. */
+  /** Rows contain only these paths, in the shape of the object. The values of functions are in `computed`. */
   select?: readonly string[]
   /** Only `count`, without rows. */
   count?: boolean
@@ -159,6 +162,15 @@ export interface Row<T = unknown> {
   readonly topic: string
   /** In a query, integers above 2^53 are a BigInt. */
   readonly value: T
+  /** Present if `select` has functions: their values, each under its text. */
+  readonly computed?: Readonly<Record<string, unknown>>
+}
+
+/** An object that a query cannot judge. */
+export interface Doubt {
+  readonly topic: string
+  /** The reason, for people. */
+  readonly cause: string
 }
 
 export interface ViewRow<T = unknown, K = unknown> extends Row<T> {
@@ -182,8 +194,12 @@ export interface Result<R = Row> {
   readonly groups: readonly Group[]
   /** The number of all matches, also of those beyond `limit`. */
   readonly count: number
-  /** The objects in which a comparison or a total has met another type, such as `"7"` for a number. */
+  /** The objects that the query cannot judge: a value has another type, such as `"7"` for a number, or the object is too large. */
   readonly mismatched: number
+  /** The first five of those. */
+  readonly doubts: readonly Doubt[]
+  /** If more rows follow: the option `after` for the next page. */
+  readonly after?: string | undefined
   readonly revision: number
 }
 
@@ -205,6 +221,8 @@ export interface LiveResult<R = Row> extends Reading<R> {
   /** Resolves with the first result. After `Unavailable` it continues to load, and this can be awaited again. */
   readonly ready: Promise<void>
   readonly current: Result<R>
+  /** Resolves when the result contains every write that was acknowledged before the call. The node computes it again for that. */
+  sync(options?: CallOptions): Promise<void>
   /** The results after this call. A slow reader skips to the latest. */
   changes(): AsyncIterableIterator<Result<R>>
   on<E extends keyof ResultEvents<R>>(event: E, listener: (detail: ResultEvents<R>[E]) => void): () => void

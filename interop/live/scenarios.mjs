@@ -130,7 +130,7 @@ async function play(client, lines, name) {
     const [, verb, given, arrow, expected] = /^(\S+)(.*?)(?: ([=~]>) (.*))?$/.exec(line.replaceAll('@', name))
     const perform = around[verb] ?? ((...given) => client.attempt(verb, ...given))
     async function check() {
-      result = await perform(...JSON.parse(`[${given.replace('NEXT', JSON.stringify(result?.next))}]`))
+      result = await perform(...JSON.parse(`[${given.replace('NEXT', () => JSON.stringify(result?.next ?? result?.after))}]`))
       assert(arrow ? fits(result, JSON.parse(expected)) : !result?.error, `${line}\n  gave ${JSON.stringify(result)}`)
     }
     const timer = setTimeout(assert.fail, 2 * PATIENCE_MS, `${name} hangs at: ${line}`)

@@ -10,7 +10,7 @@ import { checkTopic } from './topics.js'
 /** @import { QueryOptions } from '../index.js' */
 /** @import { Parts } from './subscription.js' */
 
-export const QUERY_OPTIONS = ['where', 'params', 'orderBy', 'order', 'limit', 'select', 'count', 'groupBy', 'total']
+export const QUERY_OPTIONS = ['where', 'params', 'orderBy', 'order', 'after', 'limit', 'select', 'count', 'groupBy', 'total']
 const TOO_OLD = 'this node has no queries: upgrade all nodes to Banyan 0.5'
 /** Contains the characters that JSON permits and a string of MQTT does not [MQTT-1.5.4]. */
 const UNSAFE = /[\x7f-\x9f\ud800-\uffff]/g
@@ -76,6 +76,7 @@ export class Query extends Subscription {
     const message = JSON.parse(text)
     if (message.error) return this.#fail(message.error)
     const { revision, reset, count, mismatched = 0, removed, groups = [], removed_groups: removedGroups = [] } = message
+    const { after, doubts = [] } = message
     const former = this.result ?? EMPTY
     /** @type {any[]} keys and totals are doubles in the node too */
     const items = parseExactly(text, message).items
@@ -84,7 +85,7 @@ export class Query extends Subscription {
         former.rows,
         (row) => row.topic,
         reset ? 'all' : removed,
-        items.map(({ index, topic, json }) => [index, { topic, value: json }]),
+        items.map(({ index, topic, json, computed }) => [index, { topic, value: json, ...(computed && { computed }) }]),
       ),
       groups: updated(
         former.groups,
@@ -94,6 +95,8 @@ export class Query extends Subscription {
       ),
       count,
       mismatched,
+      doubts: reuse(former.doubts, doubts),
+      after,
       revision,
     })
   }

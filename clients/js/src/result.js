@@ -1,13 +1,14 @@
 // The result of a query or a view as its user sees it.
 
 import { check } from './errors.js'
+import { warnOfOptions } from './options.js'
 import { Emitter, Stream } from './signals.js'
 import { EMPTY } from './subscription.js'
 
-/** @import { LiveState, Result, ResultEvents } from '../index.js' */
+/** @import { CallOptions, LiveState, Result, ResultEvents } from '../index.js' */
 /** @import { Parts, Subscription } from './subscription.js' */
 
-const CONTENT = /** @type {const} */ (['rows', 'groups', 'count', 'mismatched'])
+const CONTENT = /** @type {const} */ (['rows', 'groups', 'count', 'mismatched', 'doubts', 'after'])
 
 /** @extends {Emitter<ResultEvents<any>>} */
 export class LiveResult extends Emitter {
@@ -16,7 +17,7 @@ export class LiveResult extends Emitter {
   /** @type {Error | undefined} */
   error
   current = EMPTY
-  #link
+  #parts
   #subscription
   #stop
 
@@ -24,9 +25,9 @@ export class LiveResult extends Emitter {
    * @param {Parts} parts
    * @param {Subscription} subscription
    */
-  constructor({ link, warn }, subscription) {
-    super({ names: ['change', 'state'], warn })
-    this.#link = link
+  constructor(parts, subscription) {
+    super({ names: ['change', 'state'], warn: parts.warn })
+    this.#parts = parts
     this.#subscription = subscription
     subscription.users++
     subscription.start()
@@ -39,7 +40,7 @@ export class LiveResult extends Emitter {
     const { result, isCurrent, error } = this.#subscription
     if (this.state === 'closed') return
     if (error) {
-      if (this.#link.state !== 'closed') this.error = error
+      if (this.#parts.link.state !== 'closed') this.error = error
       return this.close()
     }
     if (!result) return
@@ -67,15 +68,33 @@ export class LiveResult extends Emitter {
     return this.current.mismatched
   }
 
+  get doubts() {
+    return this.current.doubts
+  }
+
+  get after() {
+    return this.current.after
+  }
+
   get revision() {
     return this.current.revision
   }
 
+  /** @type {(promise: Promise<void>, options?: CallOptions) => Promise<void>} */
+  async #wait(promise, options) {
+    await this.#subscription.wait(promise, options)
+    if (this.error) throw this.error
+    check(this.state !== 'closed', 'the result is closed')
+  }
+
   get ready() {
-    return this.#subscription.wait(this.until('state', () => this.state !== 'loading')).then(() => {
-      if (this.error) throw this.error
-      check(this.state !== 'closed', 'the result is closed')
-    })
+    return this.#wait(this.until('state', () => this.state !== 'loading'))
+  }
+
+  /** @param {CallOptions} [options] */
+  sync(options) {
+    warnOfOptions(options, ['timeout', 'signal'], this.#parts.warn)
+    return this.#wait(this.#subscription.sync(), options)
   }
 
   changes() {

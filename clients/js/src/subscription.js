@@ -1,4 +1,4 @@
-// The subscription behind the result of a query or a view: it is made again on each connection, and after a temporary failure.
+// The subscription behind the result of a query or a view: it is made again on each connection, after a failure, and for `sync`.
 
 import { nextIdentifier } from './copy.js'
 import { IMPLEMENTATION_SPECIFIC, Refused, Unavailable } from './errors.js'
@@ -18,7 +18,15 @@ const PAUSE_MS_MAX = 30_000
 const MISTAKE = /^\S+-(invalid|unsupported):/
 
 /** @type {Result<any>} */
-export const EMPTY = Object.freeze({ rows: Object.freeze([]), groups: Object.freeze([]), count: 0, mismatched: 0, revision: 0 })
+export const EMPTY = Object.freeze({
+  rows: Object.freeze([]),
+  groups: Object.freeze([]),
+  count: 0,
+  mismatched: 0,
+  doubts: Object.freeze([]),
+  after: undefined,
+  revision: 0,
+})
 
 /**
  * A subclass implements `request`, `answered` and `receive`.
@@ -43,6 +51,10 @@ export class Subscription extends Emitter {
   #timer
   #pause = FIRST_PAUSE_MS
   #failedAt = -Infinity
+  /** Numbers of attempts: the last one that `sync` needs, that has begun, and that has had a result. */
+  #needed = 0
+  #begun = 0
+  #shown = 0
 
   /**
    * @param {Parts} parts
@@ -79,12 +91,26 @@ export class Subscription extends Emitter {
     this.#restart()
   }
 
-  #restart() {
+  /** Resolves at its end, or with the result of an attempt that begins after this call: a SUBSCRIBE is linearizable. */
+  sync() {
+    const needed = (this.#needed = this.#begun + 1)
+    this.#renew()
+    return this.until('step', () => this.error || this.#shown >= needed)
+  }
+
+  /** An attempt without a result continues, so that frequent calls of `sync` cannot starve each other. */
+  #renew() {
+    if (this.attempt && this.#shown === this.#begun && this.#needed > this.#begun) this.#restart(this.isCurrent)
+  }
+
+  #restart(isCurrent = false) {
     this.#abandon()
+    this.isCurrent = isCurrent
     const { link } = this.#parts
     const { session, error } = link
     if (error) return this.end(error)
     if (session && !this.error) {
+      this.#begun++
       const identifier = nextIdentifier()
       const { filter, userProperties } = this.request(identifier, session)
       const attempt = (this.attempt = { session, identifier, filter })
@@ -114,7 +140,9 @@ export class Subscription extends Emitter {
     this.result = result
     this.isCurrent = true
     this.problem = undefined
+    this.#shown = this.#begun
     this.emit('step', undefined)
+    this.#renew()
   }
 
   /** @param {string} [problem] */

@@ -19,7 +19,7 @@ from ._live import Change, Live
 from ._queue import Queue, RefusedWrite
 from ._records import Message, ServedMessage, TopicRecord
 from ._result import LiveResult
-from ._rows import Group, Result, Row, ViewRow
+from ._rows import Doubt, Group, Result, Row, ViewRow
 from ._service import Service
 from ._signals import Stream
 from ._writer import Written
@@ -32,6 +32,7 @@ __all__ = [
     "ConditionFailed",
     "Database",
     "Disconnect",
+    "Doubt",
     "Events",
     "Group",
     "HandlerFailed",

@@ -104,14 +104,19 @@ class QueryOptions(TypedDict, total=False):
     where: str | None
     """A condition, such as `$.state.battery < :limit`."""
     params: dict[str, Any] | None
-    """The value of each `:name` in `where`. Pass the input of users here, where it cannot change the condition."""
-    order_by: str | None
-    """A path, such as `$.state.battery`. Objects that lack it come last. Without it, rows are ordered by topic."""
-    order: Literal["asc", "desc"] | None
+    """The value of each `:name`, a list for `in :name`. Pass the input of users here, where it cannot change the
+    condition."""
+    order_by: str | Sequence[str] | None
+    """Up to four paths or functions, such as `$.state.battery`. Objects that lack one come last. Without it, rows are
+    ordered by topic."""
+    order: Literal["asc", "desc"] | Sequence[Literal["asc", "desc"]] | None
+    """One for all of `order_by`, or one for each."""
+    after: str | None
+    """The `after` of a result with the same order. The rows begin behind that position."""
     limit: int | None
     """The most rows: 1,000 by default, and at most 10,000."""
     select: Sequence[str] | None
-    """Rows contain only these paths, in the shape of the object."""
+    """Rows contain only these paths, in the shape of the object. The values of functions are in `computed`."""
     count: bool
     """Only `count`, without rows."""
     group_by: str | None

@@ -10,7 +10,7 @@ from ._connection import Answer, Received
 from ._errors import NOT_AUTHORIZED, NotAllowed, Refused, refusal_of
 from ._link import Session
 from ._records import METADATA_BYTES_MAX, encode
-from ._rows import Result, Row, group_of, reuse, reuse_all
+from ._rows import Doubt, Result, Row, group_of, reuse, reuse_all
 from ._subscription import Attempt, Parts, Subscription
 from ._topics import check_topic
 
@@ -74,7 +74,7 @@ class Query(Subscription):
             former.rows,
             lambda row: row.topic,
             [row.topic for row in former.rows] if is_reset else update["removed"],
-            [(item["index"], Row(item["topic"], item["json"])) for item in update["items"]],
+            [(one["index"], Row(one["topic"], one["json"], computed=one.get("computed"))) for one in update["items"]],
         )
         groups = _updated(
             former.groups,
@@ -82,7 +82,9 @@ class Query(Subscription):
             map(json.dumps, [group.key for group in former.groups] if is_reset else update.get("removed_groups", [])),
             [(group["index"], group_of(group["key"], group)) for group in update.get("groups", [])],
         )
-        self._show(Result(rows, groups, update["count"], update.get("mismatched", 0), update["revision"]))
+        doubts = tuple(Doubt(doubt["topic"], doubt["cause"]) for doubt in update.get("doubts", []))
+        count, mismatched = update["count"], update.get("mismatched", 0)
+        self._show(Result(rows, groups, count, mismatched, update["revision"], doubts, update.get("after")))
 
     def _fail(self, problem: dict[str, Any]) -> None:
         status, detail = problem["status"], str(problem.get("detail") or problem.get("title"))

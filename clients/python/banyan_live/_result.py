@@ -2,16 +2,18 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from operator import attrgetter
 from typing import Any, Generic, Literal, TypeVar
 
 from ._following import Following, LiveState
 from ._link import Link
-from ._rows import Group, Result
+from ._rows import Doubt, Group, Result
 from ._signals import Buffer, Stop, Stream, listen
 from ._subscription import Subscription
 
 R = TypeVar("R")
 ResultEvent = Literal["change", "state"]
+_summary_of = attrgetter("count", "mismatched", "doubts", "after")
 
 
 class ResultMembers(Generic[R]):
@@ -36,6 +38,14 @@ class ResultMembers(Generic[R]):
     @property
     def mismatched(self) -> int:
         return self.current.mismatched
+
+    @property
+    def doubts(self) -> Sequence[Doubt]:
+        return self.current.doubts
+
+    @property
+    def after(self) -> str | None:
+        return self.current.after
 
     @property
     def revision(self) -> int:
@@ -65,7 +75,7 @@ class LiveResult(Following, ResultMembers[R]):
         state: LiveState = "live" if self._subscription.is_current else "stale"
         self._current, self.state = result, state
         is_same = result.rows is former.rows and result.groups is former.groups
-        is_same = is_same and (result.count, result.mismatched) == (former.count, former.mismatched)
+        is_same = is_same and _summary_of(result) == _summary_of(former)
         if former_state == "loading" or not is_same:
             self._signals["change"].emit(result)
         # A listener may have closed it.
@@ -75,6 +85,11 @@ class LiveResult(Following, ResultMembers[R]):
     @property
     def current(self) -> Result[R]:
         return self._current
+
+    async def sync(self, *, timeout: float | None = None) -> None:
+        """Waits until the result contains every write that was acknowledged before the call."""
+        await self._subscription.sync(timeout)
+        await self.ready
 
     def changes(self) -> Stream[Result[R]]:
         """The results after this call. A slow reader skips to the latest."""

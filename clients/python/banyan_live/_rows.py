@@ -1,7 +1,7 @@
 """The results of queries and views."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
 from ._keys import rank
@@ -14,6 +14,8 @@ class Row:
     topic: str
     """The root of the object; in a view, the topic of the record."""
     value: Any
+    computed: Mapping[str, Any] | None = field(default=None, kw_only=True)
+    """Present if `select` has functions: their values, each under its text."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +35,15 @@ class Group:
 
 
 @dataclass(frozen=True, slots=True)
+class Doubt:
+    """An object that a query cannot judge."""
+
+    topic: str
+    cause: str
+    """The reason, for people."""
+
+
+@dataclass(frozen=True, slots=True)
 class Result(Generic[R]):
     """One state of a query or a view. It never changes."""
 
@@ -42,8 +53,13 @@ class Result(Generic[R]):
     count: int = 0
     """The number of all matches, also of those beyond `limit`."""
     mismatched: int = 0
-    """The objects in which a comparison or a total has met another type, such as `"7"` for a number."""
+    """The objects that the query cannot judge: a value has another type, such as `"7"` for a number, or the object is
+    too large."""
     revision: int = 0
+    doubts: Sequence[Doubt] = ()
+    """The first five of the objects in `mismatched`."""
+    after: str | None = None
+    """If more rows follow: the option `after` for the next page."""
 
 
 def group_of(key: object, totals: dict[str, Any]) -> Group:
@@ -54,7 +70,7 @@ def reuse(former: R | None, entry: R) -> R:
     """`former` if both are equal, so that unchanged rows keep their identity."""
 
     def ranks(one: object) -> object:
-        return [rank(getattr(one, name, None)) for name in ("key", "value")]
+        return [rank(getattr(one, name, None)) for name in ("key", "value", "computed")]
 
     return former if former is not None and former == entry and ranks(former) == ranks(entry) else entry
 

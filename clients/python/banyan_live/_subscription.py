@@ -1,4 +1,5 @@
-"""The subscription behind the result of a query or a view. It is made again on each connection, and after a failure."""
+"""The subscription behind the result of a query or a view. It is made again on each connection, after a failure, and
+for `sync`."""
 
 import asyncio
 import math
@@ -57,6 +58,8 @@ class Subscription(ABC):
         self._stops: list[Stop] = []
         self._timer: asyncio.TimerHandle | None = None
         self._pause, self._failed_at = FIRST_PAUSE_S, -math.inf
+        # Numbers of attempts: the last one that `sync` needs, that has begun, and that has had a result.
+        self._needed = self._begun = self._shown = 0
 
     @abstractmethod
     def _request(self, identifier: int, session: Session) -> tuple[str, tuple[str, str]]:
@@ -81,11 +84,24 @@ class Subscription(ABC):
             ]
             self._restart()
 
-    def _restart(self) -> None:
+    async def sync(self, timeout: float | None) -> None:
+        """Waits for its end, or for the result of an attempt that begins from now on: a SUBSCRIBE is linearizable."""
+        needed = self._needed = self._begun + 1
+        self._renew()
+        await self.wait(self.steps.until(lambda: self.error or self._shown >= needed), timeout)
+
+    def _renew(self) -> None:
+        """An attempt without a result continues, so that frequent calls of `sync` cannot starve each other."""
+        if self._attempt and self._shown == self._begun < self._needed:
+            self._restart(self.is_current)
+
+    def _restart(self, is_current: bool = False) -> None:
         self._abandon()
+        self.is_current = is_current
         if self._link.error:
             return self.end(self._link.error)
         if (session := self._link.session) and not self.error:
+            self._begun += 1
             identifier = next_identifier()
             filter, pair = self._request(identifier, session)
             self._attempt = Attempt(session, identifier, filter)
@@ -111,7 +127,9 @@ class Subscription(ABC):
 
     def _show(self, result: Result[Any]) -> None:
         self.result, self.is_current, self._problem = result, True, None
+        self._shown = self._begun
         self.steps.emit(None)
+        self._renew()
 
     def _mark_stale(self, problem: str | None) -> None:
         self.is_current, self._problem = False, problem

@@ -238,6 +238,8 @@ class Live(_Following[aio.Live[T]], Mapping[str, aio.TopicRecord[T]]):
 class LiveResult(_Following[aio.LiveResult[T]], ResultMembers[T]):
     """A result that changes between calls. `current` is one state of it."""
 
+    sync = _waiting(aio.LiveResult.sync)
+
     def on(self, event: ResultEvent, listener: Callable[[Any], object]) -> Stop:
         return self._on(event, listener)
 

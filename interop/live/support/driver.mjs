@@ -159,9 +159,21 @@ const steps = {
   query: (name, filter, options) => followResult(name, db.query(filter, options)),
   view: (name, view, options) => followResult(name, db.view(view, options)),
   result(name) {
-    const { state, error, rows, groups, count, mismatched, revision } = sourceOf(name)
+    const { state, error, rows, groups, count, mismatched, doubts, after, revision } = sourceOf(name)
     const { items, end } = followed.get(name)
-    return { state, refusal: error, rows, groups, count, mismatched, revision, streamed: items.at(-1), stream: end }
+    return {
+      state,
+      refusal: error,
+      rows,
+      groups,
+      count,
+      mismatched,
+      doubts,
+      after,
+      revision,
+      streamed: items.at(-1),
+      stream: end,
+    }
   },
   results: (name) => followed.get(name).results.splice(0),
   states: (name) => followed.get(name).states.splice(0),
@@ -173,9 +185,20 @@ const steps = {
   },
   countObjects: async (topic, count) =>
     (await Promise.all(Array.from({ length: count }, () => db.object(topic)))).filter(Boolean).length,
+  retype(name, filter, options, count) {
+    for (let index = 0; index < count; index++) {
+      sourceOf(name).close()
+      steps.query(name, filter, options)
+    }
+  },
+  async putAndSync(name, topic, value) {
+    await db.put(topic, value)
+    await sourceOf(name).sync()
+    return sourceOf(name).current
+  },
   liveWhere: (filter, where) => db.live(filter, { where }),
   ready: (name) => sourceOf(name).ready,
-  sync: (name) => sourceOf(name).sync(),
+  sync: (name, options) => sourceOf(name).sync(options),
   end: (name) => void (sourceOf(name).close ?? sourceOf(name).return).call(sourceOf(name)),
   status: (name) => ({
     state: sourceOf(name).state,

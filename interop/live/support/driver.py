@@ -20,7 +20,7 @@ from banyan_live._connection import KEEP_ALIVE_S
 # The place of the options among the arguments of a step.
 OPTIONS_AT = {"connect": 1, "put": 2, "publish": 2, "queue.put": 2, "delete": 1, "get": 1, "list": 1}
 OPTIONS_AT |= {"history": 1, "historySteps": 2, "patch": 2, "transaction": 1, "request": 2, "serve": 2}
-OPTIONS_AT |= {"returning": 3, "query": 2, "view": 2, "queryOnce": 1, "object": 1}
+OPTIONS_AT |= {"returning": 3, "query": 2, "view": 2, "queryOnce": 1, "object": 1, "sync": 1}
 REAL_TIME = time.time
 
 
@@ -199,9 +199,8 @@ class Steps:
 
     def result(self, name: str) -> object:
         one = self.asked[name]
-        members = {
-            key: getattr(one.source, key) for key in ("state", "rows", "groups", "count", "mismatched", "revision")
-        }
+        names = ("state", "rows", "groups", "count", "mismatched", "doubts", "after", "revision")
+        members = {key: getattr(one.source, key) for key in names}
         return members | {"refusal": one.source.error, "streamed": (one.items or [None])[-1], "stream": one.end}
 
     def results(self, name: str) -> object:
@@ -218,14 +217,24 @@ class Steps:
     async def count_objects(self, topic: str, count: int) -> int:
         return sum(map(bool, await asyncio.gather(*(self.db.object(topic) for _ in range(count)))))
 
+    def retype(self, name: str, filter: str, options: dict[str, Any], count: int) -> None:
+        for _ in range(count):
+            self.end(name)
+            self.query(name, filter, **{snake(key): value for key, value in options.items()})
+
+    async def put_and_sync(self, name: str, topic: str, value: object) -> object:
+        await self.db.put(topic, value)
+        await self.asked[name].source.sync()
+        return self.asked[name].source.current
+
     def live_where(self, filter: str, where: Any) -> object:
         return self.db.live(filter, where=where)  # type: ignore[call-overload]
 
     def ready(self, name: str) -> object:
         return self.followed[name].source.ready
 
-    def sync(self, name: str) -> object:
-        return self.followed[name].source.sync()
+    def sync(self, name: str, **options: Any) -> object:
+        return self.followed[name].source.sync(**options)
 
     def end(self, name: str) -> None:
         self.followed[name].source.close()
