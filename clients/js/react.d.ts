@@ -18,6 +18,7 @@ export function useLiveState<T>(live: Live<T> | undefined): LiveState
 /**
  * Follows a query while the component is mounted, and begins again when `filter` or the content of `options` changes. It is
  * `loading` on a server, and without `db` or `filter`. A mistake in the query is returned as `error`.
+ * If only `where`, `params`, `orderBy`, `order`, `after` or `limit` change, the former rows stay as `stale` until the new ones arrive.
  */
 export function useQuery<T = unknown>(
   db: Database | null | undefined,

@@ -6,7 +6,10 @@ export function useTopic<T>(live: Live<T>, topic: MaybeRefOrGetter<string>): Rea
 /** The records that match `filter`; without one, all. */
 export function useTopics<T>(live: Live<T>, filter?: MaybeRefOrGetter<string>): Readonly<Ref<readonly TopicRecord<T>[]>>
 export function useLiveState<T>(live: Live<T>): Readonly<Ref<LiveState>>
-/** Follows a query until the scope ends, and begins again when `filter` or `options` change. A mistake is returned as `error`. */
+/**
+ * Follows a query until the scope ends, and begins again when `filter` or `options` change. A mistake is returned as `error`.
+ * If only `where`, `params`, `orderBy`, `order`, `after` or `limit` change, the former rows stay as `stale` until the new ones arrive.
+ */
 export function useQuery<T = unknown>(
   db: Database,
   filter: MaybeRefOrGetter<string>,

@@ -9,7 +9,7 @@ import packets from 'mqtt-packet'
 import { connect } from '../../clients/js/src/index.js'
 import { useQuery, useView } from '../../clients/js/src/vue.js'
 // The same Vue as that of the library.
-import { effectScope, ref } from '../../node_modules/vue/index.mjs'
+import { effectScope, ref, watch } from '../../node_modules/vue/index.mjs'
 import { becomes, eventually, PATIENCE_MS, range, step } from '../support/check.mjs'
 import { freePort, run } from '../support/sandbox.mjs'
 import { KINDS, python, startClient } from './support/clients.mjs'
@@ -84,8 +84,8 @@ await check('during transactions and cuts, each result is whole, and the last on
   const sum = (numbers) => numbers.reduce((one, other) => one + other, 0)
   await inAll(async ({ call }) => {
     await becomes(
-      async () => (await call('result', 'top')).rows,
-      items.map(({ topic, json }) => ({ topic, value: json })),
+      async () => (await call('result', 'top')).rows.map(({ topic, value }) => [topic, value]),
+      items.map(({ topic, json }) => [topic, json]),
     )
     let last = 0
     for (const { rows, revision } of await call('results', 'all')) {
@@ -99,14 +99,19 @@ await check('during transactions and cuts, each result is whole, and the last on
   await charge(Object.fromEntries(range(12).map((index) => [`berlin/r${index}`, 50])))
 })
 
-await check('a connection has at most 100 queries, and a closed one makes room', () =>
+await check('a connection has at most 100 queries, and a closed one makes room at once', () =>
   inAll(async ({ call, attempt, urls }) => {
     await call('connect', urls, login)
     for (const index of range(101)) await call('query', `q${index}`, 'fleet/berlin/none')
     await call('ready', 'q99')
     assert.match((await attempt('ready', 'q100')).message, /100/)
+    for (const count of [1, 1, 20]) {
+      await call('retype', 'q0', 'fleet/berlin/none', {}, count)
+      await call('ready', 'q0')
+    }
+    await call('sync', 'q1')
     await call('end', 'q0')
-    await becomes(() => call('object', 'fleet/berlin/none'), null)
+    assert.equal(await call('object', 'fleet/berlin/none'), null)
     await call('close')
   }).then(() => {}),
 )
@@ -124,10 +129,13 @@ with connect("${address}", username="admin", password="${PASSWORD}") as db:
         print(next(changes).count, flush=True)
         if not os.fork():
             db.delete("fleet/berlin/e/state")
+            low.sync()
             print(low.count, flush=True)
             os._exit(0)
-        os.wait()`
-  const expected = "{'state': {'battery': 5}} 1\nlive ['fleet/berlin/a', 'fleet/berlin/b'] [5, 9]\n3\n2\n"
+        os.wait()
+        view.sync()
+        print(view.count)`
+  const expected = "{'state': {'battery': 5}} 1\nlive ['fleet/berlin/a', 'fleet/berlin/b'] [5, 9]\n3\n2\n2\n"
   assert.equal(await run(python[0], [...python.slice(1), '-c', program]), expected)
 })
 
@@ -147,6 +155,30 @@ await check('Vue follows its arguments, and closes with its scope', async () => 
     opened.map(({ state }) => state),
     ['closed', 'closed'],
   )
+  await db.close()
+})
+
+await check('Vue keeps the rows as stale, unless the shape changes or the query fails', async () => {
+  await charge({ 'berlin/a': 5, 'berlin/b': 9, 'berlin/d': 50 })
+  const [db, filter, options, scope, shown] = [connect(address, login), ref('fleet/+/+'), ref(LOW), effectScope(), []]
+  const low = scope.run(() => useQuery(db, filter, options))
+  const note = (reading) => shown.push(`${reading.state} ${topicsOf(reading)}${reading.after ? ' more' : ''}`)
+  scope.run(() => watch(low, note, { flush: 'sync' }))
+  const shows = (...expected) => becomes(() => [...new Set(shown)], expected).then(() => (shown.length = 0))
+  await shows('live a,b')
+  options.value = { ...LOW, limit: 1 }
+  await shows('stale a,b', 'live a more')
+  options.value = { ...LOW, limit: 1, after: low.value.after }
+  await shows('stale a', 'live b')
+  options.value = { where: '<' }
+  await shows('stale b', 'closed ')
+  options.value = LOW
+  await shows('loading ', 'live a,b')
+  options.value = { ...LOW, select: ['$.state'] }
+  await shows('loading ', 'live a,b')
+  filter.value = 'fleet/berlin/b'
+  await shows('loading ', 'live b')
+  scope.stop()
   await db.close()
 })
 
@@ -212,6 +244,36 @@ await withFalseNode(
     await call('end', 'q')
     // The subscription of the ended connection remains.
     await becomes(() => active.size, 1)
+  },
+)
+await withFalseNode(
+  'a first pass that lacks time is repeated',
+  (number) => ({ messages: [number < 4 ? failure(429) : first('a')] }),
+  async ({ call, active }) => {
+    await call('ready', 'q')
+    assert.deepEqual(await call('states', 'q'), ['live'])
+    assert.deepEqual([(await call('reports', 'warning')).length, await call('reports', 'disconnect'), active.size], [3, [], 1])
+  },
+)
+await withFalseNode(
+  'a query stays open while its first pass lacks time',
+  () => ({ messages: [failure(429)] }),
+  async ({ call, attempt }) => {
+    const { error, message } = await attempt('ready', 'q')
+    assert.match(`${error} ${message}`, /Unavailable.*failure 429/)
+    assert.equal((await call('result', 'q')).state, 'loading')
+  },
+  { timeout: 1500 },
+)
+await withFalseNode(
+  'sync takes no result of an earlier SUBSCRIBE, and calls share the next one',
+  (number) => ({ messages: [number === 4 ? failure(429) : first(number)] }),
+  async ({ call, active }) => {
+    await call('ready', 'q')
+    await call('together', ...Array(10).fill(['sync', 'q']))
+    assert.deepEqual([topicsOf(await call('result', 'q')), await call('states', 'q')], [['3'], ['live']])
+    await call('sync', 'q')
+    assert.deepEqual([topicsOf(await call('result', 'q')), await call('states', 'q'), active.size], [['5'], ['stale', 'live'], 1])
   },
 )
 for (const [title, answer, expected] of [

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 
 import { build } from 'esbuild'
 
-import { becomes, step } from '../support/check.mjs'
+import { becomes, range, step } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { directory, run } from '../support/sandbox.mjs'
 import { newPage, root, serve } from './support/clients.mjs'
@@ -24,8 +24,8 @@ const APP = `import { StrictMode } from 'react'
     renders.push(text)
     return <p>{text}</p>
   }
-  function Low({ db, limit, where = '$.battery < :limit' }) {
-    const low = useQuery(db, 'fleet/+', { where, params: { limit: Number(limit) }, orderBy: '$.battery' })
+  function Low({ db, limit, where = '$.battery < :limit', filter = 'fleet/+', select }) {
+    const low = useQuery(db, filter, { where, params: { limit: Number(limit) }, orderBy: '$.battery', select })
     const text = low.state + ' [' + low.rows.map(({ topic }) => topic) + '] ' + (low.error?.name ?? low.count)
     renders.push(text)
     return <p>{text}</p>
@@ -59,6 +59,7 @@ const BROWSER = `${APP}
   const root = served ? hydrateRoot(main, app(db, ['a/+'])) : createRoot(main)
   globalThis.app = {
     render: (filters) => ((renders.length = 0), flushSync(() => root.render(app(db, filters)))),
+    type: (queries) => ((renders.length = 0), queries.forEach((query) => flushSync(() => root.render(app(db, [query]))))),
     replaceDatabase: () => void (db = open()),
     unmount: () => root.unmount(),
     renders: () => renders,
@@ -153,11 +154,33 @@ await step('useQuery follows changes, and a render with equal options keeps the 
   assert.deepEqual(await app('states'), states)
   await hasOpen(2)
 })
-await step('other options replace the query, and no render shows the old rows', async () => {
-  await app('render', [{ limit: 10 }])
-  await shows('live [fleet/b] 1')
-  assert.doesNotMatch(String(await app('renders')), /fleet\/a|closed/)
+/** Renders a query, and waits until the different renders since then are these. */
+async function passes(options, ...texts) {
+  await app('render', [options])
+  await becomes(async () => [...new Set(await app('renders'))], texts)
+}
+await step('other parameters replace the query, and the former rows stay as stale', async () => {
+  await passes({ limit: 10 }, 'stale [fleet/b,fleet/a] 2', 'live [fleet/b] 1')
   await hasOpen(1)
+})
+await step('the rows stay during quick keystrokes, of which the last returns to the first text', async () => {
+  // React takes 50 renders without a pause for an endless loop.
+  await app('type', [...range(40).map((index) => ({ limit: 11 + index })), { limit: 10 }])
+  await becomes(async () => [...new Set(await app('renders'))], ['stale [fleet/b] 1', 'live [fleet/b] 1'])
+  await hasOpen(1)
+})
+await step('no render shows the rows of another selection, filter or database, or those before an error or a pause', async () => {
+  const fresh = ['loading [] 0', 'live [fleet/b] 1']
+  await passes({ limit: 10, select: ['$.battery'] }, ...fresh)
+  await passes({ limit: 10 }, ...fresh)
+  await passes({ limit: 10, filter: 'fleet/b' }, ...fresh)
+  await passes({ limit: 10 }, ...fresh)
+  await app('replaceDatabase')
+  await passes({ limit: 10 }, ...fresh)
+  await passes({ limit: 10, where: '<' }, 'stale [fleet/b] 1', 'closed [] Refused')
+  await passes({ limit: 10 }, ...fresh)
+  await passes({ limit: 10, filter: '' }, 'loading [] 0')
+  await passes({ limit: 10 }, ...fresh)
 })
 await step('a mistake in a query is its error, and an unmount closes it', async () => {
   for (const mistake of [{ limit: 'no number' }, { limit: 10, where: '$.battery <' }]) {

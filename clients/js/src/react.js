@@ -2,7 +2,7 @@
 
 import { useEffect, useMemo, useState, useSyncExternalStore } from 'react'
 
-import { follow, LOADING } from './reading.js'
+import { follow, keyOf, LOADING, outdated, shapeOf } from './reading.js'
 import { matches } from './topics.js'
 
 /**
@@ -76,27 +76,25 @@ export const useLiveState = (live) =>
     [live],
   )
 
-/** @type {(_: string, value: unknown) => unknown} for the numbers that JSON refuses, or writes as `null` */
-const withNumbers = (_, value) =>
-  typeof value === 'bigint' || typeof value === 'number' ? { [typeof value]: String(value) } : value
+const NOTHING = { db: undefined, shape: '', key: '', reading: LOADING }
 
 /** @type {(db: any, call: 'query' | 'view', subject?: string, options?: object) => import('../index.js').Reading<any>} */
 function useResult(db, call, subject, options) {
-  const [shown, setShown] = useState({ db: undefined, key: '', reading: LOADING })
+  const [shown, setShown] = useState(NOTHING)
   // `options` is often a new object at each render, so only its content counts.
-  const [key, given] = [JSON.stringify([subject, options], withNumbers), { ...options }]
+  const [shape, key, given] = [shapeOf(subject, options), keyOf(subject, options), { ...options }]
+  /** @param {typeof NOTHING} former another database can have another user */
+  const fits = (former) => former.db === db && former.shape === shape
   useEffect(() => {
+    setShown((former) => (fits(former) ? { db, shape, key, reading: outdated(former.reading) } : NOTHING))
     if (!db || !subject) return
-    const close = follow(
+    return follow(
       () => db[call](subject, given),
-      (reading) => setShown({ db, key, reading }),
+      (reading) => setShown({ db, shape, key, reading }),
     )
-    return () => {
-      close()
-      setShown({ db: undefined, key: '', reading: LOADING })
-    }
   }, [db, key])
-  return shown.db === db && shown.key === key ? shown.reading : LOADING
+  if (!fits(shown)) return LOADING
+  return shown.key === key ? shown.reading : outdated(shown.reading)
 }
 
 /** @type {typeof import('../react.js').useQuery} */

@@ -2,13 +2,16 @@
 
 import { computed, customRef, onScopeDispose, shallowRef, toValue, watchPostEffect } from 'vue'
 
-import { follow, LOADING } from './reading.js'
+import { follow, LOADING, outdated, shapeOf } from './reading.js'
 import { matches } from './topics.js'
+
+/** @import { MaybeRefOrGetter, Ref } from 'vue' */
+/** @import { Reading } from '../index.js' */
 
 /**
  * The result of `read`, which runs again only after `listen` has reported a change.
  *
- * @type {<T>(listen: (changed: () => void) => () => void, read: () => T) => Readonly<import('vue').Ref<T>>}
+ * @type {<T>(listen: (changed: () => void) => () => void, read: () => T) => Readonly<Ref<T>>}
  */
 function useReading(listen, read) {
   const uncached = customRef((track, trigger) => {
@@ -39,19 +42,27 @@ export const useLiveState = (live) =>
     () => live.state,
   )
 
-/** @type {(open: () => import('../index.js').LiveResult<any>) => Readonly<import('vue').Ref<import('../index.js').Reading<any>>>} */
-function useResult(open) {
+/** @type {(db: any, call: 'query' | 'view', subject: MaybeRefOrGetter<string>, options?: MaybeRefOrGetter<object>) => Readonly<Ref<Reading<any>>>} */
+function useResult(db, call, subject, options) {
   const shown = shallowRef(LOADING)
+  // The effect must not read `shown`, or each result would open the query again.
+  let [last, lastShape] = [LOADING, '']
+  /** @param {Reading<any>} reading */
+  const show = (reading) => (shown.value = last = reading)
+  function open() {
+    const [name, given] = [toValue(subject), toValue(options)]
+    const shape = shapeOf(name, given)
+    show(shape === lastShape ? outdated(last) : LOADING)
+    lastShape = shape
+    return db[call](name, given)
+  }
   // Such an effect does not run on a server, where nothing would close the result.
-  watchPostEffect((onCleanup) => {
-    shown.value = LOADING
-    onCleanup(follow(open, (reading) => (shown.value = reading)))
-  })
+  watchPostEffect((onCleanup) => onCleanup(follow(open, show)))
   return shown
 }
 
 /** @type {typeof import('../vue.js').useQuery} */
-export const useQuery = (db, filter, options) => useResult(() => db.query(toValue(filter), toValue(options)))
+export const useQuery = (db, filter, options) => useResult(db, 'query', filter, options)
 
 /** @type {typeof import('../vue.js').useView} */
-export const useView = (db, name, options) => useResult(() => db.view(toValue(name), toValue(options)))
+export const useView = (db, name, options) => useResult(db, 'view', name, options)
