@@ -88,6 +88,18 @@ test('the table', async () => {
   const page = await openPage(address)
   await visit(page, 'table-start', 'table', 'Choose the objects')
   await visit(page, 'table-empty', 'table?filter=sites/%2B/%2B&$.state.flow=high', 'No object matches')
+  const doubtful = new URLSearchParams({
+    filter: 'sites/+/+',
+    where: "topic[1] == 'lisbon' || $.state > 0",
+    functions: 'time($.state)',
+    order_by: '$.state.flow\ntime($.state)',
+    limit: '2',
+  })
+  await visit(page, 'table-doubts', `table?${doubtful}`, 'cannot be judged', 'Examples')
+  await press(page, 'Columns')
+  await press(page, 'Add a function…')
+  await inspect(page, 'table-function', 'Such as time(')
+  await page.keyboard.press('Escape')
   await visit(page, 'table', 'table/sites', '12 objects')
   await page.getByRole('gridcell').first().dblclick()
   await inspect(page, 'table-edit', 'Changes the topic')

@@ -8,7 +8,7 @@ import mqtt from 'mqtt'
 
 import { becomes } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
-import { before, closePages, download, enter, fullyLoaded, go, openPage, press, row, see } from './support/browser.mjs'
+import { before, closePages, dialog, download, enter, fullyLoaded, go, openPage, press, row, see } from './support/browser.mjs'
 import { fleet, numbered, startNodes, stored, untilAcquainted, write } from './support/data.mjs'
 
 const nodes = await startNodes()
@@ -108,7 +108,7 @@ test('rows enter, move and leave, and a pause and other types are stated', async
   assert.equal(await page.locator('input:focus').inputValue(), 'half typed')
   await filterBy(page, 'level', '<20')
   await put({ 'live/b/level': '"7"' })
-  await see(page, '1 object has a value of another type')
+  await see(page, '1 object cannot be judged')
   await becomes(() => roots(page), ['live/c', 'live/a'])
 
   await press(page, 'Pause')
@@ -184,7 +184,7 @@ test('an edit changes only its cell, in the topic that holds it', async () => {
   await edit(page, 'edit/a', 'state.battery', '9007199254740993')
   await edit(page, 'edit/a', 'state.note', '[null]')
   await edit(page, 'edit/a', 'state.mode', '7')
-  await edit(page, 'edit/a', '[".value"].name', 'mine')
+  await edit(page, 'edit/a', 'name', 'mine')
   await edit(page, 'edit/b', 'state.battery', '60')
   await edit(page, 'edit/b', 'state.mode', 'OFF')
   await edit(page, 'edit/c', 'state.battery', '70')
@@ -270,21 +270,136 @@ test('a row opens the session of its user, or of the client that is named like i
 
 test('a busy node is tried again, and a refusal ends the table with its reason', async () => {
   const page = await open('table')
-  const refusal = { status: 429, contentType: 'application/problem+json', json: { status: 429, detail: 'Too many queries.' } }
-  await page.route(/feed=/, (route) => route.fulfill(refusal))
-  await put({ 'grows/a/x': '1' })
-  await enter(page, { Objects: 'grows/+' }, 'Show')
+  const refuse = (route, status, detail) =>
+    route.fulfill({ status, contentType: 'application/problem+json', json: { status, detail } })
+  const busy = (route) => refuse(route, 429, 'Too many queries.')
+  await put({ 'busy/a/x': '1', 'busy/b/x': '2' })
+  await page.route(/v1\/topics/, busy, { times: 1 })
+  await page.route(/feed=/, busy)
+  await go(page, 'table/busy')
+  await see(page, 'Node busy…')
   await see(page, 'Too many queries.')
   await page.unrouteAll()
-  await see(page, /^1 object$/)
+  await see(page, /^2 objects$/)
+  await page.route(/limit=5000/, busy, { times: 2 })
+  assert.equal((await csv(page)).length, 4)
 
-  for (const name of ['y', 'z']) await put({ [`grows/a/${name}`]: 'x'.repeat(600_000) })
+  const ending = (status) => (route) => {
+    const first = { reset: true, count: 1, mismatched: 0, items: [{ topic: `busy/${status}`, index: 0, json: { x: 1 } }] }
+    return route.fulfill({ body: `${JSON.stringify(first)}\n${JSON.stringify({ error: { status, detail: 'A reason.' } })}\n` })
+  }
+  await page.route(/feed=/, ending(429))
+  await press(page, 'Show')
+  await see(page, 'A reason. The rows are stale')
+  assert.deepEqual(await roots(page), ['busy/429'])
+  await page.route(/feed=/, ending(422))
   await see(page, 'Stopped')
-  await see(page.getByRole('alert'), /1 MiB/)
+  await see(page.getByRole('alert'), 'A reason.')
   await see(page, 'The rows are stale')
-  await api('DELETE', 'topics/grows/a/z')
+  await page.unrouteAll()
   await press(page, 'Try again')
   await see(page, /^Live$/)
+})
+
+test('each page is live, and another question begins at the first', async () => {
+  await write(node, numbered('paged', 203))
+  const page = await openTable('paged/+', { limit: '100' })
+  const first = async () => (await roots(page))[0]
+  await see(page, 'The first 100 of 203 objects')
+  await page.getByRole('grid').press('Control+End')
+  await press(page, 'Next')
+  await becomes(first, 'paged/00100')
+  await press(page, 'Next')
+  await becomes(() => roots(page), ['paged/00200', 'paged/00201', 'paged/00202'])
+  assert(await page.getByRole('button', { name: 'Next' }).isDisabled())
+  await put({ 'paged/00000a': 'before', 'paged/00300': 'behind' })
+  await see(page, /^4 of 205 objects$/)
+  await press(page, 'Previous')
+  await becomes(first, 'paged/00100')
+  await press(page, 'Sort by topic')
+  await becomes(first, 'paged/00300')
+  await press(page, 'Next')
+  await becomes(first, 'paged/00103')
+})
+
+test('the columns that were sorted before order the ties', async () => {
+  await put({ 'ties/a': '{"x":2,"y":1}', 'ties/b': '{"x":1,"y":1}', 'ties/c': '{"x":1,"y":2}', 'ties/d': '{"x":2,"y":2}' })
+  const page = await openTable('ties/+', { order_by: '$.y', order: 'desc' })
+  const order = async () => (await roots(page)).map((root) => root.at(-1)).join('')
+  await becomes(order, 'cdab')
+  await press(page, 'Sort by x')
+  await becomes(order, 'cbda')
+  await press(page, 'Sort by x')
+  await page.reload()
+  await becomes(order, 'dacb')
+  await press(page, 'Columns')
+  await page.getByRole('checkbox', { name: 'y' }).click()
+  await becomes(order, 'adbc')
+})
+
+test('a function is a column that is sorted, filtered and exported', async () => {
+  await put({ 'calc/a': '{"level":"10"}', 'calc/a/online': 'true', 'calc/b/level': '9', 'calc/c/level': '"30"' })
+  const page = await openTable('calc/+', { functions: 'time($.level)' })
+  await see(page, /^3 objects$/)
+  await see(await cell(page, 'calc/a', 'time($.level)'), /^\d{4}-\d\d-\d\d /)
+  await edit(page, 'calc/a', 'level', '11')
+  assert.deepEqual(await payloads('calc/a/#'), { 'calc/a': '{"level":"11"}', 'calc/a/online': 'true' })
+  await press(page, 'Columns')
+  await page.getByRole('checkbox', { name: 'time($.level)' }).click()
+  await press(page, 'Add a function…')
+  await enter(dialog(page), { Function: 'age($.level)' }, 'Add')
+  await see(dialog(page), 'write `time()`')
+  await enter(dialog(page), { Function: 'number($.level)' }, 'Add')
+  await press(page, 'Sort by number($.level)')
+  await filterBy(page, 'number($.level)', '< 20')
+  await becomes(() => roots(page), ['calc/b', 'calc/a'])
+  const lines = ['\ufeff"topic","level","online","number($.level)"', '"calc/a","11",true,11', '"calc/b",9,,9', '']
+  assert.deepEqual(await csv(page), lines)
+})
+
+test('a column finds a member of the own value, unless a child has its name', async () => {
+  const first = { 'own/a': '{"x":1}', 'own/a/on': '1', 'own/b': '{"x":2}', 'own/c': '{"x":3}', 'own/c/x': '4' }
+  await put({ ...first, 'own/d': '{".value":{"x":5}}', 'own/e': '{}', 'own/e/on': '1' })
+  const page = await openTable('own/+', { columns: '$.x,$[".value"].x' })
+  await see(page, /^5 objects/)
+  assert.deepEqual(await titles(page), ['topic', 'x', '[".value"].x', 'History', 'Session'])
+  assert.deepEqual((await csv(page)).slice(1, -1), ['"own/a",1,1', '"own/b",2,', '"own/c",4,3', '"own/d",5,5', '"own/e",,'])
+  for (const name of 'acde') await edit(page, `own/${name}`, 'x', '7')
+  await edit(page, 'own/c', '[".value"].x', '8')
+  const changed = { 'own/a': '{"x":7}', 'own/c': '{"x":8}', 'own/c/x': '7', 'own/d': '{".value":{"x":7}}', 'own/e': '{"x":7}' }
+  assert.deepEqual(await payloads('own/#'), { ...first, ...changed, 'own/e/on': '1' })
+})
+
+test('doubts have their causes, and lead to their objects', async () => {
+  await put({ 'doubt/a/x': '1', 'doubt/b/x': '"7"', 'doubt/c/x': '2' })
+  const page = await openTable('doubt/+', { where: '$.x < 9' })
+  const doubts = page.getByRole('listitem')
+  await see(doubts, /^doubt\/b: .*string/)
+  for (const name of ['y', 'z']) await put({ [`doubt/c/${name}`]: 'x'.repeat(600_000) })
+  await see(doubts, /^doubt\/c: .*1 MiB/)
+  await see(page, /^Live$/)
+  await put({ 'doubt/b/x': '7' })
+  await becomes(() => doubts.count(), 1)
+  await doubts.getByRole('link', { name: 'doubt/c' }).click()
+  await page.waitForURL(/#\/topics\/doubt\/c$/)
+})
+
+test('a search text finds a part of a root or a value, and each example is a condition', async () => {
+  await put({ 'find/pump': '{"name":"A"}', 'find/b': `{"name":"Big PUMP') ||"}`, 'find/c': '{"name":4711}' })
+  const page = await openTable('find/+', { search: 'pump' })
+  await becomes(() => roots(page), ['find/b', 'find/pump'])
+  await enter(page, { 'Search text': "p') ||" }, 'Show')
+  await becomes(() => roots(page), ['find/b'])
+  await enter(page, { 'Search text': '71' }, 'Show')
+  await becomes(() => roots(page), ['find/c'])
+  await enter(page, { Objects: 'fleet/+/+', 'Search text': 'BIKE', Condition: "contains(topic, 'osaka')" }, 'Show')
+  await see(page, /^25 objects$/)
+  await see(page, 'The search covers only topic, meta.plate, meta.model, presence.user, ')
+
+  await press(page, 'Examples')
+  const examples = await dialog(page).getByRole('definition').allTextContents()
+  assert(examples.length)
+  for (const where of examples) await api('GET', `objects?filter=find/%2B&where=${encodeURIComponent(where)}`)
 })
 
 test('without its node the rows are stale, until another node continues', async () => {

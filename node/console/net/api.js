@@ -8,6 +8,7 @@ const WRITE_PATIENCE_MS = 10_000
 const ANSWER_TIMEOUT_MS = 60_000
 /** The shortest pause of a poll, however often the page writes; ms. */
 const POLL_GAP_MS = 500
+const BUSY_PAUSE_MS_MAX = 10_000
 /** The reads that take `consistency`. */
 const READS_OF_STATE = /^\/v1\/(topics|objects|children|changes|history|histories|views|keeps|sync|sinks|sources|sessions|groups)/
 /** The writes that take `Idempotency-Key`. */
@@ -88,6 +89,22 @@ export async function getText(path, query, signal) {
       if (signal?.aborted || (error instanceof Problem && error.body.type !== '/problems/unavailable')) throw error
       await checkLink()
       if (!period.aborted && ++failures === 3) throw error
+    }
+  }
+}
+
+/**
+ * Repeats `read` while the node is too busy for it.
+ *
+ * @type {<T>(read: () => Promise<T>) => Promise<T>}
+ */
+export async function whileBusy(read) {
+  for (let pause = POLL_GAP_MS; ; pause = Math.min(2 * pause, BUSY_PAUSE_MS_MAX)) {
+    try {
+      return await read()
+    } catch (error) {
+      if (!hasStatus(error, 429)) throw error
+      await wait(pause)
     }
   }
 }

@@ -1,6 +1,7 @@
-// An object as a row of cells. A column is named by its path, such as `$.state.battery` or `$.meta["a b"]`.
+// An object as a row of cells. A column is named by its path, such as `$.state.battery` or `$.meta["a b"]`, or by its
+// function, such as `time($.state)`.
 
-import { elementsOf, membersOf, plain } from './json.js'
+import { elementsOf, membersOf, OWN_VALUE, plain, resolved, valueAt } from './json.js'
 
 /** Deeper objects are one cell. */
 const DEPTH_MAX = 8
@@ -15,7 +16,7 @@ export const TOPIC = 'topic'
  * @typedef {object} Row
  * @property {string} topic its root
  * @property {string} json
- * @property {Map<string, string>} cells the JSON at each path that has no members
+ * @property {Map<string, string>} cells the JSON at each path that has no members, and of each function
  * @property {number} index its place in a live result when it arrived
  * @property {{ at: number, cells: Map<string, string> }} [former] the cells before its last change, and the time of that
  */
@@ -32,11 +33,38 @@ export const pathsIn = (text) => text.match(PATH) ?? []
 /** @type {(path: string) => string} */
 export const titleOf = (path) => (path === '$' ? '(value)' : path.replace(/^\$\.?/, ''))
 
+/** @type {(column: string) => boolean} */
+export const isFunction = (column) => /^\w+\(.*\)$/.test(column)
+
+/**
+ * The members with the shortest paths that find them. Those of `.value` need its name only beside a child of their own name.
+ *
+ * @type {(json: string) => [string[], string][]}
+ */
+function childrenOf(json) {
+  const members = membersOf(json)
+  /** @type {(member: [string, string]) => [string[], string][]} */
+  function lifted([name, value]) {
+    const own = name === OWN_VALUE ? childrenOf(value) : []
+    if (!own.length) return [[[name], value]]
+    return own.map(([names, value]) => [members.has(names[0]) ? [name, ...names] : names, value])
+  }
+  return [...members].flatMap(lifted)
+}
+
 /** @type {(json: string, path: string, depth: number) => [string, string][]} */
 function cellsOf(json, path, depth) {
-  const members = depth < DEPTH_MAX ? [...membersOf(json)] : []
-  return members.length ? members.flatMap(([name, value]) => cellsOf(value, path + segmentOf(name), depth + 1)) : [[path, json]]
+  const children = depth < DEPTH_MAX ? childrenOf(json) : []
+  if (!children.length) return [[path, json]]
+  return children.flatMap(([names, value]) => cellsOf(value, path + names.map(segmentOf).join(''), depth + 1))
 }
+
+/** @type {(row: Row, path: string) => string | undefined} */
+export const lookUp = ({ json }, path) => valueAt(json, resolved(json, namesOf(path)))
+
+/** @type {(row: Row, column: string) => string | undefined} also for a path that names `.value` without need */
+export const cellAt = (row, column) =>
+  row.cells.get(column) ?? (column[0] === '$' && column.includes(segmentOf(OWN_VALUE)) ? lookUp(row, column) : undefined)
 
 /**
  * Parses a page of objects, or a line of a live result.
@@ -47,8 +75,9 @@ export function parseAnswer(text) {
   const { items = '[]', ...others } = Object.fromEntries(membersOf(text))
   /** @type {Row[]} */
   const rows = elementsOf(items).map((item) => {
-    const { topic, json, index } = Object.fromEntries(membersOf(item))
-    return { topic: plain(topic), json, index: Number(index), cells: new Map(cellsOf(json, '$', 0)) }
+    const { topic, json, index, computed } = Object.fromEntries(membersOf(item))
+    const cells = new Map([...(computed && json === '{}' ? [] : cellsOf(json, '$', 0)), ...membersOf(computed)])
+    return { topic: plain(topic), json, index: Number(index), cells }
   })
   /** @type {Omit<Api['ObjectPage'], 'items'> & { reset?: boolean, removed?: string[], error?: Api['Problem'] }} */
   const rest = JSON.parse(`{${Object.entries(others).map(([name, value]) => `"${name}":${value}`)}}`)

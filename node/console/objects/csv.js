@@ -1,11 +1,11 @@
 // Exports all matches of a query as CSV (RFC 4180).
 
-import { getText, Problem } from '../net/api.js'
+import { getText, Problem, whileBusy } from '../net/api.js'
 import { pagesBy, saveFile } from '../net/lists.js'
 import { render } from '../ui/dom.js'
 import { counted, number } from '../ui/format.js'
 import { button, notify } from '../ui/widgets.js'
-import { grouped, parseAnswer, titleOf, TOPIC } from './columns.js'
+import { cellAt, grouped, isFunction, parseAnswer, titleOf, TOPIC } from './columns.js'
 import { isNumber, plain } from './json.js'
 
 const PAGE_OBJECTS = 5000
@@ -29,18 +29,18 @@ const fieldOf = (json = '') => (isNumber(json) || /^(true|false|null|)$/.test(js
  */
 async function readAll(selection, chosen, signal, progress) {
   const read = async (/** @type {string | undefined} */ cursor) =>
-    parseAnswer(await getText('/v1/objects', { ...selection, limit: PAGE_OBJECTS, cursor }, signal))
+    parseAnswer(await whileBusy(() => getText('/v1/objects', { ...selection, limit: PAGE_OBJECTS, cursor }, signal)))
   const begin = () => ({ paths: new Set(chosen), records: /** @type {string[][]} */ ([]), revision: 0 })
   let all = begin()
   for await (const page of pagesBy(read)) {
     if (page.isFirst) all = begin()
     all.revision = page.revision
-    for (const { topic, cells } of page.rows) {
-      if (!chosen.length) for (const path of cells.keys()) all.paths.add(path)
+    for (const row of page.rows) {
+      if (!chosen.length) for (const path of row.cells.keys()) all.paths.add(path)
       if (all.paths.size > COLUMNS_MAX) {
         throw new Problem({ detail: `The objects have more than ${number(COLUMNS_MAX)} columns. Choose some under Columns.` })
       }
-      all.records.push([quoted(topic), ...[...all.paths].map((path) => fieldOf(cells.get(path)))])
+      all.records.push([quoted(row.topic), ...[...all.paths].map((path) => fieldOf(cellAt(row, path)))])
     }
     progress(all.records.length)
   }
@@ -58,7 +58,7 @@ export async function exportCsv(selection, chosen, signal) {
   const progress = (/** @type {number} */ count) => render(notice.children[0], `Exporting… ${counted(count, 'object')} so far.`)
   const reading = readAll(selection, chosen, AbortSignal.any([signal, stopped.signal]), progress)
   const { paths, records, revision } = await reading.finally(() => notice.remove())
-  const columns = grouped(paths)
+  const columns = [...grouped([...paths].filter((path) => !isFunction(path))), ...chosen.filter(isFunction)]
   const places = [0, ...columns.map((path) => [...paths].indexOf(path) + 1)]
   const lines = records.map((fields) => `${places.map((place) => fields[place])}\r\n`)
   // Without the byte order mark, Excel does not read UTF-8.

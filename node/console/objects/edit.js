@@ -6,8 +6,8 @@ import { h, render } from '../ui/dom.js'
 import { field, form, showError, submit, valuesOf } from '../ui/form.js'
 import { parseJson } from '../ui/message.js'
 import { button, notify, WRITES } from '../ui/widgets.js'
-import { namesOf, titleOf } from './columns.js'
-import { normal, plain, valueAt } from './json.js'
+import { lookUp, namesOf, titleOf } from './columns.js'
+import { normal, plain } from './json.js'
 import { Conflict, placeOf, writeCell } from './write.js'
 
 /** @import { Row } from './columns.js' */
@@ -39,7 +39,7 @@ function offerUndo(subject, revert) {
  */
 export function cellEditor(row, path, model, close) {
   const [names, subject] = [namesOf(path), `${titleOf(path)} of ${row.topic}`]
-  let former = valueAt(row.json, names)
+  let former = lookUp(row, path)
   // A field of one line would drop line ends.
   const isText = (former ?? model?.cells.get(path) ?? '')[0] === '"' && !/[\r\n]/.test(plain(former ?? ''))
   const target = h('div', { class: 'hint', role: 'status' }, '…')

@@ -2,13 +2,13 @@
 
 import { hasRight } from '../net/link.js'
 import { h, render } from '../ui/dom.js'
-import { href } from '../ui/format.js'
+import { dateTime, href } from '../ui/format.js'
 import { notifyFailure } from '../ui/widgets.js'
-import { namesOf, titleOf, TOPIC } from './columns.js'
+import { cellAt, isFunction, namesOf, titleOf, TOPIC } from './columns.js'
 import { cellEditor } from './edit.js'
 import { isNumber, plain } from './json.js'
 import { openSession } from './links.js'
-import { nextOrder } from './question.js'
+import { keysOf, nextOrder } from './question.js'
 
 /** @import { Row } from './columns.js' */
 /** @import { State } from './question.js' */
@@ -93,20 +93,24 @@ export class Grid {
 
   /** @param {State} former */
   #drawTitles(former) {
-    const { order_by, order } = this.#state
+    const keys = keysOf(this.#state)
     const titles = this.#columns.map((path) => this.#titles.get(path) ?? this.#titleOf(path))
     for (const title of [...this.#head.children]) if (!titles.some((each) => each === title)) title.remove()
     for (const [index, title] of titles.entries()) {
       const [path, input] = [this.#columns[index], title.querySelector('input')]
       if (input && (this.#state[path] !== former[path] || !title.isConnected)) input.value = this.#state[path] ?? ''
-      title.ariaSort = path !== (order_by || TOPIC) ? null : order === 'desc' ? 'descending' : 'ascending'
+      const rank = keys.findIndex(({ by }) => by === path)
+      const isDescending = keys[rank]?.order === 'desc'
+      title.ariaSort = rank ? null : isDescending ? 'descending' : 'ascending'
+      const mark = rank < 0 ? '' : ` ${isDescending ? '↓' : '↑'}${keys.length > 1 ? rank + 1 : ''}`
+      title.querySelector('button span')?.setAttribute('data-order', mark)
       if (this.#head.children[index] !== title) this.#head.insertBefore(title, this.#head.children[index] ?? null)
     }
   }
 
   /** @param {string} path */
   #titleOf(path) {
-    const [title, names] = [titleOf(path), namesOf(path)]
+    const [title, names] = [titleOf(path), isData(path) ? namesOf(path) : []]
     const [parents, name] = [names.slice(0, -1).join('.'), names.at(-1) ?? title]
     const label = ['Sort by', parents, name].filter(Boolean).join(' ')
     const sort = { class: 'link', 'aria-label': label, onclick: () => this.change(nextOrder(this.#state, path)) }
@@ -121,9 +125,9 @@ export class Grid {
     })
     const controls = [h('button', sort, h('small', '', parents), ' ', h('span', '', name)), input]
     const attributes = { role: 'columnheader', 'aria-label': title, title }
-    const element = h('div', attributes, isData(path) || path === TOPIC ? controls : h('span', 'unseen', path))
+    const element = h('div', attributes, path === HISTORY || path === SESSION ? h('span', 'unseen', path) : controls)
     this.#titles.set(path, element)
-    this.#widen(path, Math.max(parents.length, name.length + 2))
+    this.#widen(path, Math.max(parents.length, name.length + 4))
     return element
   }
 
@@ -168,9 +172,10 @@ export class Grid {
   /** @type {(row: Row, index: number, path: string) => HTMLElement} */
   #cellOf(row, index, path) {
     const { topic, cells, former } = row
-    const json = cells.get(path)
+    const json = cellAt(row, path)
     const isActive = index === this.#active.index && path === this.#active.path
-    const text = path === TOPIC ? topic : json === undefined ? '' : shown(json)
+    const text =
+      path === TOPIC ? topic : json === undefined ? '' : path.startsWith('time(') ? dateTime(Number(json)) : shown(json)
     this.#widen(path, text.length)
     const attributes = {
       // A screen reader announces the active cell when its identifier changes.
@@ -180,10 +185,10 @@ export class Grid {
         .filter(Boolean)
         .join(' '),
       title: (path === TOPIC || text.length > WIDTH_MAX) && text,
-      'data-changed': former && performance.now() - former.at < MARK_MS && former.cells.get(path) !== json,
+      'data-changed': former && performance.now() - former.at < MARK_MS && former.cells.get(path) !== cells.get(path),
       onclick: () => this.#click(row, index, path),
     }
-    return h('div', attributes, isData(path) ? text : this.#linkOf(row, path))
+    return h('div', attributes, isData(path) || isFunction(path) ? text : this.#linkOf(row, path))
   }
 
   /** @type {(row: Row, path: string) => HTMLElement} */
@@ -241,7 +246,7 @@ export class Grid {
   #edit() {
     const [{ index, path }, cell] = [this.#active, this.#activeCell]
     if (!cell) return
-    const model = this.#latest.find(({ cells }) => cells.has(path))
+    const model = this.#latest.find((row) => cellAt(row, path))
     const editor = cellEditor(this.#rows[index], path, model, () => {
       // A save may end after its form was cancelled.
       if (this.#editor !== editor) return

@@ -2,6 +2,9 @@
 
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g
 
+/** The member with the value of a topic that has children. */
+export const OWN_VALUE = '.value'
+
 /** @typedef {{ name: string, nameAt: number, start: number, end: number }} Part a member or element, with its offsets */
 
 /** @type {(json: string) => boolean} */
@@ -50,6 +53,21 @@ export const membersOf = (json = '') =>
 
 /** @type {(json: string | undefined, names: string[]) => string | undefined} */
 export const valueAt = (json, names) => names.reduce((within, name) => membersOf(within).get(name), json)
+
+/**
+ * The names that lead to the value which a node finds at `names`: without such a child, it looks in `.value`.
+ *
+ * @type {(json: string | undefined, names: string[]) => string[]}
+ */
+export function resolved(json, names) {
+  const [name, ...rest] = names
+  if (name === undefined) return []
+  const members = membersOf(json)
+  if (members.has(name)) return [name, ...resolved(members.get(name), rest)]
+  const own = members.get(OWN_VALUE)
+  const inner = own ? resolved(own, names) : []
+  return membersOf(own).has(inner[0]) ? [OWN_VALUE, ...inner] : names
+}
 
 /**
  * Sets the member at `names`, or removes it without a `value`. All other characters stay. Returns `undefined` if the names

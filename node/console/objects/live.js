@@ -15,6 +15,10 @@ export class LiveResult {
   /** The number of all matches. */
   count = 0
   mismatched = 0
+  /** @type {Api['ObjectDoubt'][]} */
+  doubts = []
+  /** @type {string | null | undefined} the position of the next page, if more rows follow */
+  after
   /** When the last line arrived, ms; 0 before the first result. */
   currentAt = 0
   /** `ended`: a repetition would fail too. */
@@ -23,24 +27,27 @@ export class LiveResult {
   error
 
   /**
-   * Keeps the result current until `signal` aborts. The rows stay until a new result replaces them.
+   * Keeps the result current until `signal` aborts. The rows stay until a new result replaces them. `prepare` returns the
+   * query of each attempt.
    *
-   * @type {(query: object, signal: AbortSignal, changed: (isReset?: boolean) => void) => Promise<void>}
+   * @type {(prepare: () => Promise<object>, signal: AbortSignal, changed: (isReset?: boolean) => void) => Promise<void>}
    */
-  async follow(query, signal, changed) {
-    Object.assign(this, { state: 'loading', error: undefined })
+  async follow(prepare, signal, changed) {
+    Object.assign(this, { state: 'loading', error: undefined, after: undefined })
     changed()
     const { currentAt: formerAt } = this
     for (let pause = 0; !signal.aborted; await untilVisible()) {
       const begun = Date.now()
-      const error = await this.#read(query, signal, changed).catch((error) => error)
+      const error = await prepare()
+        .then((query) => this.#read(query, signal, changed))
+        .catch((error) => error)
       if (signal.aborted) return
       this.error = error instanceof Problem ? error : undefined
       const status = this.error?.body.status ?? 500
       this.state = status < 500 && status !== 429 ? 'ended' : 'stale'
       // Rows of another query, or of former rights, must not stand beside the refusal.
       const areWrong = hasStatus(error, 401, 403) || (this.state === 'ended' && this.currentAt === formerAt)
-      if (areWrong) Object.assign(this, { rows: [], count: 0, mismatched: 0, currentAt: 0 })
+      if (areWrong) Object.assign(this, { rows: [], count: 0, mismatched: 0, doubts: [], after: undefined, currentAt: 0 })
       changed()
       if (this.state === 'ended') return
       // Each attempt may cost the node a scan.
@@ -68,7 +75,7 @@ export class LiveResult {
   }
 
   /** @param {ReturnType<typeof parseAnswer>} update */
-  #apply({ reset, removed = [], rows, count, mismatched }) {
+  #apply({ reset, removed = [], rows, count, mismatched, doubts = [], after }) {
     const leaving = new Set([...removed, ...rows.map(({ topic }) => topic)])
     const left = new Map(this.rows.filter(({ topic }) => leaving.has(topic)).map((row) => [row.topic, row.cells]))
     const next = reset ? [] : this.rows.filter(({ topic }) => !leaving.has(topic))
@@ -76,6 +83,6 @@ export class LiveResult {
       if (!reset) row.former = { at: performance.now(), cells: left.get(row.topic) ?? new Map() }
       next.splice(row.index, 0, row)
     }
-    Object.assign(this, { rows: next, count, mismatched, currentAt: Date.now(), state: 'live', error: undefined })
+    Object.assign(this, { rows: next, count, mismatched, doubts, after, currentAt: Date.now(), state: 'live', error: undefined })
   }
 }

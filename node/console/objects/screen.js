@@ -1,30 +1,60 @@
 // Table: the live result of a query, with a row for each object.
 
-import { get, hasStatus, Problem } from '../net/api.js'
+import { get, getText, hasStatus, Problem, whileBusy } from '../net/api.js'
 import { link, on } from '../net/link.js'
 import { showUndoable } from '../topics/undo.js'
+import { ask, inform } from '../ui/dialog.js'
 import { h, render } from '../ui/dom.js'
 import { field, form, showError, submit } from '../ui/form.js'
 import { counted, href, number, time } from '../ui/format.js'
-import { heading, loaded } from '../ui/page.js'
-import { badge, button, empty, failure, loading, menu, onKey } from '../ui/widgets.js'
+import { heading, linkTo, loaded, pager } from '../ui/page.js'
+import { badge, button, empty, facts, failure, loading, menu, onKey } from '../ui/widgets.js'
 import { filterFor } from './branch.js'
-import { grouped, pathsIn, titleOf, TOPIC } from './columns.js'
+import { grouped, isFunction, parseAnswer, pathsIn, titleOf } from './columns.js'
 import { exportCsv } from './csv.js'
 import { Grid } from './grid.js'
 import { LiveResult } from './live.js'
-import { filteredColumns, LIMIT_DEFAULT, queryOf, selectionOf } from './question.js'
+import {
+  filteredColumns,
+  functionsOf,
+  keysOf,
+  LIMIT_DEFAULT,
+  orderWithout,
+  queryOf,
+  searchedOf,
+  selectionOf,
+} from './question.js'
 
-/** @import { State } from './question.js' */
+/** @import { Row } from './columns.js' */
+/** @import { Columns, State } from './question.js' */
 
 const DRAW_MS = 200
 /** The columns that are shown until the user chooses, and those that can be chosen. */
 const [COLUMNS_SHOWN, COLUMNS_MAX] = [30, 300]
+/** The objects that show which columns exist, if a query has to name them. */
+const SAMPLE_OBJECTS = 200
 const LIMITS = { 100: '100', 1000: '1,000', 10000: '10,000' }
 const HELP = [
   'A filter is a number, the beginning of a text, or a comparison such as < 20 or != idle.',
   'To edit a selected cell, click it again or press Enter.',
 ].join(' ')
+const EXAMPLES = {
+  'Both of two tests': '$.state.battery < 20 && $.state.locked == true',
+  'Not yet applied': '$.desired != $.reported',
+  'Silent for an hour': 'age($.state) > 3600',
+  'Has a tag': "$.meta.tags[?@ == 'beta']",
+  'One of these': "$.meta.model in ['cargo', 'city']",
+  'A part of a text': "contains($.meta.name, 'pump')",
+  'Sends "5" for 5': 'number($.state.battery) < 20',
+  'As it was written': "text($.firmware) == '1.10'",
+  'Within 2 km': 'distance($.lat, $.lon, 52.52, 13.4) < 2000',
+  'A fixed tenth': 'bucket(topic) < 10',
+}
+const FUNCTIONS =
+  'time($.state), number($.level), text($.firmware), length($.tags), bucket(topic) or distance($.lat, $.lon, 52.52, 13.4)'
+
+const showExamples = () =>
+  inform('Examples of conditions', facts(Object.entries(EXAMPLES).map(([name, text]) => [name, h('span', 'mono', text)])), true)
 
 /** @type {OpenScreen} */
 export function open(root, route, signal) {
@@ -54,8 +84,14 @@ class TableScreen {
   #result = new LiveResult()
   /** @type {Set<string>} the columns found so far. They stay, so that a filter without matches can be corrected. */
   #found = new Set()
+  /** @type {Set<string>} those of them that have had a string */
+  #texts = new Set()
   /** @type {string[]} */
   #ordered = []
+  /** @type {Columns} those that the present query names */
+  #named = { shown: [], searched: [] }
+  /** @type {string[]} the `after` of each page before the present one */
+  #positions = []
   #following = new AbortController()
   #isPaused = false
   #timer = 0
@@ -67,10 +103,11 @@ class TableScreen {
     'inline',
     [
       field('Objects', 'filter', '', { class: 'mono', placeholder: 'fleet/+/+', required: true }),
+      field('Search text', 'search', '', { placeholder: 'Part of a name or value' }),
       field('Condition', 'where', '', { class: 'mono', placeholder: '$.desired != $.reported' }),
       field('Rows', 'limit', LIMIT_DEFAULT, { options: LIMITS }),
     ],
-    submit('Show'),
+    [submit('Show'), button('Examples', showExamples)],
     (values) => this.#submit(values),
   )
   #status = h('span', { role: 'status' })
@@ -82,9 +119,12 @@ class TableScreen {
   )
   #actions = h('div', 'row')
   /** Kept, because it is busy across updates. */
-  #export = button('Export CSV', () =>
-    exportCsv(selectionOf(this.#state), this.#state.columns ? this.#columns()[0] : [], this.signal),
-  )
+  #export = button('Export CSV', () => {
+    const { columns, functions } = this.#state
+    const [shown] = this.#columns()
+    return exportCsv(selectionOf(this.#state, { ...this.#named, shown }), columns || functions ? shown : [], this.signal)
+  })
+  #pager = h('div', '')
   #notes = h('div', 'contents')
   #start = h('div', 'card')
   #table = h(
@@ -93,7 +133,7 @@ class TableScreen {
     h('div', 'heading', h('p', 'row', this.#status, this.#count, this.#clear), this.#actions),
     this.#notes,
     this.#grid.element,
-    h('p', { id: 'filter-help', class: 'hint' }, HELP),
+    h('div', 'heading', this.#pager, h('p', { id: 'filter-help', class: 'hint' }, HELP)),
   )
   #nothing = h('div', 'nothing')
 
@@ -123,13 +163,19 @@ class TableScreen {
     }
     this.#table.hidden = !state.filter
     this.#start.hidden = Boolean(state.filter)
-    if (state.filter !== former.filter) [this.#result, this.#found, this.#ordered] = [new LiveResult(), new Set(), []]
+    if (state.filter !== former.filter) {
+      ;[this.#result, this.#found, this.#texts, this.#ordered] = [new LiveResult(), new Set(), new Set(), []]
+    }
     if (!state.filter) {
       const signal = this.#restart()
       const guess = async () => void location.replace(href('table', '', { filter: await filterFor(branch, signal) }))
-      return this.#start.replaceChildren(loaded(branch ? guess() : firstSteps(signal)))
+      return this.#start.replaceChildren(loaded(whileBusy(async () => (branch ? guess() : firstSteps(signal)))))
     }
-    if (!former.filter || JSON.stringify(queryOf(state)) !== JSON.stringify(queryOf(former))) this.#follow()
+    const next = JSON.stringify(queryOf(state, this.#columnsToName()))
+    if (!former.filter || next !== JSON.stringify(queryOf(former, this.#named))) {
+      this.#positions = []
+      this.#follow()
+    }
     this.#draw()
   }
 
@@ -141,12 +187,24 @@ class TableScreen {
   }
 
   /** @param {State} values */
-  #submit({ filter, where, limit }) {
-    const changes = { filter, where, limit: limit === LIMIT_DEFAULT ? '' : limit }
+  #submit({ filter, search, where, limit }) {
+    const changes = { filter, search, where, limit: limit === LIMIT_DEFAULT ? '' : limit }
     if (filter.endsWith('/#')) location.assign(href('table', filter.slice(0, -2)))
     else if (filter !== this.#state.filter) location.assign(href('table', '', changes))
-    else if (where !== (this.#state.where ?? '') || changes.limit !== (this.#state.limit ?? '')) this.#change(changes)
+    else if (Object.entries(changes).some(([name, value]) => value !== (this.#state[name] ?? ''))) this.#change(changes)
     else this.#follow()
+  }
+
+  /** @param {number} page */
+  #turn(page) {
+    const { after } = this.#result
+    this.#positions = [...this.#positions, ...(after ? [after] : [])].slice(0, page)
+    // With another state, the grid begins at its top.
+    this.#state = { ...this.#state }
+    this.#follow()
+    this.#draw()
+    // The pressed button is disabled while the page loads.
+    this.#grid.element.querySelector(/** @type {'div'} */ ('[role=grid]'))?.focus()
   }
 
   #restart() {
@@ -158,13 +216,28 @@ class TableScreen {
 
   #follow() {
     this.#isPaused = false
-    this.#result.follow(queryOf(this.#state), this.#restart(), (isReset) => {
-      // A screen reader announces the count of a new result, but not each change of it.
-      if (isReset) this.#count.ariaLive = 'polite'
-      else if (!this.#timer) this.#count.ariaLive = null
-      if (hasStatus(this.#result.error, 400)) this.#showMistake()
-      this.#drawSoon()
-    })
+    const signal = this.#restart()
+    this.#result.follow(
+      () => this.#prepare(signal),
+      signal,
+      (isReset) => {
+        // A screen reader announces the count of a new result, but not each change of it.
+        if (isReset) this.#count.ariaLive = 'polite'
+        else if (!this.#timer) this.#count.ariaLive = null
+        if (hasStatus(this.#result.error, 400)) this.#showMistake()
+        this.#drawSoon()
+      },
+    )
+  }
+
+  /** @param {AbortSignal} signal */
+  async #prepare(signal) {
+    const { filter, search, functions } = this.#state
+    if (search || functions) {
+      this.#discover(parseAnswer(await getText('/v1/objects', { filter, limit: SAMPLE_OBJECTS }, signal)).rows)
+    }
+    this.#named = this.#columnsToName()
+    return { ...queryOf(this.#state, this.#named), after: this.#positions.at(-1) }
   }
 
   #showMistake() {
@@ -172,7 +245,7 @@ class TableScreen {
     const [place] = /(?<=where: column )\d+/.exec(error?.message ?? '') ?? []
     if (!error || !where || !place) return showError(this.#criteria, error)
     // Beside filters, the condition of the user is in parentheses.
-    const column = Math.min(Number(place) - Number(selectionOf(this.#state).where !== where), where.length + 1)
+    const column = Math.min(Number(place) - Number(selectionOf(this.#state, this.#named).where !== where), where.length + 1)
     showError(this.#criteria, new Problem({ ...error.body, line: 1, column, detail: error.message.replace(place, `${column}`) }))
   }
 
@@ -187,24 +260,45 @@ class TableScreen {
     this.#timer ||= setTimeout(() => this.#draw(), DRAW_MS)
   }
 
+  /** @param {Row[]} rows */
+  #discover(rows) {
+    for (const { cells } of rows) {
+      for (const [path, json] of cells) {
+        if (this.#found.size < COLUMNS_MAX && path[0] === '$') this.#found.add(path)
+        if (json[0] === '"' && this.#found.has(path)) this.#texts.add(path)
+      }
+    }
+  }
+
   /** Returns the columns to show, and all that can be chosen. */
   #columns() {
     const [state, found] = [this.#state, this.#found]
-    const chosen = pathsIn(state.columns ?? '')
-    const used = [...filteredColumns(state), ...pathsIn(state.order_by ?? '')].filter((path) => path !== TOPIC)
-    for (const { cells } of this.#result.rows) for (const path of cells.keys()) if (found.size < COLUMNS_MAX) found.add(path)
+    const [chosen, functions] = [pathsIn(state.columns ?? ''), functionsOf(state)]
+    const used = [...filteredColumns(state), ...keysOf(state).map(({ by }) => by)]
+      .filter((path) => path[0] === '$')
+      .flatMap(pathsIn)
+    this.#discover(this.#result.rows)
     if (this.#result.currentAt) for (const path of [...chosen, ...used]) found.add(path)
     if (found.size !== this.#ordered.length) this.#ordered = grouped(found)
-    const shown = new Set([...(chosen.length ? chosen : [...found].slice(0, COLUMNS_SHOWN)), ...used])
-    const all = [...new Set([...this.#ordered, ...shown])]
+    const shown = new Set([...(chosen.length ? chosen : [...found].slice(0, COLUMNS_SHOWN)), ...used, ...functions])
+    // A query cannot select `$` beside a function.
+    const all = [...new Set([...this.#ordered, ...shown])].filter((path) => path !== '$' || !functions.length)
     return [all.filter((path) => shown.has(path)), all]
+  }
+
+  /** @returns {Columns} */
+  #columnsToName() {
+    const shown = this.#columns()[0].filter((path) => !isFunction(path))
+    const textsFirst = shown.toSorted((a, b) => Number(this.#texts.has(b)) - Number(this.#texts.has(a)))
+    return { shown, searched: searchedOf(this.#state, textsFirst) }
   }
 
   #draw() {
     clearTimeout(this.#timer)
     this.#timer = 0
     if (!this.#state.filter || this.signal.aborted) return
-    const { rows, count, mismatched, currentAt, state, error } = this.#result
+    const { rows, count, mismatched, doubts, after, currentAt, state, error } = this.#result
+    const [page, { searched }, isBusy] = [this.#positions.length, this.#named, hasStatus(error, 429)]
     const [shown, all] = this.#columns()
     const isOld = state !== 'live' && !this.#isPaused
     this.#grid.show(rows, shown, this.#state)
@@ -214,28 +308,45 @@ class TableScreen {
     render(this.#status, this.#badge())
     render(
       this.#count,
-      currentAt > 0 && [rows.length < count && `The first ${number(rows.length)} of `, counted(count, 'object')],
+      currentAt > 0 && [rows.length < count && `${page ? '' : 'The first '}${number(rows.length)} of `, counted(count, 'object')],
       shown.length < all.length && ` · ${shown.length} of ${all.length}${this.#found.size < COLUMNS_MAX ? '' : '+'} columns`,
     )
     render(this.#actions, this.#buttons(shown, all))
     const since = currentAt ? `The rows are stale: they are those of ${time(currentAt * 1000)}.` : 'There is no result yet.'
     const again = button('Try again', () => this.#follow())
-    const types = 'another type than the one that it is compared with, such as "7" for 7, and may be missing here.'
+    const causes = doubts.map(({ topic, cause }) => h('li', '', linkTo('topics', topic), ': ', cause))
+    const doubtful = `${counted(mismatched, 'object')} cannot be judged, and may be missing here.`
+    const isPartial = shown.some((path) => path[0] === '$' && !searched.includes(path))
+    render(
+      this.#pager,
+      pager(page, Boolean(after), (page) => this.#turn(page)),
+    )
     render(
       this.#notes,
-      !hasStatus(error, 400) && failure(error),
-      isOld && state === 'stale' && note(`${since} The page keeps trying.`),
+      !hasStatus(error, 400, 429) && failure(error),
+      isOld && state === 'stale' && note([isBusy && `${error?.message} `, since, ' The page keeps trying.']),
       state === 'ended' && currentAt > 0 && note(since, again),
-      mismatched > 0 && note(`${counted(mismatched, 'object')} ${mismatched === 1 ? 'has' : 'have'} a value of ${types}`),
+      mismatched > 0 && note(doubtful, h('ul', '', causes, mismatched > causes.length && causes.length > 0 && h('li', '', '…'))),
+      searched.length > 0 &&
+        isPartial &&
+        h(
+          'p',
+          'hint',
+          `The search covers only ${searched.map(titleOf).join(', ')}. To search another column, hide some under Columns.`,
+        ),
     )
-    const nothing = empty('No object matches', link.me?.mode === 'enforce' && 'The table has only topics that you may read.')
+    const nothing = empty(
+      page ? 'No further object matches' : 'No object matches',
+      link.me?.mode === 'enforce' && 'The table has only topics that you may read.',
+    )
     render(this.#nothing, !rows.length && (state === 'live' ? nothing : state === 'loading' && !this.#isPaused && loading()))
   }
 
   #badge() {
-    const { state, currentAt } = this.#result
+    const { state, currentAt, error } = this.#result
     if (this.#isPaused) return badge('warn', currentAt ? `Paused at ${time(currentAt * 1000)}` : 'Paused')
     if (state === 'loading') return badge('plain', 'Loading…')
+    if (hasStatus(error, 429)) return badge('warn', 'Node busy…')
     if (state !== 'live') return state === 'stale' ? badge('warn', 'Reconnecting…') : badge('bad', 'Stopped')
     if (link.state !== 'ready') return badge('warn', 'Not current')
     return badge('good', this.#grid.isEditing ? 'Live; order held' : 'Live')
@@ -246,19 +357,46 @@ class TableScreen {
     const state = this.#state
     const boxes = all.map((path) => {
       const isShown = shown.includes(path)
-      const columns = (isShown ? shown.filter((other) => other !== path) : [...shown, path]).join(',')
+      const next = isShown ? shown.filter((other) => other !== path) : [...shown, path]
+      /** @type {State} */
+      const choice = isFunction(path)
+        ? { functions: next.filter(isFunction).join('\n') }
+        : { columns: next.filter((path) => !isFunction(path)).join(',') }
       // A hidden column neither filters nor sorts.
-      const changes = { columns, [path]: '', ...(state.order_by === path && { order_by: '', order: '' }) }
+      const changes = { ...choice, [path]: '', ...orderWithout(state, path) }
       const box = h('input', { type: 'checkbox', checked: isShown, onchange: () => this.#change(changes) })
       return h('label', 'check', box, titleOf(path))
     })
     const reset = button('Reset', () => this.#change({ columns: '' }), { class: 'quiet' })
     return [
-      menu('Columns', boxes, reset),
+      menu(
+        'Columns',
+        boxes,
+        button('Add a function…', () => this.#addFunction(), { class: 'quiet' }),
+        reset,
+      ),
       button(this.#isPaused ? 'Resume' : 'Pause', () => this.#togglePause(), { class: this.#isPaused && 'primary' }),
       button('Undo…', showUndoable),
       this.#export,
     ]
+  }
+
+  #addFunction() {
+    const input = field('Function', 'select', '', { class: 'mono', required: true, hint: `Such as ${FUNCTIONS}.` })
+    ask(
+      'Add a function as a column',
+      input,
+      submit('Add'),
+      async (values) => {
+        const text = values.select.trim()
+        if (!isFunction(text)) throw new Problem({ field: 'select', detail: `“${text}” is not a function.` })
+        // The node explains a mistake.
+        await get('/v1/objects', { filter: this.#state.filter, select: [text], limit: 1 }, this.signal)
+        const value = this.#columns()[0].includes('$') ? ['text($)'] : []
+        this.#change({ functions: [...new Set([...functionsOf(this.#state), ...value, text])].join('\n') })
+      },
+      { keepsDraft: false },
+    )
   }
 }
 

@@ -4,11 +4,10 @@ import { getRecord, Problem, send } from '../net/api.js'
 import { pagesOf } from '../net/lists.js'
 import { replacePayload } from '../topics/edit.js'
 import { parseJson } from '../ui/message.js'
-import { normal, plain, valueAt, withValue } from './json.js'
+import { normal, OWN_VALUE, plain, resolved, valueAt, withValue } from './json.js'
 
 /** A write is repeated this often while others change other members of its topic. */
 const ATTEMPTS_MAX = 20
-const OWN_VALUE = '.value'
 
 /**
  * @typedef {object} Place
@@ -27,8 +26,16 @@ export class Conflict extends Problem {
   }
 }
 
+/** @type {(topic: string, name: string) => Promise<boolean>} whether a name that is no child leads into the topic's value */
+async function isInValue(topic, name) {
+  if (name === OWN_VALUE) return true
+  const json = jsonOf(await getRecord(topic))
+  return valueAt(json, resolved(json, [name])) !== undefined
+}
+
 /**
  * Follows `names` through the topics beneath `root`, as a node folds them. `depth` is the number of names that are levels.
+ * With `isOwn`, the other names lead into the value of a topic that has children.
  *
  * @type {(root: string, names: string[]) => Promise<{ depth: number, isOwn: boolean, exists: boolean }>}
  */
@@ -41,7 +48,8 @@ async function descend(root, names) {
   for (; hasChildren(topic); depth++) {
     if (depth === names.length) throw new Problem({ detail: `In this object, ${topic} is a branch. Edit its topics in Topics.` })
     const child = `${topic}/${names[depth]}`
-    if (names[depth] === OWN_VALUE && !topics.includes(child) && !hasChildren(child)) return { depth, isOwn: true, exists: true }
+    const isOwn = !topics.includes(child) && !hasChildren(child) && (await isInValue(topic, names[depth]))
+    if (isOwn) return { depth, isOwn, exists: true }
     topic = child
   }
   return { depth, isOwn: false, exists: topics.includes(topic) }
@@ -56,12 +64,14 @@ export async function placeOf(root, names, otherRoot) {
   if (names.includes('.base64')) throw new Problem({ detail: 'This value is binary. Edit it in Topics.' })
   const own = await descend(root, names)
   const other = !own.exists && otherRoot !== undefined && (await descend(otherRoot, names))
-  const { depth, isOwn } = other && other.depth >= own.depth ? other : own
+  const { depth, isOwn } = other && other.depth + Number(other.isOwn) >= own.depth ? other : own
   const levels = names.slice(0, depth)
   const odd = levels.find((name) => /[/+#]/.test(name))
   if (odd) throw new Problem({ detail: `This object has subtopics here, and “${odd}” cannot be a level of a topic.` })
   const model = other ? await getRecord([otherRoot, ...levels].join('/')) : null
-  return { topic: [root, ...levels].join('/'), members: names.slice(depth + Number(isOwn)), model }
+  const topic = [root, ...levels].join('/')
+  const members = names.slice(depth + Number(isOwn && names[depth] === OWN_VALUE))
+  return { topic, members: resolved(jsonOf(await getRecord(topic)), members), model }
 }
 
 /** @type {(record?: Api['Record'] | null) => boolean} whether an object has its payload as a string */
