@@ -19,6 +19,16 @@ const rowWith = (page, hasText) => page.getByRole('row').filter({ hasText })
 const column = (page, title) => page.locator(`td[data-title="${title}"]`).allTextContents()
 afterEach(closePages)
 
+test('a history states that it is not updated, and can be refreshed', async () => {
+  await keep('still')
+  await set('still/a', 'first')
+  const page = await open('history/still/a')
+  await see(page, 'This page is not updated.')
+  await set('still/a', 'second')
+  await press(page, 'Refresh')
+  await see(page, 'second')
+})
+
 test('a wrong deletion of a subtree is found and undone, while later writes stay', async () => {
   const binary = { topic: 'plant/7/seal', payload_base64: 'AP8=', qos: 2, user_properties: [['a', 'b']] }
   await write(node, [...numbered('plant/7', 300), binary])

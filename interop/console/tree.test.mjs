@@ -118,6 +118,16 @@ test('a search explains a mistake, and can be widened', async () => {
   await see(page, 'garden/fern')
 })
 
+test('a search states that it is not updated, and can be refreshed', async () => {
+  const page = await open('search?contains=orchid')
+  await see(page, 'This result is not updated.')
+  for (const [index, found] of ['1 topic found', '2 topics found'].entries()) {
+    await write(node, [{ topic: `garden/orchid-${index}`, payload: 'dry' }])
+    await press(page, 'Refresh')
+    await see(page, new RegExp(`${found}.*This list is not updated`))
+  }
+})
+
 test('Watch shows events, and the true rate beside its sample', async () => {
   const page = await open('watch?filter=door/%23')
   await see(page, '0/s')

@@ -57,8 +57,9 @@ export function open(root, { path: topic, query }, signal) {
     const earlier = moment.revision ? { as_of: Number(moment.revision) } : moment.at && { as_of_time: moment.at }
     const revision = earlier ? (await get('/v1/topics', { ...selection, ...earlier }, signal)).revision : latest
     const extent = `Complete from ${format.dateTime(horizon.time)}, shown up to revision ${revision}.`
+    const refresh = !earlier && [' This page is not updated. ', button('Refresh', reopen, LINK)]
     return [
-      h('p', 'hint', extent, partial && ' Topics without a history are absent.'),
+      h('p', 'hint', extent, partial && ' Topics without a history are absent.', refresh),
       await PARTS[current]({ topic, filter, revision, horizon, moment, signal }),
     ]
   }

@@ -33,7 +33,11 @@ export function open(root, { query }, signal) {
   /** @param {Record<string, string>} values */
   function start(values) {
     search?.close()
-    search = new Search(Object.fromEntries(CRITERIA.flatMap(([name]) => (values[name] ? [[name, values[name]]] : []))), results)
+    search = new Search(
+      Object.fromEntries(CRITERIA.flatMap(([name]) => (values[name] ? [[name, values[name]]] : []))),
+      results,
+      () => start(values),
+    )
     search.run().catch((error) => showError(criteria, error))
   }
   signal.addEventListener('abort', () => search?.close())
@@ -68,8 +72,10 @@ class Search {
   /**
    * @param {Record<string, string>} criteria
    * @param {HTMLElement} element
+   * @param {() => void} refresh
    */
-  constructor(criteria, element) {
+  constructor(criteria, element, refresh) {
+    this.refresh = refresh
     this.criteria = criteria
     this.element = element
   }
@@ -115,7 +121,7 @@ class Search {
       !isRunning && ` at ${format.time(this.#begunAt * 1000)}. This list is not updated.`,
     ]
     const actions = [
-      isRunning && button('Stop', () => this.#stop.abort()),
+      isRunning ? button('Stop', () => this.#stop.abort()) : button('Refresh', this.refresh),
       button(picked.size ? 'Select none' : 'Select all', () =>
         this.#toggle(picked.size ? [...picked] : found.map(({ topic }) => topic)),
       ),
@@ -161,6 +167,8 @@ class Search {
     return empty(
       'No topic matches',
       searched.join(' · '),
+      `Searched at ${format.time(this.#begunAt * 1000)}. This result is not updated.`,
+      button('Refresh', this.refresh),
       filter && filter !== '#' && h('a', { href: format.href('search', '', texts) }, 'Search everywhere'),
     )
   }
