@@ -4,8 +4,11 @@ use std::ffi::c_long;
 
 use banyan_runtime::blocking;
 use banyan_service::memory::Allocator;
-use mimalloc::sys::mi_option_purge_delay;
+use mimalloc::sys::{mi_option_purge_delay, mi_option_stats_merge_threshold};
 use serde::Deserialize;
+
+/// Each thread reports its allocations after this many bytes. By default, each idle thread could hide 4 MiB.
+const REPORT_BYTES: c_long = 512 * 1024;
 
 /// The global allocator of the program `banyan`. It keeps freed memory for some seconds, which saves page faults.
 pub struct MiMalloc {
@@ -25,6 +28,7 @@ struct Count {
 
 impl Default for MiMalloc {
     fn default() -> Self {
+        mimalloc::option_set(mi_option_stats_merge_threshold, REPORT_BYTES);
         Self {
             usual_delay_ms: mimalloc::option_get(mi_option_purge_delay),
         }

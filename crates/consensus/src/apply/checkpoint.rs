@@ -7,6 +7,7 @@
 //!
 //! Purging waits for followers that catch up ([`crate::log_hold`]).
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -181,9 +182,11 @@ pub async fn write(shared: &Arc<SharedState>, log: &LogHandle) -> Result<Option<
         failure = write_failure(&*watched) => return Err(failure),
     };
     shared.state.lock().await.thaw();
+    shared.freeing_bytes.store(frozen.bytes(), Ordering::Relaxed);
     let rows = shared.store.snapshot();
     shared.layer_room.notify_one();
     blocking::run_in_background(move || drop(frozen)).await;
+    shared.freeing_bytes.store(0, Ordering::Relaxed);
     let last_membership: StoredMembership = match membership {
         Some(encoded) => format::decode(&encoded).map_err(|error| error.to_string())?,
         None => StoredMembership::default(),

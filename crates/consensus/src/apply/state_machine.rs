@@ -6,7 +6,7 @@
 //! down only if checkpoints fall behind (`brake.rs`).
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -153,6 +153,8 @@ pub struct SharedState {
     pub(crate) checkpoint_bytes: usize,
     /// The least time in which a layer reaches that size, seconds; 0 unless memory is short.
     pub(crate) fill_time_s: AtomicU64,
+    /// The size of the layer that a checkpoint has written, until it is freed. That can take a second on a busy processor.
+    pub(crate) freeing_bytes: AtomicUsize,
     /// Whether checkpoints begin at a fraction of their size, so that each snapshot keeps less alive.
     pub(crate) has_small_layers: AtomicBool,
     pub(crate) feedback: Mutex<Feedback>,
@@ -215,6 +217,7 @@ impl SharedState {
             layer_room: Notify::new(),
             checkpoint_bytes,
             fill_time_s: AtomicU64::new(0),
+            freeing_bytes: AtomicUsize::new(0),
             has_small_layers: AtomicBool::new(false),
             fatal,
             counts: Arc::default(),

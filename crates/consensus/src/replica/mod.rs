@@ -346,7 +346,9 @@ impl Replica {
     /// The memory of the state outside its store.
     #[must_use]
     pub fn state_memory(&self) -> StateMemory {
-        self.shared.state.memory()
+        let mut memory = self.shared.state.memory();
+        memory.layers.change_bytes += self.shared.freeing_bytes.load(Ordering::Relaxed);
+        memory
     }
 
     /// Slows down apply, so that the changes of one checkpoint take at least `fill_time_s`; 0 ends that.
