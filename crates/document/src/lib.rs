@@ -11,6 +11,7 @@
 //! | `path` | selects values from a document |
 //! | `datum`, `input` | a value within a condition; what a condition reads of a document |
 //! | `condition` | logical expressions over paths |
+//! | `pruning` | parses only what some paths read |
 //! | `object` | a subtree as one value |
 //! | [`columns`] | the inputs of many objects, as arrays |
 //! | [`query`] | the objects that meet a condition, ordered or counted |
@@ -27,6 +28,7 @@ mod input;
 pub mod key;
 mod object;
 mod path;
+mod pruning;
 pub mod query;
 mod scanner;
 mod value;

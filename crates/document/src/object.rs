@@ -11,6 +11,7 @@ use banyan_api::record::encode_base64;
 use crate::document::is_binary;
 use crate::input::{Input, Parsed, Reading};
 use crate::path::{Selector, SingularPath};
+use crate::pruning::{Paths, WHOLE};
 use crate::scanner::BLANKS;
 use crate::{Document, Fields, Value};
 
@@ -117,6 +118,10 @@ impl Members {
         }
     }
 
+    pub(crate) const fn add_all(&mut self) {
+        self.is_all = true;
+    }
+
     pub(crate) fn add_name(&mut self, name: &str) {
         self.names.insert(name.to_owned());
     }
@@ -125,6 +130,12 @@ impl Members {
     pub fn need(&self, root_bytes: usize, topic: &str) -> bool {
         let level = topic.get(root_bytes + 1..).and_then(|rest| rest.split('/').next());
         self.contain(level.unwrap_or(OWN_VALUE))
+    }
+
+    /// Whether they need the topics at and beneath the `level` after the root; `None` stands for the root itself.
+    pub fn need_level(&self, level: Option<&[u8]>) -> bool {
+        let is_level = |name: &str| level.is_none_or(|level| level == name.as_bytes() || level == OWN_VALUE.as_bytes());
+        self.is_all || self.has_newest || self.names.iter().any(|name| is_level(name))
     }
 
     fn contain(&self, name: &str) -> bool {
@@ -212,6 +223,11 @@ impl<'a> Object<'a> {
 
     /// Parses the `wanted` members.
     pub fn parse(self, wanted: &Members) -> Folded {
+        self.parse_pruned(wanted, &WHOLE)
+    }
+
+    /// The same for inputs that read only `paths`.
+    pub(crate) fn parse_pruned(self, wanted: &Members, paths: &Paths) -> Folded {
         let Fields { topic, publisher, .. } = self.newest().fields;
         let mut texts = String::with_capacity(topic.len() + publisher.len() + 256);
         texts.extend([&topic[..self.root_bytes], publisher]);
@@ -220,7 +236,7 @@ impl<'a> Object<'a> {
             publisher_at: self.root_bytes,
             json_at: texts.len(),
             value: if has_value {
-                self.fold(wanted, &mut texts)
+                self.fold(wanted, paths, &mut texts)
             } else {
                 Value::Null
             },
@@ -231,17 +247,18 @@ impl<'a> Object<'a> {
     }
 
     /// The object with only the `wanted` children. Appends it to `text` too, where numbers keep their digits.
-    fn fold(self, wanted: &Members, text: &mut String) -> Value {
+    fn fold(self, wanted: &Members, paths: &Paths, text: &mut String) -> Value {
         if let Some(leaf) = self.leaf() {
-            return leaf.fold(text);
+            return leaf.fold(paths, text);
         }
         let mut members = Vec::new();
         text.push('{');
         for (name, child) in self.members().filter(|(name, _)| wanted.contain(name)) {
+            let Some(within) = paths.within(name) else { continue };
             text.push_str(if members.is_empty() { "" } else { "," });
             push_quoted(name, text);
             text.push(':');
-            members.push((name.to_owned(), child.fold(&Members::ALL, text)));
+            members.push((name.to_owned(), child.fold(&Members::ALL, within, text)));
         }
         text.push('}');
         Value::Object(members)
@@ -295,7 +312,7 @@ impl<'a> Object<'a> {
 
 impl Part<'_> {
     /// Text that is not JSON becomes a string.
-    fn fold(&self, text: &mut String) -> Value {
+    fn fold(&self, paths: &Paths, text: &mut String) -> Value {
         let readable = str::from_utf8(self.payload).ok();
         let Some(payload) = readable.filter(|_| !self.fields.content_type.is_some_and(is_binary)) else {
             let value = Value::Object(vec![(BINARY.to_owned(), Value::String(encode_base64(self.payload)))]);
@@ -303,9 +320,13 @@ impl Part<'_> {
             return value;
         };
         let json = payload.strip_prefix('\u{feff}').unwrap_or(payload);
-        if let Ok(value) = Value::parse(json) {
+        if let Ok(value) = paths.parse(json) {
             // Line ends occur only between tokens, and would break the lines of a stream.
-            text.extend(json.trim_matches(BLANKS).split(['\n', '\r']));
+            let json = json.trim_matches(BLANKS);
+            match json.as_bytes().contains(&b'\n') || json.as_bytes().contains(&b'\r') {
+                true => text.extend(json.split(['\n', '\r'])),
+                false => text.push_str(json),
+            }
             return value;
         }
         push_quoted(json, text);

@@ -15,7 +15,7 @@ use super::name_search::{Effort, NameIndex, NameSearch, NextName};
 use super::plan::{FilterPlan, Judgement, Next, STEPS_BEFORE_SEEK};
 use super::record::TopicRecord;
 use super::remaining::Remaining;
-use super::topic::{branch_end, branch_key, subtree_range, topic_key, topic_of_key};
+use super::topic::{STORED_SEPARATOR, branch_end, branch_key, subtree_range, topic_key, topic_of_key};
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::{TopicFilter, TopicName};
 
@@ -239,6 +239,22 @@ impl Scan {
         })
     }
 
+    /// As [`next_chunk`](Self::next_chunk), but passes each row to `visit`, which decodes only those that it needs.
+    ///
+    /// # Errors
+    /// As `next_chunk`.
+    pub fn visit_chunk(
+        &mut self,
+        rows_max: usize,
+        bytes_max: usize,
+        visit: &mut dyn FnMut(StoredRow<'_>) -> Result<(), StoreError>,
+    ) -> Result<bool, StoreError> {
+        self.read(rows_max, bytes_max, &mut |key, value| match value.is_empty() {
+            true => Ok(false),
+            false => visit(StoredRow { key, value }).map(|()| true),
+        })
+    }
+
     /// As [`next_chunk`](Self::next_chunk), but also returns the topics that an earlier state lacks, and presents as empty rows.
     ///
     /// # Errors
@@ -455,6 +471,37 @@ impl fmt::Debug for Scan {
             .field("rows_touched", &self.rows_touched)
             .field("seeks", &self.seeks)
             .finish_non_exhaustive()
+    }
+}
+
+/// A topic and its record, as they are stored.
+pub struct StoredRow<'a> {
+    key: &'a Bytes,
+    value: Bytes,
+}
+
+impl StoredRow<'_> {
+    /// The first `levels` levels of its topic, in a form that is equal for equal ones, and the next level if it has one.
+    #[must_use]
+    pub fn split(&self, levels: usize) -> (&[u8], Option<&[u8]>) {
+        let branch = branch_key(self.key, levels);
+        let rest = self.key.get(branch.len() + 1..);
+        (
+            branch,
+            rest.and_then(|rest| rest.split(|byte| *byte == STORED_SEPARATOR).next()),
+        )
+    }
+
+    /// The size of both.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.key.len() - 1 + self.value.len()
+    }
+
+    /// # Errors
+    /// It is damaged.
+    pub fn decode(self) -> Result<(TopicName, TopicRecord), StoreError> {
+        row(self.key, self.value)
     }
 }
 

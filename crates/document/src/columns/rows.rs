@@ -7,6 +7,7 @@ use super::roots::Roots;
 use crate::datum::Datum;
 use crate::document::alone_if_large;
 use crate::input::Source;
+use crate::pruning::Paths;
 use crate::{Input, Members, Object};
 
 /// The rows of a new chunk. A changed value costs a copy of its chunk, and a query visits each chunk.
@@ -15,6 +16,7 @@ pub(super) const CHUNK_ROWS: usize = 256;
 /// See the module. They are added in the [order of their roots](super::compare_roots).
 pub struct Rows {
     members: Members,
+    paths: Paths,
     pub(super) roots: Roots,
     pub(super) columns: BTreeMap<Input, Cells>,
     /// The rows whose objects do not exist.
@@ -27,6 +29,7 @@ impl Rows {
         let columns = BTreeMap::from_iter(inputs.into_iter().map(|input| (input.clone(), Cells::default())));
         Self {
             members: Members::of(columns.keys()),
+            paths: Paths::of(columns.keys()),
             roots: Roots::default(),
             columns,
             deleted: Vec::new(),
@@ -47,7 +50,7 @@ impl Rows {
     pub fn push(&mut self, object: Object<'_>) {
         let _alone = alone_if_large(object.bytes());
         self.roots.push(object.root(), false);
-        object.parse(&self.members).with_source(|source| {
+        object.parse_pruned(&self.members, &self.paths).with_source(|source| {
             for (input, cells) in &mut self.columns {
                 cells.push(source.get(input, 0), || source.spelled(input, 0));
             }

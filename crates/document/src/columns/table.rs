@@ -125,6 +125,16 @@ impl Table {
         }
     }
 
+    /// Adds the objects of `later`, which follow its own, and have the same columns.
+    pub fn concatenate(&mut self, later: &Self) {
+        let end = self.roots.all.len()..self.roots.all.len();
+        for (column, other) in self.columns.values_mut().zip(later.columns.values()) {
+            column.splice(end.clone(), other.all.iter().cloned(), Cells::bytes);
+        }
+        self.roots.splice(end, later.roots.all.iter().cloned(), Roots::bytes);
+        self.row_count += later.row_count;
+    }
+
     /// Adds, replaces and removes the objects of `changes`, which have all its columns.
     pub fn update(&mut self, changes: &Rows) {
         let mut first = 0;

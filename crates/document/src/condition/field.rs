@@ -11,14 +11,14 @@ use crate::input::{Input, Reading, Source};
 /// A path that selects at most one value, or a function.
 pub struct Field {
     text: Box<str>,
-    parsed: Parsed<Operand>,
+    parsed: Box<Parsed<Operand>>,
 }
 
 impl Field {
     /// # Errors
     /// The remedy for a text that is no field.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let parsed = parse::field(text).map_err(|error| error.message)?;
+        let parsed = Box::new(parse::field(text).map_err(|error| error.message)?);
         if parsed.needs.has_age {
             return Err(
                 "`age()` is available only in `where`: write `time()`, the timestamp from which it counts".to_owned(),

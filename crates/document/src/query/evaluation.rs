@@ -212,7 +212,7 @@ impl Evaluation {
         }
         if let Some(after) = after {
             self.replace([None, Some(&after.parse(self.query.deciding()))], now_us, |take| {
-                take(after)
+                take(after);
             });
         }
     }

@@ -111,7 +111,7 @@ impl Pass {
                 }
             }
             read(source.topic(), &mut |object| {
-                evaluation.replace_unparsed([None, Some(object)], now_us)
+                evaluation.replace_unparsed([None, Some(object)], now_us);
             })?;
             self.spans.push_front(span);
             break;

@@ -17,6 +17,8 @@ const NAMES_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub struct Selection {
     names: Names,
+    /// Whether `$` is selected.
+    has_whole: bool,
     functions: Vec<Field>,
 }
 
@@ -27,10 +29,11 @@ struct Names(Vec<(String, Names)>);
 impl Query {
     /// The members `json` and `computed` of `object` in the result.
     pub(super) fn select(&self, object: Object<'_>) -> (String, Option<String>) {
-        let (folded, Selection { names, functions }) = (object.parse(&self.returned), &self.selection);
-        let json = names
-            .of(folded.json())
-            .filter(|_| !names.0.is_empty() || functions.is_empty());
+        let (folded, Selection { names, functions, .. }) = (object.parse(&self.returned), &self.selection);
+        let json = match self.selection.is_whole() {
+            true => Some(folded.json().to_owned()),
+            false => names.of(folded.json()).filter(|_| !names.0.is_empty()),
+        };
         let computed = || {
             folded.with_source(|source| {
                 let findings = &Findings::default();
@@ -59,6 +62,10 @@ impl Selection {
     /// # Errors
     /// The remedy for a text that is neither a path of names nor a function.
     pub fn add(&mut self, text: &str) -> Result<(), String> {
+        if text == "$" {
+            self.has_whole = true;
+            return Ok(());
+        }
         if !text.starts_with('$')
             && let Some(function) = Some(Field::parse(text)?).filter(Field::is_function)
         {
@@ -81,16 +88,20 @@ impl Selection {
         Ok(())
     }
 
+    fn is_whole(&self) -> bool {
+        self.has_whole || self.names.0.is_empty() && self.functions.is_empty()
+    }
+
     pub(super) fn functions(&self) -> &[Field] {
         &self.functions
     }
 
     /// `inputs` are those of its functions.
     pub(super) fn members(&self, inputs: &[Input]) -> Members {
-        if self.names.0.is_empty() && self.functions.is_empty() {
-            return Members::ALL;
-        }
         let mut members = Members::of(inputs);
+        if self.is_whole() {
+            members.add_all();
+        }
         self.names.0.iter().for_each(|(name, _)| members.add_name(name));
         members
     }

@@ -211,6 +211,8 @@ fn text_keeps_a_number_as_it_is_written() {
         .map(|item| format!("{} {}", item.json, item.computed.as_ref().unwrap()));
     let expected = ["1.10", "241408E4", "1.10.2"].map(|text| format!(r#"{{}} {{"text($.v)":"{text}"}}"#));
     assert_eq!(Vec::from_iter(items), expected);
+    let whole = evaluate(try_query("", &["$", "time($.v)"], PAGE).unwrap(), rows).unwrap();
+    assert_eq!(whole.items[0].json.get(), r#"{"v":1.10}"#);
     let (by, total) = (Field::parse("text($.v)").ok(), None);
     assert_eq!(
         evaluate(query("", Goal::Groups { by, total }), rows)

@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 
 use banyan_budget::Permit;
 use banyan_core::topic::TopicName;
-use banyan_document::query::{Evaluation, TooLarge};
+use banyan_document::Object;
+use banyan_document::query::Evaluation;
 use banyan_runtime::blocking;
 
 use super::children::branch;
@@ -14,42 +15,24 @@ use super::{List, Needs, ObjectRows, Page, QueryError};
 /// Topics that are read at a time, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (2_048, 256 * 1024);
 
-/// What receives the objects.
-pub(super) trait Taker: Send + 'static {
-    fn take(&mut self, root: &str, rows: &ObjectRows) -> Result<(), TooLarge>;
-
-    /// Whether it wants no further object.
-    fn is_full(&self) -> bool;
-}
-
 /// See the module.
-pub(super) struct Folder<T> {
-    pub taker: T,
+pub(super) struct Folder {
+    pub evaluation: Evaluation,
     needs: Needs,
     levels: u16,
     /// The object that may continue in the next chunk, and the length of its root.
     open: ObjectRows,
     root_bytes: usize,
-    /// A topic of the last object, once the taker is full before the end of the list.
+    /// A topic of the last object, once a page is full before the end of the list.
     pub continues_after: Option<TopicName>,
 }
 
-impl Taker for Evaluation {
-    fn take(&mut self, root: &str, rows: &ObjectRows) -> Result<(), TooLarge> {
-        rows.with_object(root, |object| object.map_or(Ok(()), |object| self.add(object)))
-    }
-
-    fn is_full(&self) -> bool {
-        self.is_full()
-    }
-}
-
-impl<T: Taker> Folder<T> {
+impl Folder {
     /// Roots have so many `levels`.
-    pub fn new(taker: T, needs: Needs, levels: u16) -> Self {
+    pub fn new(evaluation: Evaluation, levels: u16) -> Self {
         Self {
-            taker,
-            needs,
+            needs: Needs::of(evaluation.query()),
+            evaluation,
             levels,
             open: ObjectRows::default(),
             root_bytes: 0,
@@ -61,7 +44,7 @@ impl<T: Taker> Folder<T> {
         for row in chunk.rows {
             if !self.is_of_open(&row.0) {
                 self.close()?;
-                if self.taker.is_full() {
+                if self.evaluation.is_full() {
                     self.continues_after = self.open.topic().cloned();
                     return Ok(());
                 }
@@ -81,13 +64,14 @@ impl<T: Taker> Folder<T> {
 
     fn close(&mut self) -> Result<(), QueryError> {
         let root = (self.open.topic()).and_then(|topic| topic.as_str().get(..self.root_bytes));
-        Ok(root.map_or(Ok(()), |root| self.taker.take(root, &self.open))?)
+        let add = |object: Option<Object<'_>>| object.map_or(Ok(()), |object| self.evaluation.add(object));
+        Ok(self.open.with_object(root.unwrap_or_default(), add)?)
     }
 }
 
 impl List {
     /// Passes the rest of the list to `folder`, until that is full. Each chunk takes a permit for pages.
-    pub(super) async fn fold_rest<T: Taker>(&mut self, mut folder: Folder<T>) -> Result<Folder<T>, QueryError> {
+    pub(super) async fn fold_rest(&mut self, mut folder: Folder) -> Result<Folder, QueryError> {
         let budgets = Arc::clone(self.lists.broker.budgets());
         let mut next = Some(self.next_chunk(None).await?);
         while let Some(chunk) = next.filter(|_| folder.continues_after.is_none()) {

@@ -94,11 +94,16 @@ impl ObjectRows {
         self.rows.first().map(|(topic, _)| topic)
     }
 
+    /// Counts a row of so many `bytes` without taking it.
+    pub fn pass(&mut self, bytes: usize) {
+        self.read_bytes += bytes;
+        self.padded_bytes += bytes.max(SMALL_ROW_BYTES);
+        self.read_count += 1;
+    }
+
     /// Takes the next row in key order. Its first `root_bytes` are the root.
     pub fn push(&mut self, row: Row, root_bytes: usize, needs: &Needs) {
-        self.read_bytes += row_bytes(&row);
-        self.padded_bytes += row_bytes(&row).max(SMALL_ROW_BYTES);
-        self.read_count += 1;
+        self.pass(row_bytes(&row));
         self.keep(row, root_bytes, needs);
         while self.kept_bytes > OBJECT_BYTES_MAX {
             self.kept = match self.kept {

@@ -176,7 +176,7 @@ impl List {
             return Ok(attempt);
         }
         let budgets = lists.broker.budgets();
-        let mut folder = Folder::new(empty.emptied(), Needs::of(empty.query()), roots.levels);
+        let mut folder = Folder::new(empty.emptied(), roots.levels);
         let (mut held, mut has_more) = (None, true);
         for chunk_count in 1..=SHORT_CHUNKS {
             let mut permit = match held.take() {
@@ -196,7 +196,7 @@ impl List {
             if !has_more {
                 break;
             }
-            if let Some(demand) = demand.take_if(|_| !folder.taker.fills_within(PAGE_CHUNKS_MAX / chunk_count)) {
+            if let Some(demand) = demand.take_if(|_| !folder.evaluation.fills_within(PAGE_CHUNKS_MAX / chunk_count)) {
                 held = None;
                 if let Some(attempt) = self.ask_columns(&demand, empty, tries).await? {
                     return Ok(attempt);
@@ -214,7 +214,7 @@ impl List {
                 .await
                 .map_err(|_| QueryError::Time)??;
         }
-        Ok(Attempt::Done(Box::new((folder.taker, folder.continues_after))))
+        Ok(Attempt::Done(Box::new((folder.evaluation, folder.continues_after))))
     }
 
     fn long_permit(&self, tries: &mut Tries) -> Result<PoolPermit, Busy> {

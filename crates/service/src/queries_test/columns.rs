@@ -23,7 +23,7 @@ const RULES: [&[&str]; 5] = [
     &["allow read f/+/+/state"],
     &["allow read f/b/#", "allow read f/a/+/meta"],
 ];
-const CONDITIONS: [&str; 10] = [
+const CONDITIONS: [&str; 11] = [
     "",
     "$.state.n < 5",
     "!$.meta || $.state == $.meta",
@@ -31,6 +31,7 @@ const CONDITIONS: [&str; 10] = [
     "$.state.n in [1, '3', 9007199254740992] && topic[1] != 'b'",
     "contains($.meta.name, 'AB') || text($.state.n) == '2.0'",
     "age($.state) > 20 && number($.state.n) >= 2",
+    "$['.value'].n < 5",
     "$.n == 1 || length($) > 2",
     "publisher == '' && bucket(topic) < 3",
     "time($.meta.name) < timestamp",

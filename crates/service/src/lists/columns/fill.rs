@@ -6,54 +6,24 @@ use std::time::Duration;
 
 use banyan_core::party::Party;
 use banyan_core::state::StateSnapshot;
-use banyan_document::columns::{Rows, Table};
-use banyan_document::query::TooLarge;
-use banyan_runtime::blocking;
-use banyan_security::Access;
+use banyan_core::store::Direction;
+use banyan_runtime::{blocking, processors};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::advance::{Effort, advance};
+use super::range::{Parts, RangeReader};
 use super::sets::{SetId, Version};
-use crate::lists::folder::{Folder, Taker};
-use crate::lists::{ListError, Lists, LocalPages, Needs, ObjectRows, Pages, QueryError};
+use crate::lists::{ListError, Lists};
+
+/// The most ranges that are read at a time. There are this many times more, since they differ in size.
+const READERS_MAX: usize = 8;
+const RANGES_PER_READER: usize = 8;
 
 /// A pass begins once no column was wanted for the first time, or after the second. Dashboards that open together then share it.
 const QUIET_TIME: Duration = Duration::from_millis(10);
 const GATHER_TIME_MAX: Duration = Duration::from_millis(200);
-
-struct Filling {
-    lists: Arc<Lists>,
-    id: SetId,
-    table: Table,
-    rows: Rows,
-    is_given_up: bool,
-}
-
-impl Taker for Filling {
-    fn take(&mut self, root: &str, object: &ObjectRows) -> Result<(), TooLarge> {
-        object.add_to(&mut self.rows, root);
-        if self.rows.is_full() {
-            self.end_chunk();
-        }
-        Ok(())
-    }
-
-    fn is_full(&self) -> bool {
-        self.is_given_up
-    }
-}
-
-impl Filling {
-    fn end_chunk(&mut self) {
-        let next = Rows::new(self.table.inputs());
-        self.table.append(std::mem::replace(&mut self.rows, next));
-        let (columns, count) = (&self.lists.columns, self.table.inputs().count());
-        self.is_given_up = !columns.sets.lock().count_pass(self.id, &mut self.table);
-        if self.table.inputs().count() < count {
-            columns.changed.notify_waiters();
-        }
-    }
-}
 
 impl Lists {
     /// Fills the columns of a set until none is missing. Its passes count for `party`.
@@ -66,14 +36,14 @@ impl Lists {
             }
             let _permit = self.broker.budgets().passes.take(&party).await;
             // The queries then read the store, and report its error.
-            let has_failed = self.fill(id).await.is_err();
+            let has_failed = self.fill(id, party).await.is_err();
             if !self.columns.change(|sets| sets.end_pass(id, has_failed)) {
                 return;
             }
         }
     }
 
-    async fn fill(self: &Arc<Self>, id: SetId) -> Result<(), QueryError> {
+    async fn fill(self: &Arc<Self>, id: SetId, party: Party) -> Result<(), ListError> {
         // If the present columns are too old for that, the pass fills them too.
         let advance = move |lists: &Self, snapshot| lists.advance_set(id, &snapshot, Effort::LessThanPass).map(drop);
         self.in_turn(id, advance).await?;
@@ -81,34 +51,41 @@ impl Lists {
             return Ok(());
         };
         self.query_scans.fetch_add(1, Ordering::Relaxed);
-        let snapshot = self.replica.snapshot();
-        let (revision, pages) = (snapshot.revision, LocalPages::new(scope.scan(&snapshot)));
-        let mut list = self.start(&Access::free(), snapshot, scope.roots.listing());
-        list.pages = Pages::Local(pages);
-        let rows = Rows::new(table.inputs());
-        let needs = Needs::only(rows.members());
-        let filling = Filling {
+        let (snapshot, reader_count) = (self.replica.snapshot(), processors::count().min(READERS_MAX));
+        let (revision, levels) = (snapshot.revision, scope.roots.levels);
+        let scans = blocking::run_in_background(move || {
+            let ranges = scope.ranges(&snapshot, RANGES_PER_READER * reader_count)?;
+            let scans = ranges
+                .iter()
+                .map(|range| scope.scan(&snapshot, range, Direction::Ascending));
+            Ok::<_, ListError>(Vec::from_iter(scans))
+        })
+        .await?;
+        let parts = Arc::new(Parts {
             lists: Arc::clone(self),
             id,
-            table,
-            rows,
-            is_given_up: false,
-        };
-        let mut filling = list
-            .fold_rest(Folder::new(filling, needs, scope.roots.levels))
-            .await?
-            .taker;
-        drop(list);
-        if filling.is_given_up {
+            tables: Mutex::new(Some(vec![table; scans.len()])),
+        });
+        let readers = Vec::from_iter(
+            (scans.into_iter().enumerate())
+                .map(|(place, scan)| RangeReader::read(Arc::clone(&parts), place, scan, levels, party)),
+        );
+        stream::iter(readers)
+            .buffer_unordered(reader_count)
+            .try_collect::<()>()
+            .await?;
+        let tables = parts.tables.lock().take().into_iter().flatten();
+        let Some(table) = tables.reduce(|mut table, later| {
+            table.concatenate(&later);
+            table
+        }) else {
             return Ok(());
-        }
-        filling.table.append(filling.rows);
-        let table = Arc::new(filling.table);
-        Ok(self
-            .in_turn(id, move |lists, snapshot| {
-                lists.extend(id, Version { table, revision }, &snapshot)
-            })
-            .await?)
+        };
+        let table = Arc::new(table);
+        self.in_turn(id, move |lists, snapshot| {
+            lists.extend(id, Version { table, revision }, &snapshot)
+        })
+        .await
     }
 
     /// Adds the `filled` columns to the table of a set.
@@ -125,7 +102,7 @@ impl Lists {
             (filled.table, filled.revision) = (Arc::new(table), snapshot.revision);
         }
         self.columns.change(|sets| {
-            sets.count_pass(id, &mut Table::default());
+            sets.count_pass(id, &mut []);
             sets.install(id, Some(filled));
         });
         Ok(())

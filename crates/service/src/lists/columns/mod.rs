@@ -11,12 +11,13 @@
 //! |---|---|
 //! | `scope` | the objects of a table, and those that a client reads |
 //! | `sets` | the tables, who uses their columns, and who gives way |
-//! | `fill` | the pass over the store |
+//! | `fill`, `range` | the pass over the store, and one of its ranges, which processors read side by side |
 //! | `advance` | brings a table to another revision |
 //! | this one | what queries call |
 
 mod advance;
 mod fill;
+mod range;
 mod scope;
 mod sets;
 

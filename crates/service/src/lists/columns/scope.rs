@@ -5,11 +5,14 @@ use std::sync::Arc;
 use banyan_core::keyspace::{Scan, Selection};
 use banyan_core::security::are_covered;
 use banyan_core::state::StateSnapshot;
-use banyan_core::store::Direction;
-use banyan_core::topic::TopicFilter;
+use banyan_core::store::{Direction, StoreError};
+use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_security::Readable;
 
 use crate::lists::Roots;
+
+/// The first name of some objects, and the first one after them.
+pub(super) type Range = [Option<TopicName>; 2];
 
 /// See the module. Cheap to clone.
 #[derive(Clone)]
@@ -58,13 +61,35 @@ impl Scope {
         self.subtrees == other.subtrees
     }
 
-    /// Reads all topics of its objects.
-    pub fn scan(&self, snapshot: &StateSnapshot) -> Scan {
-        let scan = |filter: &TopicFilter| snapshot.scan(Selection::Filter(filter.clone()), Direction::Ascending);
-        match &*self.subtrees {
-            [only] => scan(only),
-            several => scan(&self.roots.subtrees).among(several),
+    /// Reads the topics of its objects within `range`.
+    pub(super) fn scan(&self, snapshot: &StateSnapshot, [start, end]: &Range, direction: Direction) -> Scan {
+        let (prefix, start, end) = (None, start.clone(), end.clone());
+        snapshot
+            .scan(Selection::Range { prefix, start, end }, direction)
+            .among(&self.subtrees)
+    }
+
+    /// Divides its objects into at most `count` ranges, by halving the names between the first and the last root of each. Blocks.
+    pub(super) fn ranges(&self, snapshot: &StateSnapshot, count: usize) -> Result<Vec<Range>, StoreError> {
+        let mut ranges = vec![[None, None]];
+        for _ in 0..count.ilog2() {
+            for range in std::mem::take(&mut ranges) {
+                let mut ends = Vec::new();
+                for direction in [Direction::Ascending, Direction::Descending] {
+                    self.scan(snapshot, &range, direction).next_chunk(1, 1, &mut ends)?;
+                }
+                let [start, end] = range;
+                match &ends[..] {
+                    [(first, _), (last, _)]
+                        if let Some(middle) = middle(self.roots.root_of(first), self.roots.root_of(last)) =>
+                    {
+                        ranges.extend([[start, Some(middle.clone())], [Some(middle), end]]);
+                    }
+                    _ => ranges.push([start, end]),
+                }
+            }
         }
+        Ok(ranges)
     }
 
     /// Its approximate memory.
@@ -79,4 +104,15 @@ impl Scope {
         let first = self.subtrees.first().map(TopicFilter::as_bytes);
         first.and_then(|text| text.get(..self.prefix_bytes)).unwrap_or_default()
     }
+}
+
+/// A name after the root `first`, and not after the root `last`. It has no more levels than they have, so it divides no object.
+fn middle(first: &str, last: &str) -> Option<TopicName> {
+    let mut lower = first.chars().chain(['/']);
+    let (at, low, high) = last
+        .char_indices()
+        .find_map(|(at, high)| Some((at, lower.next().filter(|low| *low != high)?, high)))?;
+    let between = char::from_u32(u32::from(low).midpoint(u32::from(high) + 1)).filter(|_| low != '/');
+    let character = between.filter(|between| between.is_alphanumeric()).unwrap_or(high);
+    TopicName::parse(&format!("{}{character}", last.get(..at)?)).ok()
 }

@@ -234,15 +234,18 @@ impl Sets {
         (!set.has(None) || missing.inputs().next().is_some()).then(|| (set.scope.clone(), missing))
     }
 
-    /// Counts the `table` of a running pass, and drops its columns that are no longer wanted. Returns whether the pass is still of use.
-    pub fn count_pass(&mut self, id: SetId, table: &mut Table) -> bool {
+    /// Counts the `parts` of a running pass, and drops their columns that are no longer wanted. Returns whether the pass is still of use.
+    pub fn count_pass(&mut self, id: SetId, parts: &mut [Table]) -> bool {
         for (input, item) in self.by_id.get_mut(&id).into_iter().flat_map(|set| &mut set.items) {
-            item.filling_bytes = table.bytes_of(input.as_ref()).unwrap_or(0);
+            item.filling_bytes = parts.iter().filter_map(|part| part.bytes_of(input.as_ref())).sum();
         }
         self.make_room();
         self.by_id.get(&id).is_some_and(|set| {
-            table.retain(|input| set.items.contains_key(&Some(input.clone())));
-            !set.has(None) || table.inputs().next().is_some()
+            let is_wanted = |input: &Input| set.items.contains_key(&Some(input.clone()));
+            if parts.first().is_some_and(|part| !part.inputs().all(is_wanted)) {
+                parts.iter_mut().for_each(|part| part.retain(is_wanted));
+            }
+            !set.has(None) || parts.iter().any(|part| part.inputs().next().is_some())
         })
     }
 

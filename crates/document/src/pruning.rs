@@ -1,0 +1,160 @@
+//! Parses only the parts of a JSON text that some paths read. It accepts the same texts as [`Value::parse`].
+
+use std::fmt;
+
+use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+
+use crate::Value;
+use crate::input::{Input, Reading};
+use crate::object::OWN_VALUE;
+use crate::path::{Selector, SingularPath};
+
+/// The parts of a value that are read. The default reads only whether it exists.
+#[derive(Default)]
+pub(crate) struct Paths {
+    is_whole: bool,
+    members: Vec<(String, Self)>,
+}
+
+pub(crate) static WHOLE: Paths = Paths {
+    is_whole: true,
+    members: Vec::new(),
+};
+static NOTHING: Paths = Paths {
+    is_whole: false,
+    members: Vec::new(),
+};
+
+impl Paths {
+    pub fn of<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
+        let mut paths = Self::default();
+        for Input { reading, path } in inputs {
+            if let SingularPath::Payload(selectors) = path {
+                paths.add(selectors, matches!(reading, Reading::Value | Reading::Text));
+            }
+        }
+        paths
+    }
+
+    fn add(&mut self, selectors: &[Selector], reads_value: bool) {
+        /// Bounds the recursion.
+        const DEPTH_MAX: usize = 32;
+        match selectors {
+            [] => self.is_whole |= reads_value,
+            [Selector::Name(name), rest @ ..] if name != OWN_VALUE && rest.len() < DEPTH_MAX => {
+                if self.members.iter().all(|(other, _)| other != name) {
+                    self.members.push((name.clone(), Self::default()));
+                }
+                let named = self.members.iter_mut().filter(|(other, _)| other == name);
+                named.for_each(|(_, within)| within.add(rest, reads_value));
+            }
+            _ => self.is_whole = true,
+        }
+    }
+
+    /// The parts of the member `name`, if any are read.
+    pub fn within(&self, name: &str) -> Option<&Self> {
+        if self.is_whole || name == OWN_VALUE {
+            return Some(self);
+        }
+        self.members
+            .iter()
+            .find(|(other, _)| other == name)
+            .map(|(_, within)| within)
+    }
+
+    /// A simple value that is not read becomes `null`, and an array empty.
+    pub fn parse(&self, text: &str) -> Result<Value, serde_json::Error> {
+        let mut deserializer = serde_json::Deserializer::from_str(text);
+        let value = self.deserialize(&mut deserializer)?;
+        deserializer.end().map(|()| value)
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for &Paths {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        match self.is_whole {
+            true => Value::deserialize(deserializer),
+            // `IgnoredAny` would accept lone surrogates, huge numbers and any depth.
+            false => deserializer.deserialize_any(self),
+        }
+    }
+}
+
+impl<'de> Visitor<'de> for &Paths {
+    type Value = Value;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a JSON value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_bool<E>(self, _: bool) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_i64<E>(self, _: i64) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_u64<E>(self, _: u64) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
+        value
+            .is_finite()
+            .then_some(Value::Null)
+            .ok_or_else(|| E::custom("number out of range"))
+    }
+
+    fn visit_str<E>(self, _: &str) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
+        while access.next_element_seed(&NOTHING)?.is_some() {}
+        Ok(Value::Array(Vec::new()))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
+        let mut members: Vec<(String, Value)> = Vec::new();
+        while let Some(member) = access.next_key_seed(Name(self))? {
+            let value = access.next_value_seed(member.as_ref().map_or(&NOTHING, |(_, within)| within))?;
+            if let Some((name, _)) = member {
+                members.retain(|(other, _)| *other != name);
+                members.push((name, value));
+            }
+        }
+        Ok(Value::Object(members))
+    }
+}
+
+/// Reads the name of a member, and returns it with its parts if any are read.
+struct Name<'a>(&'a Paths);
+
+impl<'de, 'a> DeserializeSeed<'de> for Name<'a> {
+    type Value = Option<(String, &'a Paths)>;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
+        deserializer.deserialize_str(self)
+    }
+}
+
+impl<'a> Visitor<'_> for Name<'a> {
+    type Value = Option<(String, &'a Paths)>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a name")
+    }
+
+    fn visit_str<E>(self, name: &str) -> Result<Self::Value, E> {
+        Ok(self.0.within(name).map(|within| (name.to_owned(), within)))
+    }
+}

@@ -1,0 +1,143 @@
+//! Reads one range of a pass over the store into a table. It decodes only the topics that the columns need.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use banyan_core::keyspace::{Scan, StoredRow};
+use banyan_core::party::Party;
+use banyan_core::store::StoreError;
+use banyan_document::columns::{Rows, Table};
+use banyan_runtime::blocking;
+use parking_lot::Mutex;
+
+use super::sets::SetId;
+use crate::lists::children::branch;
+use crate::lists::{ListError, Lists, Needs, ObjectRows};
+
+/// The topics of one turn, and their approximate size in bytes.
+const TURN: (usize, usize) = (8_192, 2 * 1024 * 1024);
+
+/// The result of a pass so far.
+pub(super) struct Parts {
+    pub lists: Arc<Lists>,
+    pub id: SetId,
+    /// One for each range; `None` once the pass is given up.
+    pub tables: Mutex<Option<Vec<Table>>>,
+}
+
+/// See the module.
+pub(super) struct RangeReader {
+    parts: Arc<Parts>,
+    /// That of its range.
+    place: usize,
+    levels: u16,
+    /// The objects that are not in the table yet; `None` once the pass is given up.
+    rows: Option<Rows>,
+    needs: Needs,
+    /// The object that may continue, its root as it is stored, and the length of that as a name.
+    open: ObjectRows,
+    stored_root: Vec<u8>,
+    root_bytes: usize,
+}
+
+impl Parts {
+    /// Adds `rows` to the table at `place`. Returns empty rows of the columns that are still wanted.
+    fn append(&self, place: usize, rows: Option<Rows>) -> Option<Rows> {
+        let (mut guard, columns) = (self.tables.lock(), &self.lists.columns);
+        let tables = guard.as_mut()?;
+        let table = tables.get_mut(place)?;
+        let count = table.inputs().count();
+        rows.into_iter().for_each(|rows| table.append(rows));
+        let is_of_use = columns.sets.lock().count_pass(self.id, tables);
+        let table = tables.get(place)?;
+        if table.inputs().count() < count {
+            columns.changed.notify_waiters();
+        }
+        let next = is_of_use.then(|| Rows::new(table.inputs()));
+        guard.take_if(|_| !is_of_use);
+        next
+    }
+}
+
+impl RangeReader {
+    /// Each turn takes a permit for pages on behalf of `party`. Roots have so many `levels`.
+    pub async fn read(
+        parts: Arc<Parts>,
+        place: usize,
+        mut scan: Scan,
+        levels: u16,
+        party: Party,
+    ) -> Result<(), ListError> {
+        let Some(rows) = parts.append(place, None) else {
+            return Ok(());
+        };
+        let budgets = Arc::clone(parts.lists.broker.budgets());
+        let mut reader = Self {
+            needs: Needs::only(rows.members()),
+            rows: Some(rows),
+            parts,
+            place,
+            levels,
+            open: ObjectRows::default(),
+            stored_root: Vec::new(),
+            root_bytes: 0,
+        };
+        while reader.rows.is_some() {
+            let _permit = budgets.pages.take(&party).await;
+            let worked;
+            (worked, reader, scan) = blocking::run_in_background(move || (reader.work(&mut scan), reader, scan)).await;
+            worked?;
+        }
+        Ok(())
+    }
+
+    fn work(&mut self, scan: &mut Scan) -> Result<(), StoreError> {
+        let mut row_count = 0;
+        let has_more = scan.visit_chunk(TURN.0, TURN.1, &mut |row| {
+            row_count += 1;
+            self.take(row)
+        })?;
+        self.parts.lists.query_rows.fetch_add(row_count, Ordering::Relaxed);
+        if !has_more {
+            self.close();
+            self.parts.append(self.place, self.rows.take());
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, row: StoredRow<'_>) -> Result<(), StoreError> {
+        let (root, level) = row.split(self.levels.into());
+        if root != self.stored_root {
+            self.close();
+            root.clone_into(&mut self.stored_root);
+        } else if self.has_child() && !self.rows.as_ref().is_some_and(|rows| rows.members().need_level(level)) {
+            self.open.pass(row.bytes());
+            return Ok(());
+        }
+        let row = row.decode()?;
+        if self.open.topic().is_none() {
+            self.root_bytes = branch(&row.0, self.levels).len();
+        }
+        self.open.push(row, self.root_bytes, &self.needs);
+        Ok(())
+    }
+
+    /// One topic shows that the object exists, and one beneath the root that its own value is in `.value`.
+    fn has_child(&self) -> bool {
+        self.open
+            .rows()
+            .last()
+            .is_some_and(|(topic, _)| topic.len() > self.root_bytes)
+    }
+
+    fn close(&mut self) {
+        let root = (self.open.topic()).and_then(|topic| topic.as_str().get(..self.root_bytes));
+        if let Some((root, rows)) = root.zip(self.rows.as_mut()) {
+            self.open.add_to(rows, root);
+            if rows.is_full() {
+                self.rows = self.parts.append(self.place, self.rows.take());
+            }
+        }
+        self.open.clear();
+    }
+}
