@@ -357,6 +357,15 @@ test('a function is a column that is sorted, filtered and exported', async () =>
   assert.deepEqual(await csv(page), lines)
 })
 
+test('beside a function, a plain value and a later member are columns', async () => {
+  await put({ 'whole/a': '5' })
+  const page = await openTable('whole/+', { functions: 'bucket(topic)' })
+  await see(await cell(page, 'whole/a', '(value)'), /^5$/)
+  await put({ 'whole/b/late': '7' })
+  await becomes(() => titles(page), ['topic', '(value)', 'late', 'bucket(topic)', 'History', 'Session'])
+  await see(await cell(page, 'whole/b', 'late'), /^7$/)
+})
+
 test('a column finds a member of the own value, unless a child has its name', async () => {
   const first = { 'own/a': '{"x":1}', 'own/a/on': '1', 'own/b': '{"x":2}', 'own/c': '{"x":3}', 'own/c/x': '4' }
   await put({ ...first, 'own/d': '{".value":{"x":5}}', 'own/e': '{}', 'own/e/on': '1' })

@@ -76,7 +76,7 @@ export function parseAnswer(text) {
   /** @type {Row[]} */
   const rows = elementsOf(items).map((item) => {
     const { topic, json, index, computed } = Object.fromEntries(membersOf(item))
-    const cells = new Map([...(computed && json === '{}' ? [] : cellsOf(json, '$', 0)), ...membersOf(computed)])
+    const cells = new Map([...cellsOf(json, '$', 0), ...membersOf(computed)])
     return { topic: plain(topic), json, index: Number(index), cells }
   })
   /** @type {Omit<Api['ObjectPage'], 'items'> & { reset?: boolean, removed?: string[], error?: Api['Problem'] }} */

@@ -5,10 +5,9 @@
 // for each element.
 
 import { parseJson } from '../ui/message.js'
-import { isFunction, namesOf, pathsIn, TOPIC } from './columns.js'
+import { isFunction, pathsIn, TOPIC } from './columns.js'
 
 /** @typedef {Record<string, string>} State */
-/** @typedef {{ shown: string[], searched: string[] }} Columns */
 /** @typedef {{ by: string, order: 'asc' | 'desc' }} Key */
 
 export const LIMIT_DEFAULT = '1000'
@@ -52,14 +51,12 @@ function conditionOf(paths, text, bind) {
 /**
  * The parameters that select the objects. The condition of the user comes first, in parentheses if there are filters.
  *
- * @type {(state: State, columns: Columns) => { filter: string, select: string[], where?: string, params?: string }}
+ * @type {(state: State, searched: string[]) => { filter: string, select: string[], where?: string, params?: string }}
  */
-export function selectionOf(state, { shown, searched }) {
+export function selectionOf(state, searched) {
   const { filter, where, search } = state
-  // Beside a function, a node returns only the members that are selected too.
-  const members = shown.filter((path) => path[0] === '$').flatMap((path) => namesOf(path).slice(0, 1))
   const functions = functionsOf(state)
-  const select = functions.length ? [...new Set(members.map((name) => `$[${JSON.stringify(name)}]`)), ...functions] : []
+  const select = functions.length ? ['$', ...functions] : []
   /** @type {string[]} */
   const values = []
   /** @param {string} json */
@@ -81,11 +78,11 @@ export function selectionOf(state, { shown, searched }) {
   }
 }
 
-/** @type {(state: State, columns: Columns) => object} */
-export function queryOf(state, columns) {
+/** @type {(state: State, searched: string[]) => object} */
+export function queryOf(state, searched) {
   const keys = state.order_by || state.order ? keysOf(state) : []
   const [order_by, order] = [keys.map(({ by }) => by), keys.map(({ order }) => order)]
-  return { ...selectionOf(state, columns), order_by, order, limit: state.limit || LIMIT_DEFAULT }
+  return { ...selectionOf(state, searched), order_by, order, limit: state.limit || LIMIT_DEFAULT }
 }
 
 /** @type {(state: State) => Key[]} the columns by which the rows are sorted, the decisive one first */

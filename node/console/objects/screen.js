@@ -11,7 +11,6 @@ import { heading, linkTo, loaded, pager } from '../ui/page.js'
 import { badge, button, empty, facts, failure, loading, menu, onKey } from '../ui/widgets.js'
 import { filterFor } from './branch.js'
 import { grouped, isFunction, parseAnswer, pathsIn, titleOf } from './columns.js'
-import { exportCsv } from './csv.js'
 import { Grid } from './grid.js'
 import { LiveResult } from './live.js'
 import {
@@ -26,12 +25,12 @@ import {
 } from './question.js'
 
 /** @import { Row } from './columns.js' */
-/** @import { Columns, State } from './question.js' */
+/** @import { State } from './question.js' */
 
 const DRAW_MS = 200
 /** The columns that are shown until the user chooses, and those that can be chosen. */
 const [COLUMNS_SHOWN, COLUMNS_MAX] = [30, 300]
-/** The objects that show which columns exist, if a query has to name them. */
+/** The objects that show which columns exist, for a search. */
 const SAMPLE_OBJECTS = 200
 const LIMITS = { 100: '100', 1000: '1,000', 10000: '10,000' }
 const HELP = [
@@ -88,8 +87,8 @@ class TableScreen {
   #texts = new Set()
   /** @type {string[]} */
   #ordered = []
-  /** @type {Columns} those that the present query names */
-  #named = { shown: [], searched: [] }
+  /** @type {string[]} those that the present query searches */
+  #searched = []
   /** @type {string[]} the `after` of each page before the present one */
   #positions = []
   #following = new AbortController()
@@ -119,10 +118,13 @@ class TableScreen {
   )
   #actions = h('div', 'row')
   /** Kept, because it is busy across updates. */
-  #export = button('Export CSV', () => {
+  #export = button('Export CSV', async () => {
+    // Unlike the other modules, this one is loaded on demand.
+    const { exportCsv } = await import('./csv.js').catch(() => {
+      throw new Problem({ detail: 'The export could not be loaded: the node that served the page is down, or was upgraded.' })
+    })
     const { columns, functions } = this.#state
-    const [shown] = this.#columns()
-    return exportCsv(selectionOf(this.#state, { ...this.#named, shown }), columns || functions ? shown : [], this.signal)
+    return exportCsv(selectionOf(this.#state, this.#searched), columns || functions ? this.#columns()[0] : [], this.signal)
   })
   #pager = h('div', '')
   #notes = h('div', 'contents')
@@ -171,8 +173,8 @@ class TableScreen {
       const guess = async () => void location.replace(href('table', '', { filter: await filterFor(branch, signal) }))
       return this.#start.replaceChildren(loaded(whileBusy(async () => (branch ? guess() : firstSteps(signal)))))
     }
-    const next = JSON.stringify(queryOf(state, this.#columnsToName()))
-    if (!former.filter || next !== JSON.stringify(queryOf(former, this.#named))) {
+    const next = JSON.stringify(queryOf(state, this.#toSearch()))
+    if (!former.filter || next !== JSON.stringify(queryOf(former, this.#searched))) {
       this.#positions = []
       this.#follow()
     }
@@ -232,12 +234,10 @@ class TableScreen {
 
   /** @param {AbortSignal} signal */
   async #prepare(signal) {
-    const { filter, search, functions } = this.#state
-    if (search || functions) {
-      this.#discover(parseAnswer(await getText('/v1/objects', { filter, limit: SAMPLE_OBJECTS }, signal)).rows)
-    }
-    this.#named = this.#columnsToName()
-    return { ...queryOf(this.#state, this.#named), after: this.#positions.at(-1) }
+    const { filter, search } = this.#state
+    if (search) this.#discover(parseAnswer(await getText('/v1/objects', { filter, limit: SAMPLE_OBJECTS }, signal)).rows)
+    this.#searched = this.#toSearch()
+    return { ...queryOf(this.#state, this.#searched), after: this.#positions.at(-1) }
   }
 
   #showMistake() {
@@ -245,7 +245,7 @@ class TableScreen {
     const [place] = /(?<=where: column )\d+/.exec(error?.message ?? '') ?? []
     if (!error || !where || !place) return showError(this.#criteria, error)
     // Beside filters, the condition of the user is in parentheses.
-    const column = Math.min(Number(place) - Number(selectionOf(this.#state, this.#named).where !== where), where.length + 1)
+    const column = Math.min(Number(place) - Number(selectionOf(this.#state, this.#searched).where !== where), where.length + 1)
     showError(this.#criteria, new Problem({ ...error.body, line: 1, column, detail: error.message.replace(place, `${column}`) }))
   }
 
@@ -281,16 +281,14 @@ class TableScreen {
     if (this.#result.currentAt) for (const path of [...chosen, ...used]) found.add(path)
     if (found.size !== this.#ordered.length) this.#ordered = grouped(found)
     const shown = new Set([...(chosen.length ? chosen : [...found].slice(0, COLUMNS_SHOWN)), ...used, ...functions])
-    // A query cannot select `$` beside a function.
-    const all = [...new Set([...this.#ordered, ...shown])].filter((path) => path !== '$' || !functions.length)
+    const all = [...new Set([...this.#ordered, ...shown])]
     return [all.filter((path) => shown.has(path)), all]
   }
 
-  /** @returns {Columns} */
-  #columnsToName() {
+  #toSearch() {
     const shown = this.#columns()[0].filter((path) => !isFunction(path))
     const textsFirst = shown.toSorted((a, b) => Number(this.#texts.has(b)) - Number(this.#texts.has(a)))
-    return { shown, searched: searchedOf(this.#state, textsFirst) }
+    return searchedOf(this.#state, textsFirst)
   }
 
   #draw() {
@@ -298,7 +296,7 @@ class TableScreen {
     this.#timer = 0
     if (!this.#state.filter || this.signal.aborted) return
     const { rows, count, mismatched, doubts, after, currentAt, state, error } = this.#result
-    const [page, { searched }, isBusy] = [this.#positions.length, this.#named, hasStatus(error, 429)]
+    const [page, searched, isBusy] = [this.#positions.length, this.#searched, hasStatus(error, 429)]
     const [shown, all] = this.#columns()
     const isOld = state !== 'live' && !this.#isPaused
     this.#grid.show(rows, shown, this.#state)
@@ -392,8 +390,7 @@ class TableScreen {
         if (!isFunction(text)) throw new Problem({ field: 'select', detail: `“${text}” is not a function.` })
         // The node explains a mistake.
         await get('/v1/objects', { filter: this.#state.filter, select: [text], limit: 1 }, this.signal)
-        const value = this.#columns()[0].includes('$') ? ['text($)'] : []
-        this.#change({ functions: [...new Set([...functionsOf(this.#state), ...value, text])].join('\n') })
+        this.#change({ functions: [...new Set([...functionsOf(this.#state), text])].join('\n') })
       },
       { keepsDraft: false },
     )
