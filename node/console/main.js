@@ -103,7 +103,7 @@ showScreen()
 keepLink()
 keepStatus()
 
-// Scripts may come only from the node that served the page. So all are loaded after the first screen, before it can be lost.
+// Scripts may come only from the node that served the page. So all but the CSV export are loaded after the first screen, before it can be lost.
 setTimeout(async () => {
   await Promise.allSettled([...Object.values({ ...topics.LATER, ...SCREENS }), account, help].map((load) => load()))
   document.body.dataset.loaded = ''

@@ -49,7 +49,12 @@ impl Pass {
     /// There are too many groups, or `read` has failed.
     pub fn work<E: From<TooLarge>>(&mut self, mut read: impl Read<E>, is_due: impl Fn() -> bool) -> Result<bool, E> {
         while let Some(span) = self.spans.pop_front() {
-            self.visit(span, &mut read)?;
+            if let Some(root) = self.visit(span) {
+                let now_us = self.evaluation.now_us();
+                read(&root, &mut |object| {
+                    self.evaluation.replace_unparsed([None, Some(object)], now_us)
+                })?;
+            }
             self.evaluation.check_groups()?;
             if is_due() {
                 return Ok(false);
@@ -75,8 +80,8 @@ impl Pass {
         (self.evaluation, self.has_further)
     }
 
-    /// Ends after the first object that it reads, and leaves the rest of `span` for the next call.
-    fn visit<E>(&mut self, mut span: Span, read: &mut impl Read<E>) -> Result<(), E> {
+    /// Ends at the first object that must be read, returns its root, and leaves the rest of `span` for the next call.
+    fn visit(&mut self, mut span: Span) -> Option<String> {
         let Self {
             evaluation, candidates, ..
         } = self;
@@ -92,8 +97,9 @@ impl Pass {
             .expect("the table has all inputs");
         // One more than the result holds, so that it learns its horizon.
         let (mut key, candidates_max) = (Vec::with_capacity(64), evaluation.rows_max() + 1);
+        let is_full = evaluation.is_full();
         while let Some(row) = span.next_row(&chunk) {
-            if is_paged && evaluation.is_full() {
+            if is_full {
                 self.spans.clear();
                 self.has_further = true;
                 break;
@@ -110,12 +116,9 @@ impl Pass {
                     continue;
                 }
             }
-            read(source.topic(), &mut |object| {
-                evaluation.replace_unparsed([None, Some(object)], now_us);
-            })?;
             self.spans.push_front(span);
-            break;
+            return Some(source.topic().to_owned());
         }
-        Ok(())
+        None
     }
 }

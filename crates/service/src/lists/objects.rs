@@ -169,7 +169,7 @@ impl List {
         let lists = Arc::clone(&self.lists);
         let mut demand = self.demand(roots, empty);
         let is_long =
-            |demand: &mut Demand| tries.has_waited || lists.columns.is_eager() || lists.columns.serve_many(demand);
+            |demand: &mut Demand| tries.has_waited || lists.columns.is_eager() || lists.columns.is_long(demand);
         if let Some(demand) = demand.take_if(is_long)
             && let Some(attempt) = self.ask_columns(&demand, empty, tries).await?
         {

@@ -17,6 +17,8 @@ use super::range::{Parts, RangeReader};
 use super::sets::{SetId, Version};
 use crate::lists::{ListError, Lists};
 
+/// How often a filler begins again because further columns are wanted soon after the start of its pass.
+const RESTARTS_MAX: usize = 3;
 /// The most ranges that are read at a time. There are this many times more, since they differ in size.
 const READERS_MAX: usize = 8;
 const RANGES_PER_READER: usize = 8;
@@ -28,7 +30,7 @@ const GATHER_TIME_MAX: Duration = Duration::from_millis(200);
 impl Lists {
     /// Fills the columns of a set until none is missing. Its passes count for `party`.
     pub(super) async fn keep_filling(self: Arc<Self>, id: SetId, party: Party) {
-        loop {
+        for pass_count in 0.. {
             let latest = Instant::now() + GATHER_TIME_MAX;
             let quiet_at = || Some(latest.min(self.columns.sets.lock().wanted_at(id)? + QUIET_TIME));
             while let Some(at) = quiet_at().filter(|at| *at > Instant::now()) {
@@ -36,14 +38,14 @@ impl Lists {
             }
             let _permit = self.broker.budgets().passes.take(&party).await;
             // The queries then read the store, and report its error.
-            let has_failed = self.fill(id, party).await.is_err();
+            let has_failed = self.fill(id, party, pass_count < RESTARTS_MAX).await.is_err();
             if !self.columns.change(|sets| sets.end_pass(id, has_failed)) {
                 return;
             }
         }
     }
 
-    async fn fill(self: &Arc<Self>, id: SetId, party: Party) -> Result<(), ListError> {
+    async fn fill(self: &Arc<Self>, id: SetId, party: Party, may_restart: bool) -> Result<(), ListError> {
         // If the present columns are too old for that, the pass fills them too.
         let advance = move |lists: &Self, snapshot| lists.advance_set(id, &snapshot, Effort::LessThanPass).map(drop);
         self.in_turn(id, advance).await?;
@@ -65,6 +67,7 @@ impl Lists {
             lists: Arc::clone(self),
             id,
             tables: Mutex::new(Some(vec![table; scans.len()])),
+            may_restart: may_restart.into(),
         });
         let readers = Vec::from_iter(
             (scans.into_iter().enumerate())

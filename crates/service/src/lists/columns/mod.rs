@@ -90,9 +90,14 @@ impl Columns {
         self.is_eager.load(Ordering::Relaxed) || simulation::happens(0.8)
     }
 
-    /// Whether a table has what `demand` needs, for many objects.
-    pub(super) fn serve_many(&self, demand: &Demand) -> bool {
-        let found = self.sets.lock().find(demand);
+    /// Whether `demand` is known to be for many objects: a table serves it, or another query waits for one of the same objects.
+    pub(super) fn is_long(&self, demand: &Demand) -> bool {
+        let sets = self.sets.lock();
+        let found = sets.find(demand);
+        if found.is_none() {
+            return sets.is_filling_scope(&demand.scope);
+        }
+        drop(sets);
         found.is_some_and(|(_, version)| version.table.count_within(&demand.scope.root_filters()) >= ROWS_MIN)
     }
 

@@ -1,7 +1,7 @@
 //! Reads one range of a pass over the store into a table. It decodes only the topics that the columns need.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use banyan_core::keyspace::{Scan, StoredRow};
 use banyan_core::party::Party;
@@ -23,6 +23,8 @@ pub(super) struct Parts {
     pub id: SetId,
     /// One for each range; `None` once the pass is given up.
     pub tables: Mutex<Option<Vec<Table>>>,
+    /// Whether it is given up if further columns are wanted, so that the next pass fills all. That ends with its first range.
+    pub may_restart: AtomicBool,
 }
 
 /// See the module.
@@ -48,8 +50,12 @@ impl Parts {
         let table = tables.get_mut(place)?;
         let count = table.inputs().count();
         rows.into_iter().for_each(|rows| table.append(rows));
-        let is_of_use = columns.sets.lock().count_pass(self.id, tables);
+        let mut sets = columns.sets.lock();
+        let is_of_use = sets.count_pass(self.id, tables);
         let table = tables.get(place)?;
+        let is_of_use =
+            is_of_use && !(self.may_restart.load(Ordering::Relaxed) && sets.wants_more_than(self.id, table));
+        drop(sets);
         if table.inputs().count() < count {
             columns.changed.notify_waiters();
         }
@@ -100,6 +106,7 @@ impl RangeReader {
         self.parts.lists.query_rows.fetch_add(row_count, Ordering::Relaxed);
         if !has_more {
             self.close();
+            self.parts.may_restart.store(false, Ordering::Relaxed);
             self.parts.append(self.place, self.rows.take());
         }
         Ok(())

@@ -191,6 +191,11 @@ impl Sets {
         Some((id, needs_filler))
     }
 
+    /// Whether columns of exactly this `scope` are being filled.
+    pub fn is_filling_scope(&self, scope: &Scope) -> bool {
+        (self.by_id.values()).any(|set| set.filler != Filler::Absent && set.scope.equals(scope))
+    }
+
     /// Whether `inputs` are not all there yet, but will be.
     pub fn is_filling(&self, id: SetId, inputs: &[Input]) -> bool {
         self.by_id.get(&id).is_some_and(|set| {
@@ -246,6 +251,14 @@ impl Sets {
                 parts.iter_mut().for_each(|part| part.retain(is_wanted));
             }
             !set.has(None) || parts.iter().any(|part| part.inputs().next().is_some())
+        })
+    }
+
+    /// Whether a set misses a column that the `table` of its pass lacks too.
+    pub fn wants_more_than(&self, id: SetId, table: &Table) -> bool {
+        self.by_id.get(&id).is_some_and(|set| {
+            let mut inputs = set.items.keys().map(Option::as_ref);
+            inputs.any(|input| !set.has(input) && table.bytes_of(input).is_none())
         })
     }
 
