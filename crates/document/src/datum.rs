@@ -57,7 +57,7 @@ impl<'a> Datum<'a> {
     }
 }
 
-/// A type of JSON.
+/// A type of JSON, or a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Bool,
@@ -65,6 +65,7 @@ pub(crate) enum Kind {
     String,
     Array,
     Object,
+    Time,
 }
 
 impl Kind {
@@ -75,6 +76,7 @@ impl Kind {
             Self::String => "a string",
             Self::Array => "an array",
             Self::Object => "an object",
+            Self::Time => "Unix time, or a date with time and offset such as 2026-12-01T08:00Z",
         }
     }
 }

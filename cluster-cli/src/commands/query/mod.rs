@@ -38,7 +38,7 @@ pub(crate) struct Query {
     /// Print only this path or function; can be repeated
     #[arg(long, value_name = "PATH")]
     select: Vec<String>,
-    /// Order by this path or function instead of by topic, and ties by the next one; prints 1,000 objects unless --limit is given
+    /// Order by this path or function instead of by topic, and ties by the next one; selects 1,000 objects unless --limit is given
     #[arg(long, value_name = "PATH")]
     order_by: Vec<String>,
     /// The greatest values first

@@ -9,7 +9,7 @@ use banyan_core::timestamp::{MICROSECONDS_FROM, parse_timestamp_us};
 use super::operand::{At, Operand};
 use super::scope::Scope;
 use crate::Value;
-use crate::datum::{Datum, ROUNDED_MIN};
+use crate::datum::{Datum, Kind, ROUNDED_MIN};
 use crate::input::Source;
 
 pub(super) struct Comparison {
@@ -73,6 +73,13 @@ impl Comparison {
             beside(scope, (left, one), (right, other)),
             beside(scope, (right, other), (left, one)),
         );
+        // The mistake is in the text beside a time, not in the time.
+        for (operand, own, value) in [(left, one, other), (right, other, one)] {
+            if matches!((own, value), (Datum::Number(_), Datum::String(_))) {
+                let needed = if operand.is_time() { Kind::Time } else { Kind::Number };
+                scope.findings.expect(&self.text, value, needed);
+            }
+        }
         watch_age(scope, left, (right, other));
         watch_age(scope, right, (left, one));
         self.holds_for(scope, at, one, other)

@@ -200,8 +200,8 @@ impl Parser<'_> {
         }
         ahead.skip_blanks();
         (self.scanner, self.needs.is_extended) = (ahead, true);
-        if matches!(left, Operand::Age(_)) {
-            return Err(start.error("an age changes all the time: write `<` or `>` in place of `in`"));
+        if left.is_time() || matches!(left, Operand::Age(_)) {
+            return Err(start.error("`in` is not available for times and ages: write `<`, `>` or `==`"));
         }
         let list = self.operand_of(Expected::Array)?;
         match &list {

@@ -147,7 +147,7 @@ impl Evaluation {
     }
 
     /// Whether it is a page, which takes its objects in the order of their topics until it is full.
-    pub(super) fn is_paged(&self) -> bool {
+    pub fn is_paged(&self) -> bool {
         !self.is_live && matches!(self.query.goal, Goal::Page { .. })
     }
 

@@ -52,7 +52,7 @@ impl Pass {
             if let Some(root) = self.visit(span) {
                 let now_us = self.evaluation.now_us();
                 read(&root, &mut |object| {
-                    self.evaluation.replace_unparsed([None, Some(object)], now_us)
+                    self.evaluation.replace_unparsed([None, Some(object)], now_us);
                 })?;
             }
             self.evaluation.check_groups()?;

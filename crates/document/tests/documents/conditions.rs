@@ -332,6 +332,7 @@ fn nothing_that_would_be_repeated_for_each_element_is_accepted() {
     ];
     let malformed = [
         "@ == 1",
+        "timestamp in [1]",
         "$.a in 1",
         "$.a in [[1]]",
         "$.a in [1,]",

@@ -168,8 +168,9 @@ impl List {
     ) -> Result<Attempt, QueryError> {
         let lists = Arc::clone(&self.lists);
         let mut demand = self.demand(roots, empty);
-        let is_long =
-            |demand: &mut Demand| tries.has_waited || lists.columns.is_eager() || lists.columns.is_long(demand);
+        let is_long = |demand: &mut Demand| {
+            tries.has_waited || lists.columns.is_eager() || lists.columns.is_long(demand, empty.is_paged())
+        };
         if let Some(demand) = demand.take_if(is_long)
             && let Some(attempt) = self.ask_columns(&demand, empty, tries).await?
         {

@@ -307,6 +307,8 @@ async fn lack_of_time_is_temporary_and_small_queries_go_on_meanwhile() {
     let late = node.ask(&all, "d/+/+", query("$.state.n < 1", &[], Goal::Count)).await;
     assert!(matches!(late, Err(QueryError::Time)), "{late:?}");
     assert_eq!(node.count(&all, "d/1/+", "$.state.n == 1").await, 30);
+    let page = node.ask(&all, "d/+/+", query("$.state.model == 1", &[], PAGE)).await;
+    assert_eq!(page.unwrap().items.len(), 100);
     drop(passes);
     banyan_testing::replica::until("the pass", || node.service.lists().columns.count() == 1).await;
     let scan_count = node.scan_count();

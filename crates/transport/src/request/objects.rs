@@ -101,7 +101,7 @@ fn goal(query: &Query) -> Result<Goal, Failure> {
     };
     let (by, total, is_count) = (field("group_by")?, field("total")?, query.flag("count", false)?);
     if is_count || by.is_some() || total.is_some() {
-        let of_items = ["order_by", "order", "after", "limit", "select", "cursor"];
+        let of_items = ["cursor", "order_by", "order", "after", "limit", "select"];
         refuse(query, &of_items, "cannot be combined with count, group_by or total.")?;
         let is_grouped = by.is_some() || total.is_some();
         return Ok(if is_grouped {

@@ -90,12 +90,13 @@ impl Columns {
         self.is_eager.load(Ordering::Relaxed) || simulation::happens(0.8)
     }
 
-    /// Whether `demand` is known to be for many objects: a table serves it, or another query waits for one of the same objects.
-    pub(super) fn is_long(&self, demand: &Demand) -> bool {
+    /// Whether `demand` is known to be for many objects: a table serves it, or another query waits for one of the same objects. The
+    /// latter says nothing about a page, which may be full at once.
+    pub(super) fn is_long(&self, demand: &Demand, is_paged: bool) -> bool {
         let sets = self.sets.lock();
         let found = sets.find(demand);
         if found.is_none() {
-            return sets.is_filling_scope(&demand.scope);
+            return !is_paged && sets.is_filling_scope(&demand.scope);
         }
         drop(sets);
         found.is_some_and(|(_, version)| version.table.count_within(&demand.scope.root_filters()) >= ROWS_MIN)

@@ -74,6 +74,11 @@ pub(crate) async fn find(http: Caller, target: RequestTarget, headers: HeaderMap
     }
     let is_stream = list::accepts_ndjson(&headers);
     object_cursor::unpack(&mut query, is_stream);
+    if query.get("cursor").is_some() && query.get("filter").is_none() {
+        let advice =
+            "write the `next` of a page of objects, or add the filter; the `after` of an answer belongs in after";
+        return Err(mistake("cursor", advice));
+    }
     // The limit of a stream by topic is that of all its pages.
     let mut remaining = usize::MAX;
     if is_stream
