@@ -26,4 +26,5 @@ mod table;
 pub use self::roots::compare as compare_roots;
 pub use self::rows::Rows;
 pub(crate) use self::span::Span;
+pub(crate) use self::table::Chunk;
 pub use self::table::Table;

@@ -269,6 +269,11 @@ impl<'a> Chunk<'a> {
         self.knows_all || !self.roots.is_large(row) && self.columns.iter().all(|cells| cells.knows(row))
     }
 
+    #[inline]
+    pub fn value(&self, column: usize, row: usize) -> Datum<'a> {
+        self.columns.get(column).map_or(Datum::Absent, |cells| cells.get(row))
+    }
+
     pub const fn row(&self, row: usize) -> Row<'_, 'a> {
         Row { chunk: self, row }
     }
@@ -286,7 +291,7 @@ impl<'a> Source<'a> for Row<'_, 'a> {
 
     #[inline]
     fn get(&self, _: &Input, column: usize) -> Datum<'a> {
-        (self.chunk.columns.get(column)).map_or(Datum::Absent, |cells| cells.get(self.row))
+        self.chunk.value(column, self.row)
     }
 
     fn spelled(&self, _: &Input, column: usize) -> Option<&'a Value> {

@@ -7,7 +7,7 @@ use banyan_api::timestamp::parse_date;
 use banyan_core::timestamp::{MICROSECONDS_FROM, parse_timestamp_us};
 
 use super::operand::{At, Operand};
-use super::scope::Scope;
+use super::scope::{Binding, Scope};
 use crate::Value;
 use crate::datum::{Datum, Kind, ROUNDED_MIN};
 use crate::input::Source;
@@ -32,7 +32,34 @@ pub(super) enum Operator {
     GreaterOrEqual,
 }
 
+/// The comparison of one column with a constant.
+pub(crate) struct Bound<'a> {
+    pub column: usize,
+    operator: Operator,
+    constant: Datum<'a>,
+}
+
+impl Bound<'_> {
+    /// `None` for a value of another type, or a long integer.
+    #[inline]
+    pub fn is_met_by(&self, value: Datum<'_>) -> Option<bool> {
+        match (value, self.constant) {
+            (Datum::Absent, _) => Some(matches!(self.operator, Operator::NotEqual)),
+            (value, constant) => self.operator.compare_plain(value, constant),
+        }
+    }
+}
+
 impl Comparison {
+    /// The same as a bound, if it compares an input with a constant.
+    pub fn as_bound<'a>(&'a self, binding: &'a Binding) -> Option<Bound<'a>> {
+        Some(Bound {
+            column: self.left.column(binding).filter(|_| !self.has_time)?,
+            operator: self.operator,
+            constant: Datum::of(Some(&self.right.bound_constant(binding)?.value)),
+        })
+    }
+
     pub fn new(left: Operand, operator: Operator, right: Operand, text: &str) -> Self {
         let is_of_time = |operand: &Operand| operand.is_time() || matches!(operand, Operand::Age(_));
         Self {
@@ -47,17 +74,9 @@ impl Comparison {
     #[inline]
     pub fn holds<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>, at: At<'_, 'a>) -> bool {
         let (one, other) = (self.left.value(scope, at), self.right.value(scope, at));
-        match (one, other) {
-            _ if self.has_time => self.holds_with_time(scope, at, one, other),
-            (Datum::Number(one), Datum::Number(other)) if one.abs() < ROUNDED_MIN => self
-                .operator
-                .accepts(one.partial_cmp(&other).unwrap_or(Ordering::Equal)),
-            (Datum::String(one), Datum::String(other)) => match self.operator {
-                Operator::Equal => one == other,
-                Operator::NotEqual => one != other,
-                operator => operator.accepts(one.cmp(other)),
-            },
-            _ => self.holds_for(scope, at, one, other),
+        match self.has_time {
+            true => self.holds_with_time(scope, at, one, other),
+            false => (self.operator.compare_plain(one, other)).unwrap_or_else(|| self.holds_for(scope, at, one, other)),
         }
     }
 
@@ -119,6 +138,22 @@ impl Comparison {
 }
 
 impl Operator {
+    /// `None` unless both are strings, booleans, or numbers that need no digits.
+    #[inline]
+    fn compare_plain(self, one: Datum<'_>, other: Datum<'_>) -> Option<bool> {
+        Some(match (one, other, self) {
+            (Datum::Number(one), Datum::Number(other), _) if one.abs() < ROUNDED_MIN => {
+                self.accepts(one.partial_cmp(&other).unwrap_or(Ordering::Equal))
+            }
+            (Datum::String(one), Datum::String(other), Self::Equal) => one == other,
+            (Datum::String(one), Datum::String(other), Self::NotEqual) => one != other,
+            (Datum::String(one), Datum::String(other), _) => self.accepts(one.cmp(other)),
+            (Datum::Bool(one), Datum::Bool(other), Self::Equal) => one == other,
+            (Datum::Bool(one), Datum::Bool(other), Self::NotEqual) => one != other,
+            _ => return None,
+        })
+    }
+
     const fn accepts(self, order: Ordering) -> bool {
         match self {
             Self::Equal => order.is_eq(),

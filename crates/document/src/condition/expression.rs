@@ -1,9 +1,9 @@
 //! A parsed condition and its evaluation (RFC 9535 §2.3.5.2).
 
-use super::comparison::{Comparison, equal};
+use super::comparison::{Bound, Comparison, equal};
 use super::operand::{At, Element, Operand, child, digits_in};
 use super::regexp::Regexp;
-use super::scope::Scope;
+use super::scope::{Binding, Scope};
 use crate::Value;
 use crate::datum::{Datum, Kind, ROUNDED_MIN};
 use crate::input::Source;
@@ -39,6 +39,15 @@ impl Expression {
                 Test::HasChild(condition) => condition.regexp_bytes(),
                 Test::Contains(_) | Test::In(_) => 0,
             },
+        }
+    }
+
+    /// Appends the comparisons with constants that it evaluates first, and that must all hold. Returns whether it has no other tests.
+    pub fn push_bounds<'a>(&'a self, binding: &'a Binding, bounds: &mut Vec<Bound<'a>>) -> bool {
+        match self {
+            Self::All(parts) => parts.iter().all(|part| part.push_bounds(binding, bounds)),
+            Self::Compare(comparison) => comparison.as_bound(binding).map(|bound| bounds.push(bound)).is_some(),
+            _ => false,
         }
     }
 

@@ -48,6 +48,11 @@ impl Field {
         super::bind(&self.parsed.needs, parameters, inputs)
     }
 
+    /// Its place among the inputs of its query, unless it is computed from them.
+    pub(crate) const fn column(&self, binding: &Binding) -> Option<usize> {
+        self.parsed.root.column(binding)
+    }
+
     #[inline]
     pub(crate) fn value<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>) -> Datum<'a> {
         self.parsed.root.value(scope, None)

@@ -26,6 +26,7 @@ mod scope;
 use std::fmt;
 use std::sync::Arc;
 
+pub(crate) use self::comparison::Bound;
 use self::expression::Expression;
 pub use self::field::Field;
 pub use self::parameters::Parameters;
@@ -86,6 +87,11 @@ impl Condition {
     /// Appends its inputs to `inputs`.
     pub(crate) fn bind(&self, parameters: &Parameters, inputs: &mut Vec<Input>) -> Result<Binding, String> {
         bind(&self.parsed.needs, parameters, inputs)
+    }
+
+    /// See [`Expression::push_bounds`].
+    pub(crate) fn push_bounds<'a>(&'a self, binding: &'a Binding, bounds: &mut Vec<Bound<'a>>) -> bool {
+        self.parsed.root.push_bounds(binding, bounds)
     }
 
     /// Whether parsing `text` may compile a regular expression. Otherwise it takes microseconds.

@@ -3,7 +3,7 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::constant::{Constant, digits};
-use super::scope::Scope;
+use super::scope::{Binding, Scope};
 use crate::Value;
 use crate::datum::{Datum, Kind};
 use crate::input::{Input, Reading, Source};
@@ -84,9 +84,22 @@ impl Operand {
 
     #[inline]
     pub fn constant<'a, S>(&'a self, scope: &Scope<'_, 'a, S>) -> Option<&'a Constant> {
+        self.bound_constant(scope.binding)
+    }
+
+    #[inline]
+    pub fn bound_constant<'a>(&'a self, binding: &'a Binding) -> Option<&'a Constant> {
         match self {
             Self::Literal(constant) => Some(constant),
-            Self::Parameter(place) => scope.binding.arguments.get(*place).map(|constant| &**constant),
+            Self::Parameter(place) => binding.arguments.get(*place).map(|constant| &**constant),
+            _ => None,
+        }
+    }
+
+    /// Its place among the inputs of its query, if it is one of them.
+    pub const fn column(&self, binding: &Binding) -> Option<usize> {
+        match self {
+            Self::Input(_, place) => Some(binding.first_column + *place),
             _ => None,
         }
     }

@@ -5,6 +5,7 @@
 //! | `share` | the part that one object has in a result |
 //! | `evaluation` | the result, as objects are added and removed |
 //! | `pass` | adds the objects of a table of columns |
+//! | `sieve` | its short way for the usual conditions |
 //! | `firsts` | the least elements of a large set |
 //! | `groups` | counts and totals |
 //! | `order` | the order of a result, and positions in it |
@@ -20,6 +21,7 @@ mod order;
 mod pass;
 mod select;
 mod share;
+mod sieve;
 
 use banyan_api::object::{GROUPS_MAX, OBJECT_BYTES_MAX, RESULT_BYTES_MAX};
 use serde_json::value::RawValue;

@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::firsts::Firsts;
-use super::share::Place;
+use super::share::{Place, Share};
+use super::sieve::Sieve;
 use super::{Evaluation, TooLarge};
 use crate::columns::{Span, Table};
 use crate::document::alone_if_large;
@@ -97,7 +98,7 @@ impl Pass {
             .expect("the table has all inputs");
         // One more than the result holds, so that it learns its horizon.
         let (mut key, candidates_max) = (Vec::with_capacity(64), evaluation.rows_max() + 1);
-        let is_full = evaluation.is_full();
+        let (is_full, mut sieve) = (evaluation.is_full(), Sieve::of(&query));
         while let Some(row) = span.next_row(&chunk) {
             if is_full {
                 self.spans.clear();
@@ -106,7 +107,14 @@ impl Pass {
             }
             let source = chunk.row(row);
             if chunk.knows(row) {
+                if let Some(place) = sieve.place_of(&chunk, row) {
+                    evaluation.insert(&Share::at(place), || source.topic(), &[]);
+                    continue;
+                }
                 let share = query.share_of((&source, Fit::Needed), now_us, candidates.horizon(), &mut key);
+                if share.place == Place::Beyond {
+                    sieve.learn_beyond(&chunk, row);
+                }
                 let is_row = share.place == Place::Row;
                 if !(is_row && is_paged) {
                     evaluation.insert(&share, || source.topic(), &key);

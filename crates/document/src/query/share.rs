@@ -41,6 +41,17 @@ pub(super) enum Doubt<'a> {
     TooLarge,
 }
 
+impl Share<'_> {
+    /// That of an object without a doubt, which the clock cannot move.
+    pub const fn at(place: Place) -> Self {
+        Self {
+            place,
+            doubt: None,
+            review_at_us: None,
+        }
+    }
+}
+
 impl Query {
     /// Writes the key of its place into `key`. `horizon` is the least rank that is [beyond](Place::Beyond) the rows.
     #[inline]
