@@ -73,6 +73,8 @@ impl Rights {
             | Operation::ChangeSink(_)
             | Operation::ChangeSource(_)
             | Operation::Import(_)
+            | Operation::ChangeAlert(_)
+            | Operation::Transitions(_)
             | Operation::ChangeView(_) => self.require(ClusterRight::Admin),
             Operation::Sync(sync) => self.authorize_sync(sync),
             Operation::Kick(_) | Operation::Shed(_) => self.require(ClusterRight::Operate),

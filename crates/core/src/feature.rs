@@ -51,7 +51,7 @@ pub const LEVELS: [LevelInfo; 7] = [
     LevelInfo {
         level: FeatureLevel(7),
         version: "0.6",
-        what: "sinks count their messages exactly; a deny rule stops a keep rule; generated passwords have a fast hash, and users have their former passwords; a default login service; tenants can be suspended and removed; a user that leaves its tenant loses its tokens; earlier values can be erased any number of times; presence follows the attributes of a user, and can begin with the tenant; sinks, policies and sync jobs are marked with their meaning; links tell copies of a data directory apart, converge after an interruption, and can have a will; kept values are marked, and can follow deletions; messages that were not stored are counted; up to 1,000 histories, of which 16 write to partitions",
+        what: "sinks count their messages exactly; a deny rule stops a keep rule; generated passwords have a fast hash, and users have their former passwords; a default login service; tenants can be suspended and removed; a user that leaves its tenant loses its tokens; earlier values can be erased any number of times; presence follows the attributes of a user, and can begin with the tenant; sinks, policies and sync jobs are marked with their meaning; links tell copies of a data directory apart, converge after an interruption, and can have a will; kept values are marked, and can follow deletions; messages that were not stored are counted; up to 1,000 histories, of which 16 write to partitions; alerts",
     },
 ];
 
@@ -280,6 +280,9 @@ pub const HAS_MANY_HISTORIES: FeatureLevel = FeatureLevel(7);
 
 /// The level from which the condition of a view can have `in`, `[?…]` and further functions, and a cursor of objects carries its query.
 pub const EXTENDS_QUERIES: FeatureLevel = FeatureLevel(7);
+
+/// The state contains alerts, and the leader marks the end of an outage.
+pub const HAS_ALERTS: FeatureLevel = FeatureLevel(7);
 
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -121,6 +121,12 @@ pub const RECEIPT_CHUNK_MAX: u32 = 1_000;
 /// Maximum number of sources.
 pub const SOURCES_MAX: usize = 64;
 
+/// Maximum number of alerts.
+pub const ALERTS_MAX: usize = 256;
+
+/// A cluster that accepts no write for so long has an outage, which alerts do not count as the silence of devices. Microseconds.
+pub const OUTAGE_MIN_US: u64 = 60_000_000;
+
 /// Maximum number of keep rules. Each message is compared with all of them.
 pub const KEEPS_MAX: usize = 256;
 

@@ -114,6 +114,12 @@ pub enum Bug {
     UnauthorizedCopy,
     /// A keep rule stores an event under a topic that a `deny` excludes for its publisher.
     KeepDespiteDeny,
+    /// Alerts count an outage of the cluster as the silence of devices.
+    OutageAsSilence,
+    /// A node that takes over an alert starts the durations of its pending objects again.
+    RestartedDuration,
+    /// An alert does not notice that a client has written its topic.
+    UnseenForgery,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -9,6 +9,7 @@
 //! | `NAME` U+0000 | `NAME` |
 //! | `NAME` U+0000 `USER` | `USER` |
 //! | `NAME` U+0000 U+0000 | none. `NAME` begins with `$`, as the cluster's own publishers do |
+//! | `$alert/NAME` U+0000 U+0000 U+0000 | none: an alert has written it. No version has stored this form for a client |
 
 use bytes::Bytes;
 
@@ -16,6 +17,9 @@ use crate::tenant::Qualified;
 
 /// The publisher of a source's messages is this and its name. No client can have it.
 pub const SOURCE_PREFIX: &str = "$source/";
+
+/// The field of an alert is its name between these.
+const ALERT: [&str; 2] = ["$alert/", "\0\0\0"];
 
 const SEPARATOR: u8 = 0;
 
@@ -49,9 +53,20 @@ pub fn name(publisher: &[u8]) -> &str {
 pub fn user(publisher: &[u8]) -> Option<&str> {
     match publisher.get(client_id(publisher).len() + 1..)? {
         [] => Some(name(publisher)),
-        [SEPARATOR] => None,
+        [SEPARATOR, ..] => None,
         user => str::from_utf8(user).ok(),
     }
+}
+
+/// The field for the alert `name`.
+pub(crate) fn of_alert(name: &str) -> Bytes {
+    ALERT.join(name).into()
+}
+
+/// The name of the alert whose field it is.
+pub(crate) fn alert(publisher: &[u8]) -> Option<&str> {
+    let name = publisher.strip_prefix(ALERT[0].as_bytes())?;
+    str::from_utf8(name.strip_suffix(ALERT[1].as_bytes())?).ok()
 }
 
 /// Whether a node has marked it as that of a client.
@@ -63,6 +78,22 @@ pub(crate) fn is_signed(publisher: &[u8]) -> bool {
 mod tests {
     use super::*;
     use crate::tenant::qualify;
+
+    #[test]
+    fn no_client_has_the_field_of_an_alert() {
+        let field = of_alert("a");
+        assert_eq!(
+            (alert(&field), name(&field), user(&field)),
+            (Some("a"), "$alert/a", None)
+        );
+        for field in [
+            "$alert/a".into(),
+            sign(b"$alert/a", None),
+            sign(b"$alert/a", Some("$alert/a")),
+        ] {
+            assert_eq!(alert(&field), None);
+        }
+    }
 
     #[test]
     fn a_field_returns_its_parts() {

@@ -41,7 +41,7 @@ fn definition_event(name: &str) -> String {
 }
 
 /// Each kind of definition, and whether there is one of that kind.
-fn kinds_in_use(definitions: &Definitions) -> [(&'static str, bool); 12] {
+fn kinds_in_use(definitions: &Definitions) -> [(&'static str, bool); 13] {
     // The pattern has no `..`, so a new kind does not compile until it has a row here.
     let Definitions {
         members,
@@ -54,6 +54,7 @@ fn kinds_in_use(definitions: &Definitions) -> [(&'static str, bool); 12] {
         jobs,
         sinks,
         sources,
+        alerts,
         histories,
         presence,
     } = definitions;
@@ -68,6 +69,7 @@ fn kinds_in_use(definitions: &Definitions) -> [(&'static str, bool); 12] {
         ("sync jobs", !jobs.is_empty()),
         ("sinks", !sinks.is_empty()),
         ("sources", !sources.is_empty()),
+        ("alerts", !alerts.is_empty()),
         ("histories", histories.iter().next().is_some()),
         ("presence", presence.setting.is_some()),
     ]

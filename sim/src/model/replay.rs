@@ -170,6 +170,7 @@ impl Replay {
                 | Item::TrimHistories
                 | Item::IndexNames
                 | Item::CountQuotas
+                | Item::Resume { .. }
                 | Item::SweepPresence => {}
                 Item::ResetTime => unreachable!("no simulated operator resets the time"),
                 Item::RaiseLevel(level) => self.feature_level = self.feature_level.max(level),

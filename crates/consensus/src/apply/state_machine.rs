@@ -50,6 +50,7 @@ use crate::log_store::LogHandle;
 use crate::observe::ReplicaCounts;
 use crate::snapshot::SnapshotData;
 use crate::time::Reading;
+use crate::time::availability::Availability;
 use crate::types::{LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig, last_index};
 use crate::unfinished::Unfinished;
 
@@ -113,6 +114,8 @@ pub struct SharedState {
     pub(crate) snapshot: Mutex<Option<CurrentSnapshot>>,
     /// `None` until a majority of the voters has reported its settings.
     pub(crate) discard_limits: Mutex<Option<DiscardLimits>>,
+    /// For how long this node has seen the cluster available.
+    pub(crate) availability: Availability,
     /// Snapshots being sent to other nodes.
     pub(crate) unfinished: Arc<Unfinished>,
     /// The log that followers still need.
@@ -207,6 +210,7 @@ impl SharedState {
             observer: OnceLock::new(),
             snapshot: Mutex::new(None),
             discard_limits: Mutex::default(),
+            availability: Availability::default(),
             unfinished: Arc::default(),
             log_hold: Arc::default(),
             store_writer: tokio::sync::Mutex::new(()),

@@ -17,8 +17,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_core::command::{Batch, BatchId, EntryBuilder, Item, MemberChange};
-use banyan_core::feature::FeatureLevel;
-use banyan_core::feature::RESETS_TIME;
+use banyan_core::feature::{FeatureLevel, HAS_ALERTS, RESETS_TIME};
 use banyan_core::limits::ENTRY_BYTES_TARGET;
 use banyan_core::planted::{Bug, planted};
 use banyan_runtime::gather;
@@ -445,11 +444,21 @@ impl ProposalQueue {
         }
     }
 
-    async fn propose(&mut self, entry: EntryBuilder, waiting: Waiting) {
+    async fn propose(&mut self, mut entry: EntryBuilder, waiting: Waiting) {
         assert!(!entry.is_empty(), "an empty entry would cost every member a sync");
         if let Some(time_us) = self.stamp().await {
+            if let Some(resume) = self.resumption(time_us) {
+                entry.prepend_item(&resume);
+            }
             self.append(entry.finish(time_us), waiting).await;
         }
+    }
+
+    /// The item that begins an entry at `time_us`, if that may be the first after an outage.
+    fn resumption(&self, time_us: u64) -> Option<Item> {
+        let applied_us = self.shared.applied.borrow().log_time_us;
+        let contact_until_us = self.shared.availability.gap_before(time_us, applied_us)?;
+        (*self.shared.feature_level.borrow() >= HAS_ALERTS).then_some(Item::Resume { contact_until_us })
     }
 
     async fn append(&mut self, entry: Bytes, waiting: Waiting) {
@@ -485,7 +494,9 @@ impl ProposalQueue {
             return self.reset_time(oneshot::channel().0).await;
         }
         let applied = self.shared.applied.borrow().time();
-        if self.in_flight.is_empty() && (self.clocks.take_has_returned() || time.differs_from(applied)) {
+        if self.in_flight.is_empty()
+            && (self.clocks.take_has_returned() || time.differs_from(applied) || self.resumption(now_us).is_some())
+        {
             self.housekeeper.announce_time();
         }
         match self.housekeeper.due(round, now_us, time).await {

@@ -131,6 +131,9 @@ impl Replica {
             true => self.confirm().await.map_err(PeerError::Failed),
             false => CONFIRM.send(&self.peers, leader, &(), READ_INDEX_TIMEOUT).await,
         };
+        if answer.is_ok() {
+            (self.shared.availability).record_contact(self.log_time_us(), self.applied().log_time_us);
+        }
         let mut contact = self.contact.lock();
         contact.refusal = None;
         match answer {

@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `voter_clocks` | the time on which the machines of the voters agree |
 //! | `log_clock` | the leader's clock, which follows that time and never decreases by itself |
+//! | `availability` | tells an outage from a time without writes |
 //! | this one | the methods of the [`Replica`], and the way back for a cluster that is ahead |
 
+pub(crate) mod availability;
 pub(crate) mod log_clock;
 pub(crate) mod voter_clocks;
 

@@ -313,6 +313,34 @@ fn operations() -> Vec<Operation> {
             expiry_s: None,
         })
         .event_only(),
+        super::ChangeAlert {
+            place: crate::keyspace::job::alert::AlertPlace {
+                roots: TopicFilter::parse("a/+").unwrap(),
+                below: "alerts/a".to_owned(),
+            },
+            job: ChangeJob {
+                name: name.clone(),
+                revision: 1,
+                change: JobChange::Delete,
+            },
+        }
+        .into(),
+        super::Transitions {
+            name: name.clone(),
+            revision: 1,
+            node_id: 2,
+            ages_from_us: 3,
+            objects: vec![super::Transition {
+                root: "a/b".to_owned(),
+                state: Some(crate::keyspace::job::alert::AlertState {
+                    since_us: 4,
+                    is_raised: true,
+                    has_expired: false,
+                }),
+                payload: Some(put().payload),
+            }],
+        }
+        .into(),
         ChangeSource(ChangeJob {
             name: name.clone(),
             revision: 1,
@@ -913,6 +941,8 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::Withdraw(_)
             | Operation::CountUnstored(_)
             | Operation::ChangeSource(_)
+            | Operation::ChangeAlert(_)
+            | Operation::Transitions(_)
             | Operation::Import(_)
             | Operation::ChangeView(_)
             | Operation::Sync(_) => (false, false),

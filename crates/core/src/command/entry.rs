@@ -3,7 +3,9 @@
 use bytes::Bytes;
 
 use super::{Batch, MemberChange};
-use crate::feature::{FeatureLevel, HAS_HISTORY, HAS_NAMES, HAS_QUOTAS, HAS_SYNC, HAS_TRANSACTIONS, RESETS_TIME};
+use crate::feature::{
+    FeatureLevel, HAS_ALERTS, HAS_HISTORY, HAS_NAMES, HAS_QUOTAS, HAS_SYNC, HAS_TRANSACTIONS, RESETS_TIME,
+};
 use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
@@ -26,6 +28,7 @@ const RESET_TIME: u8 = 14;
 const COUNT_QUOTAS: u8 = 15;
 const RAISE_LEVEL: u8 = 16;
 const MEMBER_CHANGE: u8 = 17;
+const RESUME: u8 = 18;
 
 /// One part of an entry. Parts are applied in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,6 +103,12 @@ pub enum Item {
     RaiseLevel(FeatureLevel),
     /// Change the desired membership.
     MemberChange(MemberChange),
+    /// This entry may be the first after an outage of the cluster. Apply decides that, because the leader may not have applied the entries
+    /// before it.
+    Resume {
+        /// The leader had contact with a quorum until this log time, although nothing was written.
+        contact_until_us: u64,
+    },
 }
 
 impl Item {
@@ -115,6 +124,7 @@ impl Item {
             Self::IndexNames => HAS_NAMES,
             Self::CountQuotas => HAS_QUOTAS,
             Self::ResetTime => RESETS_TIME,
+            Self::Resume { .. } => HAS_ALERTS,
             _ => FeatureLevel::FIRST,
         }
     }
@@ -184,7 +194,17 @@ impl EntryBuilder {
                 self.push_body(RAISE_LEVEL, |out| out.extend_from_slice(&level.number().to_be_bytes()));
             }
             Item::MemberChange(change) => self.push_body(MEMBER_CHANGE, |out| change.encode(out)),
+            Item::Resume { contact_until_us } => {
+                self.push_body(RESUME, |out| out.extend_from_slice(&contact_until_us.to_be_bytes()));
+            }
         }
+    }
+
+    /// Inserts an item before all others.
+    pub fn prepend_item(&mut self, item: &Item) {
+        let others = self.bytes.split_off(HEADER_BYTES);
+        self.push_item(item);
+        self.bytes.extend(others);
     }
 
     /// Encoded length, bytes.
@@ -307,6 +327,9 @@ impl Items<'_> {
             SWEEP_PRESENCE => Item::SweepPresence,
             INDEX_NAMES => Item::IndexNames,
             COUNT_QUOTAS => Item::CountQuotas,
+            RESUME => Item::Resume {
+                contact_until_us: body.u64()?,
+            },
             RESET_TIME => Item::ResetTime,
             DROP_RECEIPTS => Item::DropReceipts { limit: body.u32()? },
             RAISE_LEVEL => {

@@ -2,14 +2,14 @@
 
 use super::body::Body;
 use super::{
-    Attributed, CaughtUp, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSource, ChangeSync, ChangeView,
-    Connect, CountUnstored, Delete, DeleteFilter, Disconnect, EraseHistory, Event, Import, Kick, Progress, Put,
-    Redirect, Release, RetryLetters, Revert, SetDefaults, SetKeep, SetPresence, SetQuota, Shed, Subscribe, Transaction,
-    Unsubscribe, Withdraw,
+    Attributed, CaughtUp, ChangeAlert, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSource,
+    ChangeSync, ChangeView, Connect, CountUnstored, Delete, DeleteFilter, Disconnect, EraseHistory, Event, Import,
+    Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults, SetKeep, SetPresence, SetQuota, Shed,
+    Subscribe, Transaction, Transitions, Unsubscribe, Withdraw,
 };
 use crate::feature::{
-    COUNTS_UNSTORED, DELAYS_WILLS, ERASES_WITHOUT_LIMIT, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS, HAS_LINKS,
-    HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS, MARKS_KEPT_VALUES, Need,
+    COUNTS_UNSTORED, DELAYS_WILLS, ERASES_WITHOUT_LIMIT, HAS_ALERTS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS,
+    HAS_LINKS, HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS, MARKS_KEPT_VALUES, Need,
     RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
 };
 use crate::wire::{DecodeError, FieldReader};
@@ -199,6 +199,10 @@ operations! {
     38 => Withdraw(Box<Withdraw>), "withdraw", Operator, Need::of(MARKS_KEPT_VALUES, "deleting the values of a former keep rule");
     /// Count the messages of QoS 0 that the log could not take.
     39 => CountUnstored(Box<CountUnstored>), "count unstored", Node, Need::of(COUNTS_UNSTORED, "counting unstored messages");
+    /// Set or delete an alert, or store its progress.
+    40 => ChangeAlert(Box<ChangeAlert>), "change alert", Node, Need::of(HAS_ALERTS, "an alert");
+    /// Raise and clear an alert for some of its objects.
+    41 => Transitions(Box<Transitions>), "alert transitions", Node, Need::of(HAS_ALERTS, "an alert");
 }
 
 // Each write is moved about a dozen times. The larger operations are therefore boxed.

@@ -13,19 +13,20 @@
 //! item       kind u8 | length u32 | body                 1 Batch, 2 OpenOrigin, 3 Expire, 4 Compact, 5 EndDue, 6 LoseNode,
 //!                                                        7 Trim, 8 Assign, 9 DropReceipts, 10 TendDatabases, 11 TrimHistories,
 //!                                                        12 SweepPresence, 13 IndexNames, 14 ResetTime, 15 CountQuotas, 16 RaiseLevel,
-//!                                                        17 MemberChange
+//!                                                        17 MemberChange, 18 Resume
 //! Batch      version u8 | node_id u64 | incarnation u64 | sequence u64 | deadline_us u64 | count u32 | command*
 //!            | rules u64 in version 2; 0 in version 1
 //! command    length u32 | (key | party?)? | sender? | kind u8 | body
 //!                                                        kind: see `kinds.rs`; 14 WriteOnly, 15 DeleteUnchanged. Bodies that are
 //!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`, `sink.rs`, `letters.rs`,
-//!                                                        `quota.rs`, `keep.rs`, `source.rs`
+//!                                                        `quota.rs`, `keep.rs`, `source.rs`, `alert.rs`
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also WriteOnly
 //! party      0x23 u8 | party u64
 //! sender     0x20 u8 | fence u64 | packet_id u16         packet_id 0: none
 //!
 //! RaiseLevel level u16
+//! Resume     contact_until_us u64
 //! Put        header | topic | publisher | metadata | payload, to the end, not empty
 //! Delete     header | topic | publisher | metadata
 //! Event      header | topic | publisher | metadata | payload, to the end
@@ -86,6 +87,7 @@
 //! topic, filter, publisher, metadata, client_id, address     length u16 | bytes
 //! ```
 
+mod alert;
 mod batch;
 mod body;
 mod catalog;
@@ -119,6 +121,7 @@ mod unstored;
 mod will;
 mod write;
 
+pub use alert::{ChangeAlert, Transition, Transitions};
 pub use batch::{Batch, BatchBuilder, BatchId, Commands};
 pub use catalog::{ChangeView, ViewChange};
 pub use connection::{Connect, Disconnect, Kick, Redirect};

@@ -86,6 +86,7 @@ impl Command {
             Operation::Transaction(transaction) => transaction,
             Operation::Sync(sync) => return sync.adds_data(),
             Operation::Import(_) => return true,
+            Operation::Transitions(alert) => return alert.objects.iter().any(|object| object.state.is_some()),
             Operation::Revert(revert) => return revert.topics.iter().any(|(_, value)| value.is_some()),
             other => return is_message(other),
         };

@@ -36,6 +36,7 @@ fn names_of(item: Item) -> Vec<&'static str> {
         Item::SweepPresence => "sweep of presence",
         Item::IndexNames => "indexing of names",
         Item::CountQuotas => "counting for quotas",
+        Item::Resume { .. } => "end of an outage",
         Item::DropReceipts { .. } => "removal of receipts",
         Item::ResetTime | Item::RaiseLevel(_) | Item::MemberChange(_) => "change of the cluster",
     }]

@@ -27,7 +27,7 @@
 //! | 0x23 Group | 0xFF and a filter; or that, 0x00, revision (u64), ordinal (u32) | a position; [`BacklogEntry`](backlog::BacklogEntry) | a subscriber of the filter may have missed messages; one may still wait for the message | [`backlog`] |
 //! | 0x24 Message | revision (u64), ordinal (u32) | [`Message`] | a session may still wait for it | [`message`] |
 //! | 0x30 Receipt | 0x00, user; 0x01; 0x02, key; 0x03, log time (u64), key | totals of that user; of all; request and outcome; user | a command with an idempotency key or a number was applied in the last ten minutes | [`receipt`] |
-//! | 0x40 Sync | table (u8), and its key | databases, documents, attachments; sync jobs, sinks, sources | a database has them; they exist | [`sync`], [`job`] |
+//! | 0x40 Sync | table (u8), and its key | databases, documents, attachments; sync jobs, sinks, sources, alerts | a database has them; they exist | [`sync`], [`job`] |
 //! | 0x41 Secret | name of a job, sink or issuer | its credentials | it has some | [`job`] |
 //! | 0x50 History | table (u8), and its key | definitions, changes, earlier values | a history has them | [`history`] |
 //! | 0x51 Partition | history (u64), partition (u64), topic, timestamp and position | earlier values | a large history has them | [`history`] |

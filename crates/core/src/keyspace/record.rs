@@ -217,6 +217,12 @@ impl TopicRecord {
         self.0[FLAGS_AT] & KEPT != 0
     }
 
+    /// The name of the alert that has written it.
+    #[must_use]
+    pub fn alert(&self) -> Option<&str> {
+        crate::publisher::alert(&self.0[HEADER_BYTES..self.metadata_at()])
+    }
+
     /// Client identifier or principal of the writer.
     #[must_use]
     pub fn publisher(&self) -> &str {

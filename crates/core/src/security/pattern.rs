@@ -117,6 +117,26 @@ impl fmt::Display for FilterPattern {
 }
 
 impl Subject {
+    /// A client that has a value for each placeholder of `rules`, which is the text of that placeholder.
+    #[must_use]
+    pub fn example_for<'a>(rules: impl Iterator<Item = &'a super::Rule>) -> Self {
+        let patterns = rules.filter_map(|rule| match rule {
+            super::Rule::Topics { filter, .. } => Some(filter),
+            super::Rule::Cluster(_) => None,
+        });
+        let attributes = patterns
+            .flat_map(FilterPattern::placeholders)
+            .filter_map(|placeholder| match placeholder {
+                Placeholder::Attribute(name) => Some((name.to_owned(), placeholder.to_string())),
+                Placeholder::User | Placeholder::ClientId => None,
+            });
+        Self {
+            user: Some(Placeholder::User.to_string()),
+            client_id: Some(Placeholder::ClientId.to_string()),
+            attributes: attributes.collect(),
+        }
+    }
+
     /// The value of `placeholder`, if it [can be a level](is_level).
     pub(crate) fn value(&self, placeholder: Placeholder<'_>) -> Option<&str> {
         let value = match placeholder {

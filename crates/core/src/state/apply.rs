@@ -131,6 +131,9 @@ impl State {
                 Item::SweepPresence => writer!(self).sweep_presence(&mut applied)?,
                 Item::IndexNames => self.topics.index_names(&mut self.rows)?,
                 Item::CountQuotas => self.subtrees.count_quotas(&mut self.rows)?,
+                Item::Resume { contact_until_us } => {
+                    (self.jobs).resume_alerts(&mut self.rows, contact_until_us.max(before.log_time_us));
+                }
                 Item::ResetTime => {
                     self.reset_time(entry.time_us());
                     before.log_time_us = entry.time_us();
@@ -309,6 +312,8 @@ impl State {
                 Operation::ChangeSink(change) => writer!(self).change_sink(*change, applied),
                 Operation::ChangeSource(change) => self.jobs.change_source(&mut self.rows, *change),
                 Operation::Import(import) => self.jobs.import(&mut writer!(self), *import, applied),
+                Operation::ChangeAlert(change) => Ok(self.jobs.change_alert(&mut self.rows, *change)),
+                Operation::Transitions(alert) => self.jobs.apply_transitions(&mut writer!(self), *alert, applied),
                 Operation::RetryLetters(retry) => writer!(self).retry_letters(&retry, applied),
                 Operation::Sync(sync) => self
                     .sync

@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 
-use super::{Databases, DefinitionTable, Histories, Jobs, Keeps, Members, Sinks, Sources, State, StateSnapshot};
+use super::{
+    Alerts, Databases, DefinitionTable, Histories, Jobs, Keeps, Members, Sinks, Sources, State, StateSnapshot,
+};
 use crate::command::{Defaults, Presence};
 use crate::keep::KeepRules;
 use crate::keyspace::catalog::Catalog;
@@ -36,6 +38,8 @@ pub struct Definitions {
     pub sinks: Sinks,
     /// The sources, with their nodes and counts.
     pub sources: Sources,
+    /// The alerts, with their nodes and counts.
+    pub alerts: Alerts,
     /// The histories, with their sizes and horizons.
     pub histories: Histories,
     /// The setting of presence, and the progress of its last change.
@@ -57,6 +61,7 @@ impl State {
             jobs: self.jobs.sync_jobs().clone(),
             sinks: self.consumers.sinks().clone(),
             sources: self.jobs.sources().clone(),
+            alerts: self.jobs.alerts().clone(),
             histories: self.histories.published().clone(),
             presence: Arc::clone(self.consumers.presence()),
         }

@@ -120,7 +120,7 @@ pub use self::definition_table::DefinitionTable;
 pub use self::definitions::Definitions;
 pub use self::founding::{founding_id, founding_position};
 pub use self::history::{Histories, HistoryError, HistoryRefusal, Horizon, JournalEntry, Past, force_partitions};
-pub use self::jobs::{Jobs, Sources};
+pub use self::jobs::{Alerts, Jobs, Sources, rival_alert};
 pub use self::memory::StateMemory;
 pub use self::outcome::{
     Assigned, Assignment, BatchOutcome, Change, ChangeKind, CloseReason, Closed, DeleteCause, Deletion, Disposition,
@@ -163,7 +163,7 @@ pub struct State {
     views: views::Views,
     /// Databases, and the revisions of their documents.
     sync: sync::SyncState,
-    /// Sync jobs and sources.
+    /// Sync jobs, sources and alerts.
     jobs: jobs::JobState,
     /// The desired members, and the stream of batches from each node.
     cluster: cluster::Cluster,

@@ -103,9 +103,9 @@ pub enum Outcome {
     },
     /// The cluster has no room for a further definition of this kind.
     TooMany(DefinitionKind),
-    /// The first messages of an [`Import`](crate::command::Import) have taken effect.
+    /// The first messages of an [`Import`](crate::command::Import), or the first [`Transitions`](crate::command::Transitions), have taken effect.
     Imported {
-        /// The number of these messages.
+        /// Their number.
         count: usize,
     },
     /// The write would exceed a quota. Nothing has changed.

@@ -105,7 +105,7 @@ fn rows_of(snapshot: &StateSnapshot) -> Result<WriteBatch, OpenError> {
         KeyKind::Secret,
     ];
     let of_kinds = kinds.map(KeyKind::range).map(|(lower, upper)| bounds(&lower, &upper));
-    let of_tables = [Table::Job, Table::Sink, Table::Source].map(Table::range);
+    let of_tables = [Table::Job, Table::Sink, Table::Source, Table::Alert].map(Table::range);
     let others = [
         bounds(&POLICY_PREFIX, &[POLICY_PREFIX[0], POLICY_PREFIX[1] + 1]),
         bounds(&HISTORIES_RANGE.0, &HISTORIES_RANGE.1),

@@ -36,7 +36,7 @@ fn commands() -> Vec<Command> {
         qos: 1,
         expiry_s: None,
     });
-    let operations: [Operation; 22] = [
+    let operations: [Operation; 24] = [
         SecurityChange::SetMode(Mode::Enforce).into(),
         Transaction {
             tests: Vec::new(),
@@ -45,6 +45,22 @@ fn commands() -> Vec<Command> {
         }
         .into(),
         ChangeSource(job.clone()).into(),
+        banyan_core::command::ChangeAlert {
+            place: banyan_core::keyspace::job::alert::AlertPlace {
+                roots: filter.clone(),
+                below: name.clone(),
+            },
+            job: job.clone(),
+        }
+        .into(),
+        banyan_core::command::Transitions {
+            name: name.clone(),
+            revision: 1,
+            node_id: 1,
+            ages_from_us: 0,
+            objects: Vec::new(),
+        }
+        .into(),
         Import {
             name: name.clone(),
             revision: 1,

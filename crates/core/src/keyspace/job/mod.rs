@@ -1,10 +1,10 @@
-//! Jobs: work that the leader gives to one node. A sync job links a database with another server, a sink sends messages to one, and a
-//! source receives messages from one. Apply stores their definitions and reports without reading them.
+//! Jobs: work that the leader gives to one node. A sync job links a database with another server, a sink sends messages to one, a
+//! source receives messages from one, and an [`alert`] watches objects. Apply stores their definitions and reports without reading them.
 //!
 //! ```text
 //! job     input | revision, pass, node id: u64 each | flags u8 | definition | report, to the end
 //! flags   1: paused; 2: stored by version 0.4 or an earlier one
-//! input   the database of a sync job, the queue of a sink, or the offset of a source
+//! input   the database of a sync job, the queue of a sink, the offset of a source, or the place and counts of an alert
 //! secret  key: 0x41 | name of the sync job; value: the header `Authorization`
 //!         key: 0x41 | `sink/` | name of the sink; value: its key, token or password
 //!         key: 0x41 | `source/` | name of the source; value: its password and private key
@@ -12,6 +12,7 @@
 //!
 //! Secrets have a kind of their own, which the digest and backups leave out.
 
+pub mod alert;
 pub mod fingerprints;
 mod sink;
 mod source;
@@ -33,7 +34,7 @@ const IS_OF_0_4: u8 = 2;
 /// The row of a job. Without a parameter, it is that of a sync job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job<S = TopicName> {
-    /// What the job reads, and how far it has got: a database, a [`SinkQueue`] or a [`SourceOffset`].
+    /// What the job reads, and how far it has got: a database, a [`SinkQueue`], a [`SourceOffset`] or an [`alert::AlertInput`].
     pub input: S,
     /// The revision that last set or started the job.
     pub revision: u64,

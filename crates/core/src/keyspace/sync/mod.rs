@@ -13,8 +13,9 @@
 //! | 9 Piece | SHA-256, index (u32) | bytes of an attachment | the blob exists |
 //! | 10 Local | topic of a subtree, 0xFF, user (after 0xFE for a reader; only 0xFD if shared), 0xFF, id | [`Local`] | it is shared, or among the last written of its kind and database |
 //! | 11 LocalAge | topic of the database, 0xFF, serial (u64) | key of the `_local` document | that exists |
-//! | 12 Job, 13 Sink, 14 Source | name | see [`job`](super::job) | it exists |
+//! | 12 Job, 13 Sink, 14 Source, 16 Alert | name | see [`job`](super::job) | it exists |
 //! | 15 Fingerprints | name of a source, 0xFF, bucket (u16) | see [`fingerprints`](super::job::fingerprints) | the bucket has an entry |
+//! | 17 AlertObject | name of an alert, 0xFF, levels (u16), root | see [`alert`](super::job::alert) | the alert is pending or raised for the object |
 //!
 //! Values with a type begin with the version 1 (u8). UTF-8 never contains 0xFD to 0xFF.
 
@@ -61,6 +62,8 @@ pub enum Table {
     Sink = 13,
     Source = 14,
     Fingerprints = 15,
+    Alert = 16,
+    AlertObject = 17,
 }
 
 impl Table {

@@ -1,10 +1,12 @@
 //! Stores jobs, the node that runs each, and their progress.
 
+mod alerts;
 mod sources;
 
 use bytes::Bytes;
 use imbl::OrdMap;
 
+pub use self::alerts::{Alerts, rival_alert};
 pub use self::sources::Sources;
 use super::rows::Rows;
 use super::sync::SyncRefusal;
@@ -16,12 +18,14 @@ use crate::limits::JOBS_MAX;
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
 
-/// The sync jobs and the sources. Sinks are [consumers](super::consumers).
+/// The sync jobs, sources and alerts. Sinks are [consumers](super::consumers).
 pub(super) struct JobState {
     /// The jobs that replicate databases, with their nodes and progress.
     sync_jobs: Jobs,
     /// The sources, with their nodes and counts.
     sources: Sources,
+    /// The alerts, with their nodes and counts.
+    alerts: Alerts,
 }
 
 impl JobState {
@@ -29,6 +33,7 @@ impl JobState {
         Ok(Self {
             sync_jobs: read_jobs(store, Table::Job)?,
             sources: read_jobs(store, Table::Source)?,
+            alerts: read_jobs(store, Table::Alert)?,
         })
     }
 
@@ -38,6 +43,10 @@ impl JobState {
 
     pub(super) const fn sources(&self) -> &Sources {
         &self.sources
+    }
+
+    pub(super) const fn alerts(&self) -> &Alerts {
+        &self.alerts
     }
 }
 

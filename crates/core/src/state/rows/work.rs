@@ -89,6 +89,7 @@ fn changes_many(operation: &Operation) -> bool {
         | Operation::Revert(_)
         | Operation::Withdraw(_)
         | Operation::Sync(_)
+        | Operation::Transitions(_)
         | Operation::Import(_) => true,
         _ => false,
     }

@@ -16,6 +16,7 @@ use crate::position::MessagePosition;
 use crate::store::{Direction, MemoryStore, Store};
 use crate::topic::{SubscriptionFilter, TopicFilter};
 
+mod alerts;
 mod backlogs;
 mod catalog;
 mod change_scan;

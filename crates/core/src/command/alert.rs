@@ -1,0 +1,116 @@
+//! Changes an alert, and the states of its objects.
+//!
+//! ```text
+//! ChangeAlert  filter of the roots | topic below the root | job
+//! Transitions  name | revision u64 | node_id u64 | ages from u64 | count u16 | transition*
+//! transition   root | state? | payload?
+//! state        since u64 | flags u8, as stored
+//! ```
+
+use bytes::Bytes;
+
+use super::ChangeJob;
+use super::body::{Body, PART_BYTES};
+use crate::keyspace::job::alert::{AlertPlace, AlertState};
+use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_numbers, put_option};
+
+/// A change of one alert.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangeAlert {
+    /// Its objects and topics after a `Put`.
+    pub place: AlertPlace,
+    /// The change.
+    pub job: ChangeJob,
+}
+
+/// The new states of some objects of an alert. They take effect in their order, as far as the entry has room.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Transitions {
+    /// The name of the alert.
+    pub name: String,
+    /// Must be the revision of the alert.
+    pub revision: u64,
+    /// Must be the node that runs it, so that a former one writes nothing behind its successor.
+    pub node_id: u64,
+    /// The end of the last outage that the node has considered. It must not be before that in the row, which it replaces.
+    pub ages_from_us: u64,
+    /// The objects.
+    pub objects: Vec<Transition>,
+}
+
+/// The new state of one object. Unless the alert is then raised, its topic is deleted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Transition {
+    /// The root of the object.
+    pub root: String,
+    /// `None`: the alert is neither pending nor raised.
+    pub state: Option<AlertState>,
+    /// The value to write to the topic of a raised alert; `None` leaves the topic as it is.
+    pub payload: Option<Bytes>,
+}
+
+impl Transition {
+    /// Its approximate memory.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        PART_BYTES + self.root.len() + self.payload.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+impl Body for ChangeAlert {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.place.encode(out);
+        self.job.encode(out);
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let (place, job) = (AlertPlace::decode(reader)?, ChangeJob::decode(reader)?);
+        reader.finish().map(|()| Self { place, job })
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.job.bytes()
+    }
+
+    fn subject(&self) -> String {
+        self.job.name.clone()
+    }
+}
+
+impl Body for Transitions {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_field(out, self.name.as_bytes());
+        put_numbers(out, &[self.revision, self.node_id, self.ages_from_us]);
+        put_count(out, self.objects.len());
+        for Transition { root, state, payload } in &self.objects {
+            put_field(out, root.as_bytes());
+            put_option(out, *state, AlertState::encode);
+            put_option(out, payload.as_ref(), |payload, out| put_field(out, payload));
+        }
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let transitions = Self {
+            name: reader.text()?,
+            revision: reader.u64()?,
+            node_id: reader.u64()?,
+            ages_from_us: reader.u64()?,
+            objects: reader.list(|reader| {
+                Ok(Transition {
+                    root: reader.text()?,
+                    state: reader.option(AlertState::decode)?,
+                    payload: reader.option(FieldReader::field)?,
+                })
+            })?,
+        };
+        reader.finish().map(|()| transitions)
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.objects.iter().map(Transition::bytes).sum()
+    }
+
+    fn subject(&self) -> String {
+        self.name.clone()
+    }
+}

@@ -1,0 +1,265 @@
+//! Stores alerts and the states of their objects, and writes their topics.
+//!
+//! Apply evaluates no condition. It keeps the row of an object and its alert topic in step.
+
+use bytes::Bytes;
+
+use super::{JobState, Jobs, changed_job};
+use crate::command::{ChangeAlert, Condition, Delete, JobChange, Put, Transition, Transitions};
+use crate::keyspace::job::alert::{
+    AlertInput, AlertJob, AlertObject, AlertState, alert_object_key, alert_objects_key, alert_topic, root_of_alert_key,
+};
+use crate::keyspace::job::secret_key;
+use crate::keyspace::sync::{Row, Table};
+use crate::keyspace::topic::{STORED_SEPARATOR, STORED_SUBTREE_END};
+use crate::keyspace::{KeyKind, Tombstone};
+use crate::limits::{ALERTS_MAX, OUTAGE_MIN_US};
+use crate::metadata::Metadata;
+use crate::planted::{Bug, planted};
+use crate::publisher;
+use crate::security::meet;
+use crate::state::rows::{ROW_WORK, Rows};
+use crate::state::snapshot::damaged;
+use crate::state::write::{Author, Writer};
+use crate::state::{Applied, ApplyError, Outcome, StateSnapshot, SyncRefusal};
+use crate::store::{Direction, StoreError, StoreSnapshot};
+use crate::topic::{TopicFilter, TopicName};
+
+/// All alerts, by name. Cheap to clone.
+pub type Alerts = Jobs<AlertInput>;
+
+/// The alert other than `name` that can write one of `topics`.
+#[must_use]
+pub fn rival_alert<'a>(alerts: &'a Alerts, name: &str, topics: &TopicFilter) -> Option<(&'a String, &'a AlertJob)> {
+    let meets = |alert: &AlertJob| (alert.input.place.topics()).is_some_and(|own| meet(&own, topics).is_some());
+    alerts.iter().find(|(other, alert)| *other != name && meets(alert))
+}
+
+impl JobState {
+    pub(in crate::state) fn change_alert(
+        &mut self,
+        rows: &mut Rows,
+        ChangeAlert { place, job }: ChangeAlert,
+    ) -> Outcome {
+        let (name, has_room) = (job.name.clone(), self.alerts.len() < ALERTS_MAX);
+        let is_free = |topics| rival_alert(&self.alerts, &name, &topics).is_none();
+        if matches!(job.change, JobChange::Put { .. }) && !place.topics().is_some_and(is_free) {
+            return SyncRefusal::Conflict.into();
+        }
+        let old = self.alerts.get(&name).cloned();
+        let (pending, raised, ages_from_us) = old.as_ref().map_or((0, 0, 0), |old| {
+            (old.input.pending, old.input.raised, old.input.ages_from_us)
+        });
+        let input = AlertInput {
+            place,
+            pending,
+            raised,
+            ages_from_us,
+            is_deleted: false,
+        };
+        let secret_key = secret_key(&format!("alert/{name}"));
+        let new = match (changed_job(rows, old.clone(), job, has_room, &secret_key, input), old) {
+            (Err(refusal), _) => return refusal.into(),
+            (Ok(None), Some(mut deleted)) => {
+                (deleted.revision, deleted.input.is_deleted) = (rows.next_revision(), true);
+                Some(deleted)
+            }
+            (Ok(new), _) => new,
+        };
+        self.store_alert(rows, name, new);
+        Outcome::Synced
+    }
+
+    pub(in crate::state) fn apply_transitions(
+        &mut self,
+        writer: &mut Writer<'_>,
+        transitions: Transitions,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        let is_current = |alert: &&AlertJob| {
+            (alert.revision, alert.node_id) == (transitions.revision, transitions.node_id)
+                && alert.input.ages_from_us <= transitions.ages_from_us
+        };
+        let Some(mut alert) = self.alerts.get(&transitions.name).filter(is_current).cloned() else {
+            return Ok(SyncRefusal::Conflict.into());
+        };
+        alert.input.ages_from_us = transitions.ages_from_us.min(writer.rows.log_time_us());
+        let mut count = 0;
+        for transition in transitions.objects {
+            writer.by_author(Author::User(None), |writer| {
+                writer.transit(&transitions.name, &mut alert.input, transition, applied)
+            })?;
+            count += 1;
+            if writer.rows.is_item_full() {
+                break;
+            }
+        }
+        self.store_alert(writer.rows, transitions.name, Some(alert));
+        Ok(Outcome::Imported { count })
+    }
+
+    /// Records the end of an outage, if nothing shows that the cluster was available for a while after `available_until_us`.
+    pub(in crate::state) fn resume_alerts(&mut self, rows: &mut Rows, available_until_us: u64) {
+        let now_us = rows.log_time_us();
+        if now_us.saturating_sub(available_until_us) >= OUTAGE_MIN_US && !planted(Bug::OutageAsSilence) {
+            self.move_outage(rows, |_| now_us);
+        }
+    }
+
+    /// Replaces the end of the last outage in each alert.
+    pub(in crate::state) fn move_outage(&mut self, rows: &mut Rows, moved: impl Fn(u64) -> u64) {
+        for (name, mut alert) in self.alerts.clone() {
+            alert.input.ages_from_us = moved(alert.input.ages_from_us);
+            self.store_alert(rows, name, Some(alert));
+        }
+    }
+
+    fn store_alert(&mut self, rows: &mut Rows, name: String, new: Option<AlertJob>) {
+        let new = new.filter(|alert| !alert.input.is_deleted || alert.input.has_objects());
+        let old = self.alerts.remove(&name);
+        rows.replace(Table::Alert.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
+        self.alerts.extend(new.map(|alert| (name, alert)));
+    }
+}
+
+impl AlertInput {
+    const fn count_of(&mut self, state: AlertState) -> &mut u64 {
+        if state.is_raised {
+            &mut self.raised
+        } else {
+            &mut self.pending
+        }
+    }
+}
+
+impl Writer<'_> {
+    /// The writes have no timestamp, so they replace any value. They pass neither keep rules nor the limits of quotas.
+    fn transit(
+        &mut self,
+        name: &str,
+        input: &mut AlertInput,
+        Transition { root, state, payload }: Transition,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let (key, below) = (alert_object_key(name, &root), input.place.below.clone());
+        let publisher = publisher::of_alert(name);
+        let old = self.rows.load::<AlertObject>(&key)?;
+        let is_raised = state.is_some_and(|state| state.is_raised);
+        let former = old.as_ref().map(|old| &old.below).filter(|former| **former != below);
+        let cleared = former.into_iter().chain((!is_raised).then_some(&below));
+        for topic in cleared.filter_map(|below| alert_topic(&root, below)) {
+            // A topic of an earlier definition may belong to a client by now, or to another alert.
+            let is_own = !input.is_deleted && input.place.topics().is_some_and(|topics| topics.matches(&topic));
+            if is_own || (self.rows.read_value(&topic)?).is_some_and(|record| record.alert() == Some(name)) {
+                self.delete_alert_topic(topic, &publisher, applied)?;
+            }
+        }
+        if let Some(payload) = payload.filter(|payload| is_raised && !payload.is_empty())
+            && let Some(topic) = alert_topic(&root, &below)
+        {
+            let put = Put {
+                topic,
+                payload,
+                metadata: Metadata::of_json(),
+                publisher,
+                timestamp_us: None,
+                expiry_s: None,
+                never_expires: true,
+                condition: Condition::None,
+                qos: 2,
+            };
+            self.write(put.into(), applied)?;
+        }
+        old.iter().for_each(|old| *input.count_of(old.state) -= 1);
+        let new = state.map(|state| AlertObject { state, below });
+        new.iter().for_each(|new| *input.count_of(new.state) += 1);
+        self.rows.add_work(ROW_WORK + key.len());
+        self.rows.replace(key, old.as_ref(), new.as_ref());
+        Ok(())
+    }
+
+    fn delete_alert_topic(
+        &mut self,
+        topic: TopicName,
+        publisher: &Bytes,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let delete = Delete {
+            topic,
+            publisher: publisher.clone(),
+            timestamp_us: None,
+            condition: Condition::None,
+            metadata: Metadata::empty(),
+            qos: 2,
+            is_publish: false,
+        };
+        self.write(delete.into(), applied).map(drop)
+    }
+}
+
+/// The methods fail if the store cannot be read, or is damaged.
+impl StateSnapshot {
+    /// The row of the alert `name` for the object at `root`.
+    pub fn alert_object(&self, name: &str, root: &str) -> Result<Option<AlertObject>, StoreError> {
+        let row = self.store.get(&alert_object_key(name, root))?;
+        row.as_ref().map(AlertObject::from_row).transpose().map_err(damaged)
+    }
+
+    /// The last deletion of a topic that can have had the value at the path `names` of the object at `root`.
+    pub fn last_deletion_at(&self, root: &str, names: &[&str]) -> Result<Option<Tombstone>, StoreError> {
+        /// The most tombstones beneath the path that are examined.
+        const COUNT_MAX: usize = 1_024;
+        let (mut key, mut rows) = (vec![KeyKind::Tombstone as u8], Vec::new());
+        key.extend(
+            root.bytes()
+                .map(|byte| if byte == b'/' { STORED_SEPARATOR } else { byte }),
+        );
+        for name in names {
+            rows.extend(self.store.get(&key)?);
+            key.push(STORED_SEPARATOR);
+            key.extend(name.as_bytes());
+        }
+        let end = [&key[..], &[STORED_SUBTREE_END]].concat();
+        for row in self.store.range(&key, Some(&end), Direction::Ascending).take(COUNT_MAX) {
+            rows.push(row?.1);
+        }
+        let tombstones = rows.iter().map(|row| Tombstone::parse(row).map_err(damaged));
+        let tombstones = tombstones.collect::<Result<Vec<_>, _>>()?;
+        Ok(tombstones.into_iter().max_by_key(Tombstone::position))
+    }
+
+    /// The first roots with a row of the alert `name` from `start` on, and before `end`. All have so many `levels`.
+    pub fn alert_roots(
+        &self,
+        name: &str,
+        levels: usize,
+        [start, end]: [Option<&str>; 2],
+        count_max: usize,
+    ) -> Result<Vec<String>, StoreError> {
+        let bound = |root: Option<&str>, levels| {
+            root.map_or_else(|| alert_objects_key(name, levels), |root| alert_object_key(name, root))
+        };
+        self.roots_between(name, &bound(start, levels), &bound(end, levels + 1), count_max)
+    }
+
+    /// The first roots with a row of the alert `name` that do not have so many `levels`.
+    pub fn other_alert_roots(&self, name: &str, levels: usize, count_max: usize) -> Result<Vec<String>, StoreError> {
+        let key = |levels| alert_objects_key(name, levels);
+        let mut roots = self.roots_between(name, &key(0), &key(levels), count_max)?;
+        roots.extend(self.roots_between(name, &key(levels + 1), &key(usize::MAX), count_max - roots.len())?);
+        Ok(roots)
+    }
+
+    fn roots_between(
+        &self,
+        name: &str,
+        lower: &[u8],
+        upper: &[u8],
+        count_max: usize,
+    ) -> Result<Vec<String>, StoreError> {
+        let rows = self.store.range(lower, Some(upper), Direction::Ascending);
+        rows.take(count_max)
+            .map(|row| Ok(root_of_alert_key(name, &row?.0)))
+            .collect()
+    }
+}
