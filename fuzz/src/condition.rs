@@ -63,6 +63,7 @@ fn compare_columns(text: &str, payload: &[u8]) {
     let parts = ["one", "two", "two/a"].map(|topic| Part {
         fields: Fields { topic, ..FIELDS },
         payload,
+        is_alert: false,
     });
     let object = |root: &str| Object::new(root, if root == "one" { &parts[..1] } else { &parts[1..] }).expect("parts");
     let (mut table, mut rows) = (Table::new(query.inputs()), Rows::new(query.inputs()));

@@ -49,7 +49,7 @@ pub struct Alarm {
     /// `no-quorum`, `writes-refused`, `divergence`, `disk-space`, `disk-slow`, `network-slow`, `clock-skew`, `lagging`,
     /// `unreachable`, `insecure-peers`, `view-behind`, `time-ahead`, `expiring`, `group-stuck`, `sink-behind`, `sink-gap`,
     /// `messages-dropped`, `dead-letters`, `damaged`, `running-out`, `settings-differ`, `login-service`, `takeovers`,
-    /// `not-kept`, `link-displaced`, `link-loop`, `source-gap`, `source-failing` or `other-cluster`; later versions may have more.
+    /// `not-kept`, `link-displaced`, `link-loop`, `source-gap`, `source-failing`, `alert-behind` or `other-cluster`; later versions may have more.
     pub kind: String,
     /// The node that the alarm concerns.
     pub node_id: u64,

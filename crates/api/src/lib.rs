@@ -10,6 +10,7 @@
 //! | [`list`] | a page of records, and the lines of a streamed list |
 //! | [`children`] | the next level below a topic |
 //! | [`object`] | subtrees as documents, and queries of them |
+//! | [`alert`] | conditions on objects whose results are topics |
 //! | [`mod@write`] | answers to writes and deletes |
 //! | [`defaults`] | the default expiry of subtrees |
 //! | [`keep`] | rules that turn messages into values |
@@ -41,6 +42,7 @@
 //! | [`timestamp`] | times as text |
 //! | [`url`] | the URLs of remote databases |
 
+pub mod alert;
 pub mod backlog;
 pub mod changes;
 pub mod check;

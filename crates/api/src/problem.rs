@@ -94,6 +94,8 @@ problem_kinds! {
     KeepNotFound = "keep-not-found", 404, "There is no such keep rule";
     /// No source has this name.
     SourceNotFound = "source-not-found", 404, "There is no such source";
+    /// No alert has this name.
+    AlertNotFound = "alert-not-found", 404, "There is no such alert";
     /// No sink has this name.
     SinkNotFound = "sink-not-found", 404, "There is no such sink";
     /// The client has no session.

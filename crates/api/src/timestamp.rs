@@ -40,6 +40,12 @@ pub fn format_utc(time_us: u64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{fraction:06}Z")
 }
 
+/// The same in whole seconds: `2017-03-24T09:32:24Z`.
+#[must_use]
+pub fn format_utc_seconds(time_us: u64) -> String {
+    format_utc(time_us - time_us % US_PER_S).replace(".000000", "")
+}
+
 /// Parses date, time and offset of ISO 8601, such as `2026-12-01T08:00Z`, as microseconds.
 #[must_use]
 pub fn parse_date(text: &str) -> Option<u64> {

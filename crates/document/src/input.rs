@@ -40,9 +40,23 @@ pub(crate) trait Source<'a> {
 pub(crate) struct Parsed<'a> {
     pub document: &'a Document<'a>,
     pub times: Option<&'a Times>,
+    /// For `$` itself, if the object has topics of alerts.
+    pub without_alerts: Option<&'a Document<'a>>,
 }
 
 impl Input {
+    /// The names of its path into the object, before the first index; `None` for a field such as `topic`.
+    pub(crate) fn names(&self) -> Option<Vec<&str>> {
+        let SingularPath::Payload(selectors) = &self.path else {
+            return None;
+        };
+        let names = selectors.iter().map_while(|selector| match selector {
+            Selector::Name(name) => Some(name.as_str()),
+            Selector::Index(_) => None,
+        });
+        Some(names.collect())
+    }
+
     /// Its approximate memory.
     pub fn bytes(&self) -> usize {
         let of_selector = |selector: &Selector| match selector {
@@ -58,8 +72,18 @@ impl Input {
 }
 
 impl<'a> Parsed<'a> {
+    fn document_at(&self, selectors: &[Selector]) -> &'a Document<'a> {
+        self.without_alerts
+            .filter(|_| selectors.is_empty())
+            .unwrap_or(self.document)
+    }
+
     fn at_path(&self, input: &Input, selectors: &[Selector]) -> Datum<'a> {
-        let value = Datum::of(descend_in(self.is_object(), &self.document.payload, selectors));
+        let value = Datum::of(descend_in(
+            self.is_object(),
+            &self.document_at(selectors).payload,
+            selectors,
+        ));
         match (input.reading, value) {
             (Reading::Value | Reading::Presence, _) | (_, Datum::Absent) | (Reading::Text, Datum::String(_)) => value,
             (Reading::Text, Datum::Number(_)) => Datum::of(self.spelled_at(selectors)),
@@ -74,7 +98,7 @@ impl<'a> Parsed<'a> {
     }
 
     fn spelled_at(&self, selectors: &[Selector]) -> Option<&'a Value> {
-        descend_in(self.is_object(), self.document.spelled()?, selectors)
+        descend_in(self.is_object(), self.document_at(selectors).spelled()?, selectors)
     }
 }
 

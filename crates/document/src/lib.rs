@@ -15,11 +15,13 @@
 //! | `object` | a subtree as one value |
 //! | [`columns`] | the inputs of many objects, as arrays |
 //! | [`query`] | the objects that meet a condition, ordered or counted |
+//! | [`alert`] | when an alert is raised and cleared for an object |
 #![cfg_attr(
     not(test),
     deny(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)
 )]
 
+pub mod alert;
 pub mod columns;
 mod condition;
 mod datum;

@@ -1,7 +1,7 @@
 //! Objects: a subtree as one JSON value, nested by the levels of its topics.
 //!
 //! A topic without children is its payload. One with children is a JSON object of those, with its own payload in `.value`.
-//! A path that finds no child looks there.
+//! A path that finds no child looks there. The topics of alerts are members, but change neither the times nor the value of `$` itself.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -26,6 +26,8 @@ pub struct Part<'a> {
     pub fields: Fields<'a>,
     /// Its payload.
     pub payload: &'a [u8],
+    /// Whether an alert has written it.
+    pub is_alert: bool,
 }
 
 /// The topics at and beneath a root.
@@ -60,6 +62,8 @@ pub struct Folded {
     value: Value,
     times: Times,
     pub(crate) fit: Fit,
+    /// The object without the topics of alerts, if it has some, and `$` itself is read.
+    without_alerts: Option<Box<Self>>,
 }
 
 /// The latest timestamp of a subtree, and those of its children if a condition needs them.
@@ -78,6 +82,8 @@ pub struct Members {
     has_times: bool,
     /// Whether the timestamp or the publisher of the object is read. They are those of its newest topic.
     has_newest: bool,
+    /// Whether the value of `$` itself is read.
+    has_whole: bool,
 }
 
 impl Members {
@@ -86,6 +92,7 @@ impl Members {
         names: BTreeSet::new(),
         has_times: false,
         has_newest: false,
+        has_whole: false,
     };
 
     /// Those that `inputs` read.
@@ -100,7 +107,11 @@ impl Members {
         match &input.path {
             SingularPath::Payload(selectors) => match selectors.first() {
                 Some(Selector::Name(name)) => self.add_name(name),
-                Some(Selector::Index(_)) | None => self.is_all = true,
+                Some(Selector::Index(_)) => self.is_all = true,
+                None => {
+                    self.is_all = true;
+                    self.has_whole |= matches!(input.reading, Reading::Value | Reading::Text);
+                }
             },
             SingularPath::Timestamp | SingularPath::Publisher => self.has_newest = true,
             SingularPath::Topic | SingularPath::TopicLevel(_) | SingularPath::ContentType => {}
@@ -152,21 +163,28 @@ impl Folded {
     /// Its approximate memory. Each of these characters begins a value, or a member with its name.
     pub fn bytes(&self) -> usize {
         let value_count = self.texts.bytes().filter(|byte| b"[,:".contains(byte)).count();
-        size_of::<Self>() + self.texts.capacity() + self.texts.len() + 2 * size_of::<Value>() * value_count
+        let own_bytes =
+            size_of::<Self>() + self.texts.capacity() + self.texts.len() + 2 * size_of::<Value>() * value_count;
+        own_bytes + self.without_alerts.as_deref().map_or(0, Self::bytes)
     }
 
     /// Calls `work` with the object as paths see it: `timestamp` and `publisher` are those of its newest topic.
     pub(crate) fn with_source<T>(&self, work: impl FnOnce(&Parsed<'_>) -> T) -> T {
+        work(&Parsed {
+            document: &self.document(),
+            times: Some(&self.times),
+            without_alerts: self.without_alerts.as_deref().map(Self::document).as_ref(),
+        })
+    }
+
+    fn document(&self) -> Document<'_> {
         let fields = Fields {
             topic: self.root(),
             timestamp_us: self.times.newest_us,
             publisher: &self.texts[self.publisher_at..self.json_at],
             content_type: None,
         };
-        work(&Parsed {
-            document: &Document::with_text(fields, Cow::Borrowed(&self.value), self.json()),
-            times: Some(&self.times),
-        })
+        Document::with_text(fields, Cow::Borrowed(&self.value), self.json())
     }
 
     /// Its parsed members as text, where numbers keep their digits.
@@ -210,6 +228,11 @@ impl<'a> Object<'a> {
         Self { fit, ..self }
     }
 
+    /// How much of it was read.
+    pub const fn fit(self) -> Fit {
+        self.fit
+    }
+
     /// The topic with which all its topics begin.
     pub fn root(self) -> &'a str {
         let first = self.parts.first().map(|part| part.fields.topic);
@@ -241,9 +264,19 @@ impl<'a> Object<'a> {
                 Value::Null
             },
             fit: self.fit,
+            without_alerts: (wanted.has_whole.then(|| self.parse_without_alerts(wanted))).flatten(),
             times: self.times(wanted.has_times.then_some(wanted)),
             texts,
         }
+    }
+
+    /// `None` if it has no topics of alerts, or no others.
+    fn parse_without_alerts(self, wanted: &Members) -> Option<Box<Folded>> {
+        self.parts.iter().find(|part| part.is_alert)?;
+        let parts = Vec::from_iter(self.parts.iter().filter(|part| !part.is_alert).copied());
+        Some(Box::new(
+            Object::new(self.root(), &parts)?.cut_to(self.fit).parse(wanted),
+        ))
     }
 
     /// The object with only the `wanted` children. Appends it to `text` too, where numbers keep their digits.
@@ -277,7 +310,10 @@ impl<'a> Object<'a> {
 
     #[expect(clippy::expect_used, reason = "see the invariant of `parts`")]
     fn newest(self) -> &'a Part<'a> {
-        let newest = self.parts.iter().max_by_key(|part| part.fields.timestamp_us);
+        let newest = self
+            .parts
+            .iter()
+            .max_by_key(|part| (!part.is_alert, part.fields.timestamp_us));
         newest.expect("an object has parts")
     }
 

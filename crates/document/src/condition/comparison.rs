@@ -196,7 +196,10 @@ fn watch_age<'a>(scope: &Scope<'_, 'a, impl Source<'a>>, operand: &'a Operand, (
         // Two ages keep their difference, once neither timestamp is in the future.
         let seconds = if matches!(other, Operand::Age(_)) { 0.0 } else { seconds };
         // This may be a microsecond early, and `>` holds a microsecond later than `==`.
-        let reached_us = (newest_us as u64).saturating_add((seconds * 1e6) as u64);
+        let reached_us = scope
+            .ages_from_us
+            .max(newest_us as u64)
+            .saturating_add((seconds * 1e6) as u64);
         if scope.now_us <= reached_us.saturating_add(1) {
             scope.findings.review_at(reached_us.max(scope.now_us + 1));
         }

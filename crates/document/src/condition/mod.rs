@@ -120,9 +120,14 @@ impl Condition {
     /// `!=` negates `==`. Only two numbers or two strings can be less than each other (§2.3.5.2.2).
     pub fn is_met(&self, document: &Document<'_>) -> bool {
         self.is_met_in(&Scope {
-            source: &input::Parsed { document, times: None },
+            source: &input::Parsed {
+                document,
+                times: None,
+                without_alerts: None,
+            },
             binding: &Binding::default(),
             now_us: 0,
+            ages_from_us: 0,
             findings: &Findings::default(),
         })
     }

@@ -70,7 +70,9 @@ impl Operand {
             Self::Topic(Some(index)) => level(scope.source.topic(), *index),
             Self::Relative(path) => Datum::of(at.and_then(|at| descend_in(scope.source.is_object(), at.value, path))),
             Self::Age(time) => match time.value(scope, at) {
-                Datum::Number(time_us) => Datum::Number(scope.now_us.saturating_sub(time_us as u64) as f64 / 1e6),
+                Datum::Number(time_us) => {
+                    Datum::Number(scope.now_us.saturating_sub(scope.ages_from_us.max(time_us as u64)) as f64 / 1e6)
+                }
                 _ => Datum::Absent,
             },
             Self::Call(call) => call.result(scope, at).map_or(Datum::Absent, Datum::Number),

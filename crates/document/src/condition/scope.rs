@@ -37,6 +37,8 @@ pub(crate) struct Scope<'s, 'a, S> {
     pub binding: &'a Binding,
     /// The time for `age()`, microseconds since the Unix epoch.
     pub now_us: u64,
+    /// An age counts from this time at the earliest.
+    pub ages_from_us: u64,
     pub findings: &'s Findings<'a>,
 }
 

@@ -28,7 +28,7 @@ struct Names(Vec<(String, Names)>);
 
 impl Query {
     /// The members `json` and `computed` of `object` in the result.
-    pub(super) fn select(&self, object: Object<'_>) -> (String, Option<String>) {
+    pub(crate) fn select(&self, object: Object<'_>) -> (String, Option<String>) {
         let (folded, Selection { names, functions, .. }) = (object.parse(&self.returned), &self.selection);
         let json = match self.selection.is_whole() {
             true => Some(folded.json().to_owned()),
@@ -42,6 +42,7 @@ impl Query {
                         source,
                         binding,
                         now_us: 0,
+                        ages_from_us: 0,
                         findings,
                     };
                     Some((field.as_str().to_owned(), field.value(&scope).to_value()?))
@@ -92,8 +93,17 @@ impl Selection {
         self.has_whole || self.names.0.is_empty() && self.functions.is_empty()
     }
 
-    pub(super) fn functions(&self) -> &[Field] {
+    pub(crate) fn functions(&self) -> &[Field] {
         &self.functions
+    }
+
+    /// Its paths, each as its names. That of the whole object has none.
+    pub(crate) fn paths(&self) -> Vec<Vec<String>> {
+        if self.is_whole() {
+            vec![Vec::new()]
+        } else {
+            self.names.paths()
+        }
     }
 
     /// `inputs` are those of its functions.
@@ -108,6 +118,19 @@ impl Selection {
 }
 
 impl Names {
+    fn paths(&self) -> Vec<Vec<String>> {
+        let of_name = |(name, within): &(String, Self)| {
+            let mut paths = if within.0.is_empty() {
+                vec![Vec::new()]
+            } else {
+                within.paths()
+            };
+            paths.iter_mut().for_each(|path| path.insert(0, name.clone()));
+            paths
+        };
+        self.0.iter().flat_map(of_name).collect()
+    }
+
     fn insert(&mut self, names: &[String]) {
         let Some((first, rest)) = names.split_first() else {
             return self.0.clear();

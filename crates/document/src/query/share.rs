@@ -67,6 +67,7 @@ impl Query {
             source,
             binding: &self.of_condition,
             now_us,
+            ages_from_us: 0,
             findings: &findings,
         };
         let is_met = fit != Fit::Nothing

@@ -36,6 +36,7 @@ fn with_object<T>(root: &str, topics: Option<&Topics>, work: impl FnOnce(Object<
             content_type: None,
         },
         payload: payload.as_bytes(),
+        is_alert: false,
     }));
     Object::new(root, &parts).map(work)
 }

@@ -1,5 +1,6 @@
 //! Documents and the order of keys. Paths and conditions follow RFC 9535: the project's own cases, and a runner for the public compliance suite.
 
+mod alerts;
 mod conditions;
 mod document;
 mod key;

@@ -40,6 +40,7 @@ fn evaluate(query: Query, rows: &[(&str, &[u8], u64)]) -> Result<ObjectPage, Too
             content_type: None,
         },
         payload,
+        is_alert: topic.contains("/alerts/"),
     }));
     let root = |part: &Part<'_>| part.fields.topic.split('/').next().unwrap().to_owned();
     let mut evaluation = Evaluation::new(query.into(), NOW_US);
@@ -284,4 +285,20 @@ fn results_beyond_their_limits_are_refused() {
     let ordered = |limit| query("", ordered(&[("topic", true)], limit));
     assert_eq!(evaluate(ordered(10_000), &rows).err(), Some(TooLarge::Items));
     assert_eq!(evaluate(ordered(1_000), &rows).unwrap().items.len(), 1_000);
+}
+
+#[test]
+fn the_topics_of_alerts_are_members_that_change_neither_times_nor_the_whole() {
+    let rows: &[(&str, &[u8], u64)] = &[("a", b"ON", 100), ("a/alerts/on", br#"{"since":"x"}"#, 1)];
+    for condition in [
+        "$ == 'ON'",
+        "text($) == 'ON'",
+        "age($) == 100",
+        "timestamp == time($['.value'])",
+        "$.alerts.on.since == 'x'",
+        "age($.alerts.on) == 1",
+    ] {
+        let page = evaluate(query(condition, PAGE), rows).unwrap();
+        assert_eq!((page.items.len(), page.mismatched), (1, 0), "{condition}");
+    }
 }

@@ -132,7 +132,8 @@ impl ObjectRows {
             return self.rows.push(row);
         }
         let newest = self.newest_at.and_then(|at| self.rows.get(at));
-        if newest.is_none_or(|(_, newest)| newest.timestamp_us() <= row.1.timestamp_us()) {
+        let rank = |(_, record): &Row| (record.alert().is_none(), record.timestamp_us());
+        if newest.is_none_or(|newest| rank(newest) <= rank(&row)) {
             if let Some(at) = self.newest_at {
                 self.rows.remove(at);
             }
@@ -157,6 +158,7 @@ impl ObjectRows {
         let parts = Vec::from_iter(self.rows.iter().zip(&metadata).map(|((topic, record), metadata)| Part {
             fields: banyan_index::fields(topic, record, metadata),
             payload: record.payload_bytes(),
+            is_alert: record.alert().is_some(),
         }));
         let fit = match self.kept {
             Kept::All | Kept::Needed => Fit::Needed,

@@ -62,7 +62,7 @@ pub enum QueryError {
 /// The roots of objects.
 #[derive(Debug, Clone)]
 pub struct Roots {
-    pub(super) levels: u16,
+    pub(crate) levels: u16,
     pub(crate) subtrees: TopicFilter,
 }
 

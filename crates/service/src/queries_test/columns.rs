@@ -23,9 +23,11 @@ const RULES: [&[&str]; 5] = [
     &["allow read f/+/+/state"],
     &["allow read f/b/#", "allow read f/a/+/meta"],
 ];
-const CONDITIONS: [&str; 11] = [
+const CONDITIONS: [&str; 13] = [
     "",
     "$.state.n < 5",
+    "$.state.n >= 2 && $.meta.name != 'b' && $.meta.tags",
+    "$.meta.name <= 'b' && $.state.n != 9007199254740993",
     "!$.meta || $.state == $.meta",
     "$.meta.tags[?@ == 'x' || @ == 9007199254740993]",
     "$.state.n in [1, '3', 9007199254740992] && topic[1] != 'b'",
@@ -121,6 +123,7 @@ fn plain_fold(snapshot: &StateSnapshot, access: &Access, filter: &str, mut evalu
         let parts = Vec::from_iter(rows.iter().zip(&metadata).map(|((topic, record), metadata)| Part {
             fields: banyan_index::fields(topic, record, metadata),
             payload: record.payload_bytes(),
+            is_alert: false,
         }));
         evaluation.add(Object::new(root, &parts).unwrap().cut_to(fit)).unwrap();
     }

@@ -1,0 +1,12 @@
+//! Decides about the alert of one object.
+//!
+//! | file | concept |
+//! |---|---|
+//! | `rule` | the conditions of an alert, and their verdict about an object |
+//! | `transition` | the state that follows from a verdict |
+
+mod rule;
+mod transition;
+
+pub use self::rule::{Judgement, Parser, Rule};
+pub use self::transition::{Verdict, due_us, next_state};
