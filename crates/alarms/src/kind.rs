@@ -1,7 +1,7 @@
 //! The kinds of alarms, with their meaning and remedy.
 
 use self::AlarmKind::{
-    ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
+    AlertBehind, ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
     InsecurePeers, Lagging, LinkDisplaced, LinkLoop, LoginService, MembersDiffer, MessagesDropped, NetworkSlow,
     NoQuorum, NotKept, OtherCluster, PausedByRestore, Repaired, RunningOut, SettingsDiffer, SinkBehind, SinkGap,
     SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
@@ -60,6 +60,8 @@ pub enum AlarmKind {
     LinkLoop,
     /// A source has had no working connection for a minute.
     SourceFailing,
+    /// An alert cannot run, or is far behind.
+    AlertBehind,
     /// A sink or a group has dead letters.
     DeadLetters,
     /// An item of a sink has waited for minutes.
@@ -82,7 +84,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         OtherCluster,
         NoQuorum,
         WritesRefused,
@@ -108,6 +110,7 @@ impl AlarmKind {
         LinkDisplaced,
         LinkLoop,
         SourceFailing,
+        AlertBehind,
         DeadLetters,
         SinkBehind,
         ViewBehind,
@@ -155,6 +158,7 @@ impl AlarmKind {
             LinkDisplaced => "link-displaced",
             LinkLoop => "link-loop",
             SourceFailing => "source-failing",
+            AlertBehind => "alert-behind",
             DeadLetters => "dead-letters",
             SinkBehind => "sink-behind",
             ViewBehind => "view-behind",
@@ -274,6 +278,7 @@ impl AlarmKind {
                 "A source has had no working connection for a minute, or cannot write its messages. They wait at the other broker, as \
                  far as its queue permits."
             }
+            AlertBehind => "An alert cannot run, or is more than 30 s behind. Its topics are written and deleted late.",
             DeadLetters => {
                 "A sink or a group has given up messages, and has stored them as dead letters. They are not lost, and later \
                  messages go on."
@@ -416,6 +421,10 @@ impl AlarmKind {
             }
             SourceFailing => {
                 "banyanctl source show NAME has the error. Repair the connection, the login or the quota, or pause the source."
+            }
+            AlertBehind => {
+                "banyanctl alert show NAME has the error, the lag and the node. Narrow the filter, simplify the condition, or give that \
+                 node more CPU; the alarm then clears by itself."
             }
             DeadLetters => {
                 "Find them with banyanctl sink show NAME or group show NAME; each names its cause. Repair the receiver, and run \

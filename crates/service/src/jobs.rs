@@ -1,10 +1,10 @@
-//! The frame of all jobs: sync jobs, sinks and sources. A job is a row with a definition and a report, which the leader assigns to one
+//! The frame of all jobs: sync jobs, sinks, sources and alerts. A job is a row with a definition and a report, which the leader assigns to one
 //! node. A change of the definition gives the row a new revision, and apply refuses each command that names another revision or node.
 //!
 //! | a kind of job has | in |
 //! |---|---|
 //! | its stored forms, alarms and metrics | an implementation of [`JobKind`], and an entry in `scheduler::KINDS` |
-//! | its work | a function that takes an [`Assignment`], and a line in `banyan_outbound::run_jobs` |
+//! | its work | a function that takes an [`Assignment`], and a line in `banyan_outbound::run_jobs`; alerts share one task instead |
 //! | its routes | an implementation of `ServedKind` in `banyan_transport` |
 
 use banyan_alarms::AlarmKind;
@@ -53,6 +53,11 @@ pub trait JobKind: Sync + 'static {
         None
     }
 
+    /// Whether `job` was deleted, and its row stays only until its node has cleaned up.
+    fn is_deleted(_: &Job<Self::Input>) -> bool {
+        false
+    }
+
     /// The fields that the reports of all kinds have.
     fn status(report: &mut Self::Report) -> JobStatus<'_>;
 
@@ -81,7 +86,7 @@ pub trait JobKind: Sync + 'static {
         only: Option<&'a str>,
     ) -> impl Iterator<Item = (&'a String, &'a Job<Self::Input>)> {
         let all = Self::all(definitions).iter();
-        all.filter(move |(name, _)| only.is_none_or(|only| only == *name))
+        all.filter(move |(name, job)| only.is_none_or(|only| only == *name) && !Self::is_deleted(job))
     }
 
     /// The command for `change` of `job`. It has no effect if the job was set meanwhile.

@@ -18,7 +18,7 @@
 //! | [`documents`] | revising the documents that clients read |
 //! | [`keeps`] | rules that turn messages into values |
 //! | [`jobs`], `scheduler`, [`local_node`] | the frame of all kinds of jobs; their nodes and alarms; the part of a node that they use |
-//! | [`sync_jobs`], [`sinks`], [`sources`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers |
+//! | [`sync_jobs`], [`sinks`], [`sources`], [`alerts`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers; conditions on objects |
 //! | [`links`], `link_name` | the sinks and sources that share a connection to a broker |
 //! | [`meanings`] | the version whose rules apply to a sink or a policy |
 //! | [`warnings`] | definitions that do not do what they seem to do |
@@ -40,6 +40,7 @@
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
 mod accounting;
+pub mod alerts;
 pub mod changes;
 pub mod clients;
 pub mod components;
@@ -364,6 +365,7 @@ impl Service {
         tasks.spawn("load statistics", Arc::clone(&parts.load_statistics).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", scheduler::keep_spreading(self.clone()));
+        tasks.spawn("alerts", alerts::keep_running(self.clone()));
         tasks.spawn("alarms of drops", accounting::keep_watching(layers.clone()));
         tasks.spawn("alarms of jobs", scheduler::keep_watching(self.clone()));
         tasks.spawn(

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use crate::Service;
+use crate::alerts::AlertKind;
 use crate::counts::summary;
 use crate::jobs::JobKind;
 use crate::links::Links;
@@ -20,10 +21,11 @@ use crate::sources::SourceKind;
 use crate::sync_jobs::SyncKind;
 
 /// All kinds of jobs.
-const KINDS: [Duties; 3] = [
+const KINDS: [Duties; 4] = [
     Duties::of::<SyncKind>(),
     Duties::of::<SinkKind>(),
     Duties::of::<SourceKind>(),
+    Duties::of::<AlertKind>(),
 ];
 
 /// Interval at which the leader checks the nodes of the jobs.

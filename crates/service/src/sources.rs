@@ -76,6 +76,17 @@ pub fn describe(name: &str, source: &SourceJob) -> api::Source {
     }
 }
 
+/// The filters of the topics that a source with these `settings` writes in this cluster.
+#[must_use]
+pub fn written_filters(settings: &SourceSettings) -> Vec<String> {
+    let stripped_count = settings.mqtt.strip.as_ref().map_or(0, |strip| strip.split('/').count());
+    let rename = |filter: &String| {
+        let levels = settings.mqtt.prefix.as_deref().into_iter();
+        Vec::from_iter(levels.chain(filter.split('/').skip(stripped_count))).join("/")
+    };
+    settings.filters.iter().map(rename).collect()
+}
+
 /// The jobs that subscribe at another broker.
 pub struct SourceKind;
 

@@ -10,6 +10,7 @@ use banyan_core::tenant::Qualified;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::blocking;
 
+use crate::alerts::{AlertKind, conflicts};
 use crate::jobs::JobKind;
 use crate::links::{LinkName, Links};
 use crate::sinks::SinkKind;
@@ -31,6 +32,7 @@ pub enum Defined<'a> {
     Keep(&'a str),
     Source(&'a str),
     Job(&'a str),
+    Alert(&'a str),
     Role(&'a str),
     Issuer(&'a str),
     User(&'a str),
@@ -60,6 +62,7 @@ pub fn of_all<'a>(state: &'a StateSnapshot, users: impl Iterator<Item = &'a str>
     defined.extend(all.keeps.table.keys().map(|name| Defined::Keep(name)));
     defined.extend(all.sources.keys().map(|name| Defined::Source(name)));
     defined.extend(all.jobs.keys().map(|name| Defined::Job(name)));
+    defined.extend(AlertKind::select(all, None).map(|(name, _)| Defined::Alert(name)));
     defined.extend(all.directory.roles().keys().map(|name| Defined::Role(name)));
     defined.extend(all.directory.issuers().keys().map(|name| Defined::Issuer(name)));
     defined.extend(users.map(Defined::User));
@@ -94,6 +97,7 @@ impl Defined<'_> {
             Self::Keep(name) => ("keeps", name),
             Self::Source(name) => ("sources", name),
             Self::Job(name) => ("jobs", name),
+            Self::Alert(name) => ("alerts", name),
             Self::Role(name) => ("roles", name),
             Self::Issuer(name) => ("issuers", name),
             Self::User(name) => ("users", name),
@@ -174,6 +178,13 @@ fn judge(state: &StateSnapshot, accounts: &Accounts<'_>, defined: Defined<'_>) -
         Defined::Job(name) => {
             let job = sync_jobs::describe(name, all.jobs.get(name)?).settings;
             found.filters("filter", job.filter.as_deref());
+        }
+        Defined::Alert(name) => {
+            let row = all.alerts.get(name)?;
+            let alert = AlertKind::definition(row).ok()?;
+            found.filters("filter", [alert.filter.as_str()]);
+            found.subtree("topic", alert.topic.as_deref());
+            found.add("select", conflicts::disclosure(all, &alert, &row.input.place));
         }
         Defined::Role(name) => found.0 = accounts.of_role(name, all.directory.role(name)?),
         Defined::Issuer(name) => found.0 = accounts.of_issuer(all.directory.issuer(name)?),

@@ -19,7 +19,7 @@ mod changed;
 mod refresh;
 mod snapshots;
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -59,6 +59,8 @@ pub struct Queries {
     snapshots: Mutex<Weak<RecentSnapshots>>,
     live: Gauge,
     lag: Histogram,
+    /// The memory of the alerts that this node runs.
+    pub(crate) alert_bytes: AtomicU64,
 }
 
 #[rustfmt::skip] // one line a row

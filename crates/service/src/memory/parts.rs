@@ -1,5 +1,7 @@
 //! Adds up the memory of each part of a node. Parts of many small items are estimated from their number.
 
+use std::sync::atomic::Ordering;
+
 use banyan_budget::{MemoryUsage, Part};
 use banyan_core::topic::TopicFilter;
 use banyan_runtime::memory::Resident;
@@ -57,7 +59,10 @@ pub(super) fn measure(service: &Service) -> MemoryUsage {
         }
         Part::Views => rounded(views.change_bytes) + indexes.cache_bytes + indexes.table_bytes,
         Part::Columns => rounded(service.lists().columns.bytes()),
-        Part::Queries => budgets.results.taken_count() + budgets.steps.taken_count(),
+        Part::Queries => {
+            let alert_bytes = service.queries().alert_bytes.load(Ordering::Relaxed);
+            budgets.results.taken_count() + budgets.steps.taken_count() + alert_bytes
+        }
         Part::Functions => function_bytes,
         Part::Allocator => allocator_bytes().unwrap_or(0),
     });

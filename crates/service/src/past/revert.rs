@@ -49,8 +49,8 @@ pub struct Comparison {
     is_dry_run: bool,
     now_us: u64,
     names: ControlNames,
-    /// These topics show the present connections, so they are left out.
-    presence: Option<TopicFilter>,
+    /// The topics of presence and of alerts. They show the present, so they are left out.
+    derived: Vec<TopicFilter>,
     /// Changes that are not proposed yet, each with the size of its larger value: the history copies the replaced one.
     changes: VecDeque<((TopicName, Option<EarlierValue>), usize)>,
     /// Further changes that this request may make.
@@ -73,6 +73,7 @@ impl Comparison {
             return Err(HistoryError::Future(now.revision));
         }
         let selection = Selection::Filter(target.filter);
+        let of_alerts = (now.definitions().alerts.values()).filter_map(|alert| alert.input.place.topics());
         Ok(Self {
             answer: RevertAnswer {
                 revision: unchanged_since,
@@ -94,7 +95,7 @@ impl Comparison {
                 now.log_time_us
             },
             names,
-            presence: now.presence().and_then(Presence::filter),
+            derived: of_alerts.chain(now.presence().and_then(Presence::filter)).collect(),
             changes: VecDeque::new(),
             room: REQUEST_TOPICS_MAX,
         })
@@ -132,8 +133,10 @@ impl Comparison {
         };
         let more = scan.next_chunk_with_absent(CHUNK_TOPICS, CHUNK_BYTES, &mut rows)?;
         for (topic, then) in rows {
-            let is_presence = self.presence.as_ref().is_some_and(|filter| filter.matches(&topic));
-            if !self.answer.more && !is_presence && self.past.history_of(&topic).is_some() {
+            // The alert may have been deleted since.
+            let is_derived = self.derived.iter().any(|filter| filter.matches(&topic))
+                || then.as_ref().is_some_and(|record| record.alert().is_some());
+            if !self.answer.more && !is_derived && self.past.history_of(&topic).is_some() {
                 self.compare(topic, then.as_ref())?;
             }
         }

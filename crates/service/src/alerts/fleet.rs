@@ -1,0 +1,265 @@
+//! The alerts of this node that have one filter. They share the reading and parsing of their objects, and one schedule.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use banyan_core::keyspace::Selection;
+use banyan_core::keyspace::job::alert::alert_topic;
+use banyan_core::state::{ChangeRow, StateSnapshot};
+use banyan_core::store::{Direction, StoreError};
+use banyan_core::topic::TopicName;
+use banyan_document::alert::Parser;
+use banyan_document::{Fit, Folded, Members, Object};
+
+use super::member::{Member, Stored, Turn, Written};
+use super::schedule::{NEVER, RANGE_OBJECTS, Range, Schedule, key_of};
+use crate::lists::{Needs, ObjectRows, Roots, Row};
+
+/// Topics that are read at a time, and their approximate size in bytes.
+const CHUNK: (usize, usize) = (128, 256 * 1024);
+/// An object whose topics exceed this is not read further, and cannot be judged. Bytes.
+const READ_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The memory of one doubt, bytes.
+const DOUBT_BYTES: usize = 16;
+
+/// See the module.
+pub(super) struct Fleet {
+    pub roots: Roots,
+    pub members: Vec<Member>,
+    pub schedule: Schedule,
+    /// The place in `members` by the topic below the root.
+    by_topic: BTreeMap<String, usize>,
+    parser: Parser,
+    needs: Needs,
+    /// A new value of another member changes no verdict.
+    watched: Members,
+}
+
+/// One object, with the topics of alerts apart.
+#[derive(Default)]
+pub(super) struct Gathered {
+    root: String,
+    rows: ObjectRows,
+    /// The members of the fleet whose topics have a value.
+    written: Vec<(usize, Written)>,
+}
+
+impl Gathered {
+    fn at(root: &str) -> Self {
+        Self {
+            root: root.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    const fn is_cut(&self) -> bool {
+        self.rows.read_bytes > READ_BYTES_MAX
+    }
+
+    /// Calls `work` with the object; `None` if it has no topics.
+    pub fn with_object<T>(&self, work: impl FnOnce(Option<Object<'_>>) -> T) -> T {
+        self.rows.with_object(&self.root, |object| match self.is_cut() {
+            true => work(object.map(|object| object.cut_to(Fit::Nothing))),
+            false => work(object),
+        })
+    }
+
+    /// Reads the object at `root`. `is_apart` takes the rows that do not belong to it.
+    fn read(
+        snapshot: &StateSnapshot,
+        root: &str,
+        needs: &Needs,
+        mut is_apart: impl FnMut(&Row) -> bool,
+    ) -> Result<Self, StoreError> {
+        let (mut scan, mut object) = (ObjectRows::scan(snapshot, root), Self::at(root));
+        let (mut chunk, mut has_more) = (Vec::new(), true);
+        while has_more && !object.is_cut() {
+            has_more = scan.next_chunk(usize::MAX, CHUNK.1, &mut chunk)?;
+            for row in chunk.drain(..).filter(|row| !is_apart(row)) {
+                object.rows.push(row, root.len(), needs);
+            }
+        }
+        Ok(object)
+    }
+}
+
+/// The levels of `topic` that follow the root of its object.
+fn below<'a>(topic: &'a TopicName, root: &str) -> &'a str {
+    topic.as_str().get(root.len() + 1..).unwrap_or_default()
+}
+
+impl Fleet {
+    /// All its objects are due at `now_us`.
+    pub fn new(roots: Roots, members: Vec<Member>, now_us: u64) -> Self {
+        let parser = Parser::of(members.iter().map(|member| &member.rule));
+        Self {
+            by_topic: (members.iter().map(|member| member.below.clone()).zip(0..)).collect(),
+            needs: Needs::only(parser.members()),
+            watched: parser.members().influencing(&Members::default()),
+            schedule: Schedule::new(now_us),
+            parser,
+            roots,
+            members,
+        }
+    }
+
+    /// Its approximate memory.
+    pub fn bytes(&self) -> usize {
+        let doubt_count: usize = self.members.iter().map(|member| member.doubts.len()).sum();
+        self.schedule.bytes() + DOUBT_BYTES * doubt_count
+    }
+
+    /// The root of the object that must be judged after `change`. All changes through `seen_revision` were considered.
+    pub fn concerned<'a>(&self, change: &'a ChangeRow, seen_revision: u64) -> Option<&'a str> {
+        let root = (self.roots.subtrees.matches(&change.topic)).then(|| self.roots.root_of(&change.topic))?;
+        let own = self.by_topic.get(below(&change.topic, root));
+        let matters = match (&change.record, own.and_then(|at| self.members.get(*at))) {
+            (None, _) => true,
+            (Some(record), Some(member)) => member.written(record) != Written::Alert,
+            (Some(record), None) if record.alert().is_some() => false,
+            (Some(record), None) => {
+                record.created_revision() > seen_revision || self.watched.need(root.len(), change.topic.as_str())
+            }
+        };
+        matters.then_some(root)
+    }
+
+    /// Judges the object at `root`, and returns the number of bytes that it has read.
+    pub fn judge_changed(&mut self, turn: &mut Turn, root: &str) -> Result<usize, StoreError> {
+        let mut written = Vec::new();
+        let is_apart = |row: &Row| self.set_apart(row, root, &mut written);
+        let mut object = Gathered::read(&turn.snapshot, root, &self.needs, is_apart)?;
+        object.written = written;
+        let next_us = self.judge(turn, &mut object, true)?;
+        self.schedule.note(root, next_us);
+        Ok(object.rows.read_bytes)
+    }
+
+    /// Judges the first objects of `range`, at least one, until `is_done` with the bytes of the last. Returns the root from which the others
+    /// stay due.
+    pub fn judge_range(
+        &mut self,
+        turn: &mut Turn,
+        range: &Range,
+        mut is_done: impl FnMut(&Turn, usize) -> bool,
+    ) -> Result<Option<String>, StoreError> {
+        let (mut with_rows, end) = self.roots_with_rows(&turn.snapshot, range)?;
+        let bound = |root: Option<&String>| root.and_then(|root| TopicName::parse(root).ok());
+        let selection = Selection::Range {
+            prefix: None,
+            start: bound(range.start.as_ref()),
+            end: bound(end.as_ref()),
+        };
+        let scan = turn.snapshot.scan(selection, Direction::Ascending);
+        let mut scan = scan.among(std::slice::from_ref(&self.roots.subtrees));
+        let (mut open, mut chunk, mut has_more) = (None::<Gathered>, Vec::new(), true);
+        let (mut count, mut next_us, mut rest) = (0, NEVER, end.filter(|end| range.end.as_ref() != Some(end)));
+        'scan: while has_more {
+            has_more = scan.next_chunk(CHUNK.0, CHUNK.1, &mut chunk)?;
+            for row in chunk.drain(..) {
+                let root = self.roots.root_of(&row.0);
+                if let Some(mut object) = open.take_if(|open| open.root != root) {
+                    let may_have_rows = with_rows.remove(&key_of(&object.root)).is_some();
+                    (count, next_us) = (count + 1, next_us.min(self.judge(turn, &mut object, may_have_rows)?));
+                    if is_done(turn, object.rows.read_bytes) || count == RANGE_OBJECTS {
+                        rest = Some(root.to_owned());
+                        break 'scan;
+                    }
+                }
+                let object = open.get_or_insert_with(|| Gathered::at(root));
+                if object.is_cut() {
+                    scan.skip_branch(&row.0, self.roots.levels.into());
+                } else if !self.set_apart(&row, &object.root, &mut object.written) {
+                    object.rows.push(row, object.root.len(), &self.needs);
+                }
+            }
+        }
+        // The rows that are left belong to objects without topics.
+        let last = open.inspect(|last| drop(with_rows.remove(&key_of(&last.root))));
+        with_rows.retain(|key, _| rest.as_ref().is_none_or(|rest| *key < key_of(rest)));
+        for mut object in last
+            .into_iter()
+            .chain(with_rows.values().map(|root| Gathered::at(root)))
+        {
+            (count, next_us) = (count + 1, next_us.min(self.judge(turn, &mut object, true)?));
+            is_done(turn, object.rows.read_bytes);
+        }
+        self.schedule.judged(range, rest.as_deref(), count, next_us);
+        Ok(rest)
+    }
+
+    /// The first roots of `range` for which an alert is pending or raised, by their keys, and the end of the part that has them all.
+    fn roots_with_rows(
+        &self,
+        snapshot: &StateSnapshot,
+        range: &Range,
+    ) -> Result<(BTreeMap<String, String>, Option<String>), StoreError> {
+        let (mut roots, bounds) = (BTreeSet::new(), [&range.start, &range.end].map(Option::as_deref));
+        for member in self.members.iter().filter(|member| has_objects(snapshot, member)) {
+            let found = snapshot.alert_roots(&member.name, self.roots.levels.into(), bounds, RANGE_OBJECTS + 1)?;
+            roots.extend(found.into_iter().map(|root| (key_of(&root), root)));
+        }
+        let mut roots = roots.into_iter();
+        let first = roots.by_ref().take(RANGE_OBJECTS).collect();
+        Ok((first, roots.next().map(|(_, root)| root).or_else(|| range.end.clone())))
+    }
+
+    /// Whether `row` is the topic of an alert, which conditions do not see. That of a member is added to `written`.
+    fn set_apart(&self, (topic, record): &Row, root: &str, written: &mut Vec<(usize, Written)>) -> bool {
+        let own = self.by_topic.get(below(topic, root));
+        written.extend(own.and_then(|at| Some((*at, self.members.get(*at)?.written(record)))));
+        own.is_some() || record.alert().is_some()
+    }
+
+    /// Lets each member decide about `object`. Returns when it must be judged again.
+    fn judge(&mut self, turn: &mut Turn, object: &mut Gathered, may_have_rows: bool) -> Result<u64, StoreError> {
+        let root = &object.root;
+        if object.is_cut() {
+            object.written.clear();
+            for (at, member) in self.members.iter().enumerate() {
+                let record = alert_topic(root, &member.below).map(|topic| turn.snapshot.get(&topic));
+                (object.written).extend(
+                    record
+                        .transpose()?
+                        .flatten()
+                        .map(|record| (at, member.written(&record))),
+                );
+            }
+        }
+        let read = |snapshot: &StateSnapshot, needs: &Needs| {
+            let is_apart =
+                |(topic, record): &Row| record.alert().is_some() || self.by_topic.contains_key(below(topic, root));
+            Gathered::read(snapshot, root, needs, is_apart)
+        };
+        let decide = |turn: &mut Turn, (member, at): (&mut Member, usize), parsed: Option<&Folded>| {
+            let written = object.written.iter().find(|(own, _)| *own == at);
+            let stored = Stored {
+                may_have_row: may_have_rows && has_objects(&turn.snapshot, member),
+                written: written.map_or(Written::Nobody, |(_, written)| *written),
+            };
+            member.decide(turn, (root, parsed), stored, read)
+        };
+        let mut members = self.members.iter_mut().zip(0..);
+        object.with_object(|whole| match whole {
+            // The topics that one alert needs may be too large, and those of the others not.
+            Some(whole) if whole.fit() != Fit::Needed && !object.is_cut() => {
+                members.try_fold(NEVER, |next_us, member| {
+                    let parser = Parser::of([&member.0.rule].into_iter());
+                    let own = read(&turn.snapshot, &Needs::only(parser.members()))?;
+                    let parsed = own.with_object(|own| own.map(|own| parser.parse(own)));
+                    Ok(next_us.min(decide(turn, member, parsed.as_ref())?))
+                })
+            }
+            whole => {
+                let parsed = whole.map(|whole| self.parser.parse(whole));
+                members.try_fold(NEVER, |next_us, member| {
+                    Ok(next_us.min(decide(turn, member, parsed.as_ref())?))
+                })
+            }
+        })
+    }
+}
+
+fn has_objects(snapshot: &StateSnapshot, member: &Member) -> bool {
+    let alert = snapshot.definitions().alerts.get(&member.name);
+    alert.is_some_and(|alert| alert.input.has_objects())
+}

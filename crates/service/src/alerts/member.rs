@@ -1,0 +1,173 @@
+//! One alert of a fleet: its decision about one object.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use banyan_core::command::Transition;
+use banyan_core::keyspace::TopicRecord;
+use banyan_core::keyspace::job::alert::{AlertJob, AlertState, alert_topic};
+use banyan_core::planted::{Bug, planted};
+use banyan_core::state::StateSnapshot;
+use banyan_core::store::StoreError;
+use banyan_document::alert::{Judgement, Rule, Verdict, due_us, next_state};
+use banyan_document::{Condition, Folded};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::AlertKind;
+use super::fleet::Gathered;
+use super::schedule::NEVER;
+use crate::jobs::JobKind;
+use crate::lists::Needs;
+
+/// The moment of a turn, and its result so far.
+pub(super) struct Turn {
+    pub snapshot: StateSnapshot,
+    /// The snapshot has all writes before this log time, microseconds.
+    pub now_us: u64,
+    /// By alert and root. An object can be judged twice in a turn, with the same result.
+    pub transitions: BTreeMap<String, BTreeMap<String, Transition>>,
+    /// Of `transitions`.
+    pub bytes: usize,
+}
+
+/// The writer of the value at an alert topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Written {
+    Nobody,
+    Alert,
+    Other,
+}
+
+/// See the module.
+pub(super) struct Member {
+    pub name: String,
+    /// [`AlertPlace::below`](banyan_core::keyspace::job::alert::AlertPlace::below).
+    pub below: String,
+    pub rule: Rule,
+    duration_us: u64,
+    ages_from_us: u64,
+    /// The hashes of the roots that it cannot judge.
+    pub doubts: BTreeSet<u64>,
+    begun_us: u64,
+}
+
+/// What is stored about one object of an alert.
+pub(super) struct Stored {
+    /// `false` if the object is known to have no row.
+    pub may_have_row: bool,
+    pub written: Written,
+}
+
+impl Turn {
+    pub fn push(&mut self, name: &str, transition: Transition) {
+        self.bytes += transition.bytes();
+        let of_alert = self.transitions.entry(name.to_owned()).or_default();
+        of_alert.insert(transition.root.clone(), transition);
+    }
+}
+
+impl Member {
+    /// Compiles the conditions, so it may block. The error is for operators.
+    pub fn new(name: &str, alert: &AlertJob, now_us: u64) -> Result<Self, String> {
+        let settings = AlertKind::definition(alert)?;
+        let parse = |text: &str| Condition::parse_of_query(text).map_err(|error| error.to_string());
+        let until = settings.until.as_deref().map(parse).transpose()?;
+        Ok(Self {
+            name: name.to_owned(),
+            below: alert.input.place.below.clone(),
+            rule: Rule::new(parse(&settings.condition)?, until, &settings.select)?,
+            duration_us: u64::from(settings.for_s) * 1_000_000,
+            ages_from_us: alert.input.ages_from_us,
+            doubts: BTreeSet::new(),
+            begun_us: now_us,
+        })
+    }
+
+    pub fn written(&self, record: &TopicRecord) -> Written {
+        match record.alert() == Some(&self.name) {
+            true => Written::Alert,
+            false => Written::Other,
+        }
+    }
+
+    /// Adds the transition of the object at `root` to `turn`, if it needs one. Returns when it must be judged again. `object` is `None` if it
+    /// has no topics but those of alerts. `read` reads it again, for its values.
+    pub fn decide(
+        &mut self,
+        turn: &mut Turn,
+        (root, object): (&str, Option<&Folded>),
+        Stored { may_have_row, written }: Stored,
+        read: impl FnOnce(&StateSnapshot, &Needs) -> Result<Gathered, StoreError>,
+    ) -> Result<u64, StoreError> {
+        let row = match may_have_row {
+            true => turn.snapshot.alert_object(&self.name, root)?,
+            false => None,
+        };
+        let state = row.as_ref().map(|row| row.state);
+        let continued = state
+            .filter(|state| state.is_raised || state.since_us >= self.begun_us || !planted(Bug::RestartedDuration));
+        let Judgement { verdict, review_at_us } = self.judge(turn, root, object, state)?;
+        if verdict == Verdict::Doubt {
+            self.doubts.insert(xxh3_64(root.as_bytes()));
+        } else if !self.doubts.is_empty() {
+            self.doubts.remove(&xxh3_64(root.as_bytes()));
+        }
+        let next = next_state(continued, verdict, turn.now_us, self.duration_us);
+        let raised = next.filter(|next| next.is_raised);
+        let is_moved = row.is_some_and(|row| row.below != self.below);
+        let is_right = match written {
+            Written::Nobody => raised.is_none(),
+            Written::Alert => raised.is_some(),
+            Written::Other => planted(Bug::UnseenForgery),
+        };
+        if next != state || is_moved || !is_right {
+            let payload = match (raised.filter(|_| written != Written::Alert), self.rule.selected()) {
+                (None, _) => None,
+                (Some(raised), None) => Some(self.rule.payload(raised.since_us, None)),
+                (Some(raised), Some(members)) => {
+                    let values = read(&turn.snapshot, &Needs::only(members))?;
+                    Some(values.with_object(|object| self.rule.payload(raised.since_us, object)))
+                }
+            };
+            let transition = Transition {
+                root: root.to_owned(),
+                state: next,
+                payload: payload.map(Into::into),
+            };
+            turn.push(&self.name, transition);
+        }
+        let due_us = next.and_then(|next| due_us(next, self.duration_us));
+        let due_us = due_us.filter(|_| verdict == Verdict::Holds);
+        Ok(review_at_us.into_iter().chain(due_us).min().unwrap_or(NEVER))
+    }
+
+    fn judge(
+        &self,
+        turn: &Turn,
+        root: &str,
+        object: Option<&Folded>,
+        state: Option<AlertState>,
+    ) -> Result<Judgement, StoreError> {
+        let Some(object) = object else {
+            return Ok(Judgement {
+                verdict: Verdict::Ends,
+                review_at_us: None,
+            });
+        };
+        let is_raised = state.is_some_and(|state| state.is_raised);
+        let mut judgement = self.rule.judge(object, is_raised, turn.now_us, self.ages_from_us);
+        match (judgement.verdict, state) {
+            (Verdict::Holds, None) if alert_topic(root, &self.below).is_none() => judgement.verdict = Verdict::Doubt,
+            (Verdict::Ends | Verdict::Lingers, Some(state)) => {
+                for names in self.rule.missing_ages(object) {
+                    let tombstone = turn.snapshot.last_deletion_at(root, &names)?;
+                    // A withdrawn value has the time 0.
+                    if tombstone.map_or(state.has_expired, |tombstone| tombstone.expired_at_us > Some(0)) {
+                        judgement.verdict = Verdict::Expired;
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(judgement)
+    }
+}

@@ -1,0 +1,250 @@
+//! The work for all alerts of this node, in turns of limited size. It blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use banyan_api::alert::AlertProgress;
+use banyan_api::job::JobState;
+use banyan_core::command::Transition;
+use banyan_core::keyspace::job::alert::AlertJob;
+use banyan_core::position::MessagePosition;
+use banyan_core::state::ChangeScan;
+use banyan_core::store::StoreError;
+use banyan_core::topic::TopicFilter;
+
+use super::fleet::Fleet;
+use super::member::{Member, Turn};
+use crate::lists::Roots;
+use crate::record::weight;
+
+/// Changes that are read at a time, and their approximate size in bytes.
+const CHUNK: (usize, usize) = (512, 256 * 1024);
+/// The objects that a turn judges because they have changed, and those that it judges because they are due. A kibibyte counts as one more.
+const CHANGED_WEIGHT: usize = 8_192;
+const DUE_WEIGHT: usize = 16_384;
+/// The size of the transitions at which each of the two parts ends, bytes.
+const TRANSITION_BYTES: usize = 256 * 1024;
+/// The objects of an earlier definition that a turn clears.
+const LEFTOVERS_MAX: usize = 1_024;
+/// A shorter lag is not reported, so that a healthy alert writes no reports. Microseconds.
+const LAG_MIN_US: u64 = 2_000_000;
+
+/// The alerts that a node runs, by name. [`ages_from_us`](banyan_core::keyspace::job::alert::AlertInput::ages_from_us) may be later than in
+/// the state.
+pub(super) type Assigned = BTreeMap<String, AlertJob>;
+
+/// See the module. Times are log times, microseconds.
+#[derive(Default)]
+pub(super) struct Monitor {
+    /// The revision and the end of the last outage, for each alert that it follows.
+    followed: BTreeMap<String, (u64, u64)>,
+    /// By their filters, each with the time at which it was made.
+    fleets: BTreeMap<TopicFilter, (Fleet, u64)>,
+    /// The alerts that cannot run, with the reasons.
+    errors: BTreeMap<String, String>,
+    /// The alerts that may have rows of objects that belong to no fleet, with the number of levels of the others.
+    leftovers: BTreeMap<String, usize>,
+    /// The objects of the changes up to here were judged, or are due.
+    position: MessagePosition,
+    scan: ChangeScan,
+    /// The revision and the time at which it last had no change left.
+    caught_up: (u64, u64),
+}
+
+fn version_of(alert: &AlertJob) -> (u64, u64) {
+    (alert.revision, alert.input.ages_from_us)
+}
+
+impl Monitor {
+    /// Whether a turn at `revision` and `now_us` would do anything.
+    pub fn has_work(&self, assigned: &Assigned, revision: u64, now_us: u64) -> bool {
+        let versions = assigned.iter().map(|(name, alert)| (name, version_of(alert)));
+        !versions.eq(self.followed.iter().map(|(name, version)| (name, *version)))
+            || !self.leftovers.is_empty()
+            || !self.fleets.is_empty() && self.position < MessagePosition::end_of(revision)
+            || self.fleets().any(|fleet| fleet.schedule.earliest_us() <= now_us)
+    }
+
+    /// Records that there was no work at `now_us`.
+    pub const fn rest(&mut self, now_us: u64) {
+        self.caught_up.1 = now_us;
+    }
+
+    /// Its approximate memory.
+    pub fn bytes(&self) -> usize {
+        self.fleets().map(Fleet::bytes).sum()
+    }
+
+    fn fleets(&self) -> impl Iterator<Item = &Fleet> {
+        self.fleets.values().map(|(fleet, _)| fleet)
+    }
+
+    /// Adds the transitions of the next objects to `turn`. Unless it `may_judge`, it only clears those of earlier definitions.
+    ///
+    /// # Errors
+    /// The store cannot be read. The monitor must not be used afterwards.
+    pub fn work(&mut self, assigned: &Assigned, turn: &mut Turn, may_judge: bool) -> Result<(), StoreError> {
+        if !turn.snapshot.has_deletions_after(self.position) {
+            *self = Self::default();
+        }
+        if self.fleets.is_empty() {
+            self.catch_up(turn);
+        }
+        self.follow(assigned, turn.now_us);
+        self.clear_leftovers(turn)?;
+        if may_judge {
+            self.judge_changed(turn)?;
+            self.judge_due(turn)?;
+        }
+        Ok(())
+    }
+
+    /// The transitions of `roots` have not taken effect.
+    pub fn retry(&mut self, alert: &AlertJob, roots: &[String], now_us: u64) {
+        if let Some((fleet, _)) = self.fleets.get_mut(&alert.input.place.roots) {
+            roots.iter().for_each(|root| fleet.schedule.note(root, now_us));
+        }
+    }
+
+    /// The progress of `alert`, whose last report is `reported`.
+    pub fn progress(&self, name: &str, alert: &AlertJob, reported: &AlertProgress, now_us: u64) -> AlertProgress {
+        let Some((fleet, made_us)) = self
+            .fleets
+            .get(&alert.input.place.roots)
+            .filter(|_| !self.errors.contains_key(name))
+        else {
+            let error = self.errors.get(name).cloned();
+            return AlertProgress {
+                state: error.as_ref().map_or(JobState::Running, |_| JobState::Waiting),
+                error,
+                ..reported.clone()
+            };
+        };
+        let earliest_us = fleet.schedule.earliest_us();
+        let lag_us = now_us.saturating_sub(earliest_us.min(self.caught_up.1));
+        let member = fleet.members.iter().find(|member| member.name == name);
+        let has_judged_all = member.filter(|_| earliest_us > *made_us);
+        AlertProgress {
+            state: JobState::Running,
+            error: None,
+            starting: reported.starting && has_judged_all.is_none(),
+            mismatched: has_judged_all.map_or(reported.mismatched, |member| member.doubts.len() as u64),
+            lag_s: if lag_us < LAG_MIN_US { 0 } else { lag_us / 1_000_000 },
+        }
+    }
+
+    fn catch_up(&mut self, turn: &Turn) {
+        (self.position, self.caught_up) = (
+            MessagePosition::end_of(turn.snapshot.revision),
+            (turn.snapshot.revision, turn.now_us),
+        );
+    }
+
+    /// Makes the fleets again whose alerts have changed.
+    fn follow(&mut self, assigned: &Assigned, now_us: u64) {
+        let is_same = |name: &String| assigned.get(name).map(version_of) == self.followed.get(name).copied();
+        self.fleets
+            .retain(|_, (fleet, _)| fleet.members.iter().all(|member| is_same(&member.name)));
+        self.errors.retain(|name, _| is_same(name));
+        self.leftovers.retain(|name, _| is_same(name));
+        for (name, alert) in assigned.iter().filter(|(name, _)| !is_same(name)) {
+            let roots = &alert.input.place.roots;
+            self.fleets.remove(roots);
+            let levels = if alert.input.is_deleted {
+                0
+            } else {
+                roots.levels().count()
+            };
+            self.leftovers.insert(name.clone(), levels);
+        }
+        let mut missing = BTreeMap::<_, Vec<_>>::new();
+        for (name, alert) in assigned {
+            let roots = &alert.input.place.roots;
+            if !alert.input.is_deleted && !self.fleets.contains_key(roots) && !self.errors.contains_key(name) {
+                match Member::new(name, alert, now_us) {
+                    Ok(member) => missing.entry(roots).or_default().push(member),
+                    Err(error) => drop(self.errors.insert(name.clone(), error)),
+                }
+            }
+        }
+        for (filter, members) in missing {
+            let fleet = Roots::of(filter.clone()).map(|roots| Fleet::new(roots, members, now_us));
+            self.fleets.extend(fleet.map(|fleet| (filter.clone(), (fleet, now_us))));
+        }
+        self.followed = (assigned.iter().map(|(name, alert)| (name.clone(), version_of(alert)))).collect();
+    }
+
+    fn clear_leftovers(&mut self, turn: &mut Turn) -> Result<(), StoreError> {
+        while let Some(first) = self.leftovers.first_entry() {
+            let roots = turn
+                .snapshot
+                .other_alert_roots(first.key(), *first.get(), LEFTOVERS_MAX)?;
+            if roots.is_empty() {
+                first.remove();
+                continue;
+            }
+            for root in roots {
+                let (state, payload) = (None, None);
+                turn.push(first.key(), Transition { root, state, payload });
+            }
+            break;
+        }
+        Ok(())
+    }
+
+    fn judge_changed(&mut self, turn: &mut Turn) -> Result<(), StoreError> {
+        let filters = Vec::from_iter(self.fleets().map(|fleet| fleet.roots.subtrees.clone()));
+        let (mut judged, mut done) = (BTreeSet::new(), 0);
+        let bytes_max = turn.bytes + TRANSITION_BYTES;
+        while self.position < MessagePosition::end_of(turn.snapshot.revision) && !filters.is_empty() {
+            let changes = self
+                .scan
+                .read(&turn.snapshot, &filters, self.position, CHUNK.0, CHUNK.1)?;
+            done += 1 + changes.passed_count / 8;
+            for change in &changes.rows {
+                for ((fleet, _), at) in self.fleets.values_mut().zip(0_usize..) {
+                    if let Some(root) = fleet.concerned(change, self.caught_up.0)
+                        && judged.insert((at, root.to_owned()))
+                    {
+                        done += weight(1, fleet.judge_changed(turn, root)?);
+                    }
+                }
+                self.position = change.position;
+                if done >= CHANGED_WEIGHT || turn.bytes >= bytes_max {
+                    return Ok(());
+                }
+            }
+            let Some(next) = changes.next else { break };
+            self.position = next;
+            if done >= CHANGED_WEIGHT {
+                return Ok(());
+            }
+        }
+        self.catch_up(turn);
+        Ok(())
+    }
+
+    fn judge_due(&mut self, turn: &mut Turn) -> Result<(), StoreError> {
+        let mut fleets = Vec::from_iter(self.fleets.values_mut().map(|(fleet, _)| fleet));
+        fleets.retain(|fleet| fleet.schedule.earliest_us() <= turn.now_us);
+        // Each has its share, so that the start of a large fleet does not delay the others.
+        let (weight_max, share_bytes) = (DUE_WEIGHT / fleets.len().max(1), TRANSITION_BYTES / fleets.len().max(1));
+        for fleet in fleets {
+            let (mut done, bytes_max) = (0, turn.bytes + share_bytes);
+            let mut is_done = |turn: &Turn, read_bytes| {
+                done += weight(1, read_bytes);
+                done >= weight_max || turn.bytes >= bytes_max
+            };
+            let mut starts = fleet.schedule.due(turn.now_us);
+            starts.reverse();
+            while let Some(start) = starts.pop() {
+                let range = fleet.schedule.range(start);
+                starts.extend(fleet.judge_range(turn, &range, &mut is_done)?.map(Some));
+                if is_done(turn, 0) {
+                    break;
+                }
+            }
+            fleet.schedule.settle();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,113 @@
+//! The raised alerts of all definitions that a client may read, the oldest first.
+
+use std::collections::BinaryHeap;
+use std::sync::Arc;
+
+use banyan_api::alert::{RaisedAlert, RaisedAlerts};
+use banyan_api::object::RESULT_BYTES_MAX;
+use banyan_core::keyspace::{Selection, TopicRecord};
+use banyan_core::state::StateSnapshot;
+use banyan_core::store::Direction;
+use banyan_core::topic::TopicName;
+use banyan_runtime::blocking;
+use banyan_security::Access;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use crate::Service;
+use crate::lists::{ListError, QueryError};
+
+/// Topics that are read with one permit, and their approximate size in bytes.
+const CHUNK: (usize, usize) = (2_048, 256 * 1024);
+
+/// The payload of an alert topic.
+#[derive(Deserialize)]
+struct Payload<'a> {
+    since: &'a str,
+    values: &'a RawValue,
+    computed: Option<&'a RawValue>,
+}
+
+fn payload_of(record: &TopicRecord) -> Option<Payload<'_>> {
+    serde_json::from_slice(record.payload_bytes()).ok()
+}
+
+/// The first `limit` of all alerts, or `only` of the one with that name, as far as they fit into a result.
+///
+/// # Errors
+/// The store cannot be read, or other clients take all permits.
+pub async fn list(
+    service: &Service,
+    access: &Arc<Access>,
+    snapshot: StateSnapshot,
+    only: Option<&str>,
+    limit: usize,
+) -> Result<RaisedAlerts, QueryError> {
+    let mut answer = RaisedAlerts {
+        revision: snapshot.revision,
+        now: service.log_time_us(),
+        ..RaisedAlerts::default()
+    };
+    let (pages, mut oldest) = (&service.budgets().pages, BinaryHeap::<(String, TopicName)>::new());
+    let alerts = snapshot.definitions().alerts.iter();
+    for (name, alert) in alerts.filter(|(name, _)| only.is_none_or(|only| only == *name)) {
+        let Some(topics) = alert.input.place.topics() else {
+            continue;
+        };
+        let readable = access.readable(Some(&topics));
+        let filters = readable.filters().unwrap_or_default();
+        answer.filters.extend(filters.iter().map(ToString::to_string));
+        let mut scan = readable.narrow(snapshot.scan(Selection::Filter(topics), Direction::Ascending));
+        let mut has_more = alert.input.raised > 0 && !filters.is_empty();
+        while has_more {
+            let (permit, name) = (pages.take_soon(access).await?, name.clone());
+            let found;
+            (found, scan) = blocking::run_in_background(move || {
+                let (_permit, mut rows) = (permit, Vec::new());
+                let read = scan.next_chunk(CHUNK.0, CHUNK.1, &mut rows);
+                rows.retain(|(_, record)| record.alert() == Some(&name));
+                let keys = (rows.iter())
+                    .filter_map(|(topic, record)| Some((payload_of(record)?.since.to_owned(), topic.detach())));
+                (read.map(|has_more| (has_more, Vec::from_iter(keys))), scan)
+            })
+            .await;
+            let keys;
+            (has_more, keys) = found.map_err(ListError::from)?;
+            answer.count += keys.len() as u64;
+            oldest.extend(keys);
+            while oldest.len() > limit {
+                oldest.pop();
+            }
+        }
+    }
+    let permit = pages.take_soon(access).await?;
+    blocking::run_in_background(move || {
+        let (_permit, mut bytes) = (permit, 0);
+        for (_, topic) in oldest.into_sorted_vec() {
+            let Some(record) = snapshot
+                .get(&topic)
+                .map_err(ListError::from)?
+                .filter(|_| bytes < RESULT_BYTES_MAX)
+            else {
+                break;
+            };
+            bytes += 2 * topic.len() + record.payload_bytes().len();
+            answer.items.extend(item(&snapshot, &topic, &record));
+        }
+        Ok(answer)
+    })
+    .await
+}
+
+fn item(snapshot: &StateSnapshot, topic: &TopicName, record: &TopicRecord) -> Option<RaisedAlert> {
+    let (name, payload) = (record.alert()?, payload_of(record)?);
+    let below = &snapshot.definitions().alerts.get(name)?.input.place.below;
+    Some(RaisedAlert {
+        alert: name.to_owned(),
+        object: topic.as_str().strip_suffix(below)?.strip_suffix('/')?.to_owned(),
+        topic: topic.to_string(),
+        since: payload.since.to_owned(),
+        values: payload.values.to_owned(),
+        computed: payload.computed.map(ToOwned::to_owned),
+    })
+}

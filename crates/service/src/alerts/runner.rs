@@ -1,0 +1,241 @@
+//! The task that runs the alerts of this node.
+//!
+//! A turn begins with a linearizable read, so a node that is behind takes no device for silent. It ends when its commands have taken effect
+//! or never will, so the next turn sees their result.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use banyan_api::alert::AlertProgress;
+use banyan_api::job::JobState;
+use banyan_core::command::{JobChange, Transition, Transitions};
+use banyan_core::keyspace::job::alert::AlertJob;
+use banyan_core::limits::OUTAGE_MIN_US;
+use banyan_core::state::{Definitions, Outcome};
+use banyan_origin::ProposeError;
+use banyan_runtime::blocking;
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::AlertKind;
+use super::kind::AlertReport;
+use super::member::Turn;
+use super::monitor::{Assigned, Monitor};
+use crate::Service;
+use crate::jobs::{JobKind, encode};
+use crate::local_node::LocalNode;
+
+/// The time between two turns, unless work is left. The changes within it cost each object one judgement.
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The shortest time between two reports of the same alerts.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// The most transitions in one command, and their approximate size in bytes.
+const COMMAND_MAX: (usize, usize) = (512, 128 * 1024);
+/// A clock that has gone back by less than this stands still, microseconds.
+const CLOCK_SLACK_US: u64 = 1_000_000;
+
+struct Runner {
+    service: Service,
+    monitor: Monitor,
+    /// The log time of the last turn, microseconds.
+    now_us: u64,
+    /// Since when the cluster refuses writes for lack of disk space.
+    refuses_since: Option<Instant>,
+    /// The log time at which it last ended a long refusal. That is an outage which the log does not show.
+    refused_until_us: u64,
+    /// The error of the last turn.
+    error: Option<String>,
+    reported_at: Instant,
+}
+
+/// Never returns.
+pub(crate) async fn keep_running(service: Service) {
+    let mut runner = Runner {
+        service,
+        monitor: Monitor::default(),
+        now_us: 0,
+        refuses_since: None,
+        refused_until_us: 0,
+        error: None,
+        reported_at: Instant::now(),
+    };
+    loop {
+        let next_at = Instant::now() + INTERVAL;
+        let has_work_left = runner.take_turn().await;
+        (runner.service.queries().alert_bytes).store(runner.monitor.bytes() as u64, Ordering::Relaxed);
+        runner.report().await;
+        if !has_work_left {
+            sleep_until(next_at).await;
+        }
+    }
+}
+
+impl Runner {
+    /// Returns whether the next turn should follow at once.
+    async fn take_turn(&mut self) -> bool {
+        self.advance_clock(self.service.log_time_us());
+        let may_judge = self.follow_refusal();
+        let (assigned, revision) = (
+            self.assigned(&self.service.definitions()),
+            self.service.0.layers.replica.applied().revision,
+        );
+        if assigned.is_empty() {
+            (self.monitor, self.error) = (Monitor::default(), None);
+            return false;
+        }
+        if !self.monitor.has_work(&assigned, revision, self.now_us) {
+            self.monitor.rest(self.now_us);
+            return false;
+        }
+        let Ok(snapshot) = self.service.read().await else {
+            return false;
+        };
+        if snapshot.log_time_us > self.now_us || self.service.log_time_us() + CLOCK_SLACK_US < self.now_us {
+            self.advance_clock(snapshot.log_time_us);
+        }
+        let (assigned, revision) = (self.assigned(snapshot.definitions()), snapshot.revision);
+        let mut turn = Turn {
+            snapshot,
+            now_us: self.now_us,
+            transitions: BTreeMap::new(),
+            bytes: 0,
+        };
+        let mut monitor = std::mem::take(&mut self.monitor);
+        let (worked, assigned) = blocking::run(move || {
+            let worked = monitor.work(&assigned, &mut turn, may_judge);
+            (worked.map(|()| (monitor, turn.transitions)), assigned)
+        })
+        .await;
+        match worked {
+            Ok((monitor, transitions)) => {
+                (self.monitor, self.error) = (monitor, None);
+                let is_complete = self.commit(&assigned, transitions).await;
+                is_complete && may_judge && self.monitor.has_work(&assigned, revision, self.now_us)
+            }
+            Err(error) => {
+                if self.error.replace(error.to_string()).is_none() {
+                    tracing::error!(%error, "alerts cannot read the state");
+                }
+                false
+            }
+        }
+    }
+
+    /// After a reset of the cluster's time, the schedules are void.
+    fn advance_clock(&mut self, now_us: u64) {
+        if now_us + CLOCK_SLACK_US < self.now_us {
+            (self.monitor, self.now_us) = (Monitor::default(), now_us);
+            self.refused_until_us = self.refused_until_us.min(now_us);
+        }
+        self.now_us = self.now_us.max(now_us);
+    }
+
+    /// Returns whether the cluster accepts writes.
+    fn follow_refusal(&mut self) -> bool {
+        if self.service.alarms().refusal().is_some() {
+            self.refuses_since.get_or_insert_with(Instant::now);
+            return false;
+        }
+        if (self.refuses_since.take()).is_some_and(|since| since.elapsed() >= Duration::from_micros(OUTAGE_MIN_US)) {
+            self.refused_until_us = self.now_us;
+        }
+        true
+    }
+
+    fn assigned(&self, definitions: &Definitions) -> Assigned {
+        let own = (definitions.alerts.iter()).filter(|(_, alert)| alert.node_id == self.service.node_id());
+        let mut assigned = Assigned::from_iter(own.map(|(name, alert)| (name.clone(), alert.clone())));
+        for AlertJob { input, .. } in assigned.values_mut() {
+            input.ages_from_us = input.ages_from_us.max(self.refused_until_us);
+        }
+        assigned
+    }
+
+    /// Returns whether no command has failed. The objects of the others are due again.
+    async fn commit(
+        &mut self,
+        assigned: &Assigned,
+        transitions: BTreeMap<String, BTreeMap<String, Transition>>,
+    ) -> bool {
+        let (service, mut writes) = (&self.service, Vec::new());
+        for (name, objects) in transitions {
+            let Some(alert) = assigned.get(&name) else { continue };
+            for objects in commands_of(objects.into_values()) {
+                let roots = Vec::from_iter(objects.iter().map(|object| object.root.clone()));
+                let write = service.write(self.command(&name, alert, objects).into());
+                writes.push(async move { (alert, roots, write.await) });
+            }
+        }
+        let (mut is_complete, mut is_unknown) = (true, false);
+        for (alert, roots, reply) in join_all(writes).await {
+            let count = match reply {
+                Ok(Outcome::Imported { count }) => count,
+                _ => 0,
+            };
+            self.monitor
+                .retry(alert, roots.get(count..).unwrap_or_default(), self.now_us);
+            is_complete &= count > 0;
+            is_unknown |= matches!(reply, Err(ProposeError::Unknown(_)));
+        }
+        // Apply refuses a command for the revision 0, but only after the earlier commands of this node.
+        while let Some((name, alert)) = assigned.first_key_value().filter(|_| is_unknown) {
+            let barrier = Transitions {
+                revision: 0,
+                ..self.command(name, alert, Vec::new())
+            };
+            sleep(INTERVAL).await;
+            is_unknown = self.service.write(barrier.into()).await.is_err();
+        }
+        is_complete
+    }
+
+    fn command(&self, name: &str, alert: &AlertJob, objects: Vec<Transition>) -> Transitions {
+        Transitions {
+            name: name.to_owned(),
+            revision: alert.revision,
+            node_id: self.service.node_id(),
+            ages_from_us: alert.input.ages_from_us,
+            objects,
+        }
+    }
+
+    /// Stores the reports that have changed. The end of a start is reported at once.
+    async fn report(&mut self) {
+        let (is_due, mut writes) = (self.reported_at.elapsed() >= REPORT_INTERVAL, Vec::new());
+        let assigned = self.assigned(&self.service.definitions());
+        for (name, alert) in assigned.iter().filter(|(_, alert)| !alert.input.is_deleted) {
+            let stored = AlertKind::shown(alert).1;
+            let progress = match &self.error {
+                Some(error) => AlertProgress {
+                    state: JobState::Waiting,
+                    error: Some(error.clone()),
+                    ..stored.progress.clone()
+                },
+                None => self.monitor.progress(name, alert, &stored.progress, self.now_us),
+            };
+            if progress != stored.progress && (is_due || progress.starting != stored.progress.starting) {
+                let report = JobChange::Report(self.service.node_id(), encode(&AlertReport { progress, ..stored }));
+                writes.push(self.service.write(AlertKind::command(name, alert, report).into()));
+            }
+        }
+        if !join_all(writes).await.is_empty() {
+            self.reported_at = Instant::now();
+        }
+    }
+}
+
+fn commands_of(objects: impl Iterator<Item = Transition>) -> Vec<Vec<Transition>> {
+    let (mut commands, mut bytes) = (Vec::<Vec<_>>::new(), 0);
+    for object in objects {
+        bytes += object.bytes();
+        match commands.last_mut() {
+            Some(last) if last.len() < COMMAND_MAX.0 && bytes <= COMMAND_MAX.1 => last.push(object),
+            _ => {
+                bytes = object.bytes();
+                commands.push(vec![object]);
+            }
+        }
+    }
+    commands
+}

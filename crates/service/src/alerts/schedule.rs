@@ -1,0 +1,149 @@
+//! Divides the roots of a fleet into ranges, and has the time at which each range must be judged although none of its topics has changed.
+//!
+//! That time is the earliest of its objects: the end of a duration, or an age that reaches its bound. It may be too early, because the
+//! object has changed since. A start and a failed command make ranges due as well. So a fleet costs one entry for each range, however many
+//! of its objects wait for the clock.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+/// The objects of a range when it is made. One object that is due costs the reading of all.
+pub(super) const RANGE_OBJECTS: usize = 64;
+/// A range with fewer objects joins the one before it.
+const RANGE_OBJECTS_MIN: usize = RANGE_OBJECTS / 4;
+/// The memory of a range without its root, bytes.
+const RANGE_BYTES: usize = 96;
+pub(super) const NEVER: u64 = u64::MAX;
+
+/// See the module. Times are log times, microseconds.
+pub(super) struct Schedule {
+    /// By the [key](key_of) at which each range begins. Invariant: it has the empty key.
+    due_us: BTreeMap<String, u64>,
+    /// No range is due earlier.
+    earliest_us: u64,
+}
+
+/// The roots from `start` on, and before `end`; `None` is no bound.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Range {
+    pub start: Option<String>,
+    pub end: Option<String>,
+}
+
+/// The text of `root` that sorts as the keys of topics do.
+pub(super) fn key_of(root: &str) -> String {
+    root.replace('/', "\0")
+}
+
+fn root_of(key: &str) -> String {
+    key.replace('\0', "/")
+}
+
+impl Schedule {
+    /// All objects are one range, which is due at `now_us`.
+    pub fn new(now_us: u64) -> Self {
+        Self {
+            due_us: BTreeMap::from([(String::new(), now_us)]),
+            earliest_us: now_us,
+        }
+    }
+
+    /// No range is due before this time.
+    pub const fn earliest_us(&self) -> u64 {
+        self.earliest_us
+    }
+
+    /// Its approximate memory.
+    pub fn bytes(&self) -> usize {
+        self.due_us.len() * (RANGE_BYTES + self.due_us.keys().next_back().map_or(0, String::len))
+    }
+
+    /// The object at `root` must be judged at `at_us`.
+    pub fn note(&mut self, root: &str, at_us: u64) {
+        if at_us != NEVER
+            && let Some((_, due_us)) = self.due_us.range_mut(..=key_of(root)).next_back()
+        {
+            *due_us = at_us.min(*due_us);
+            self.earliest_us = at_us.min(self.earliest_us);
+        }
+    }
+
+    /// The starts of the ranges that are due at `now_us`, the most urgent first.
+    pub fn due(&self, now_us: u64) -> Vec<Option<String>> {
+        if self.earliest_us > now_us {
+            return Vec::new();
+        }
+        let mut due = Vec::from_iter(self.due_us.iter().filter(|(_, due_us)| **due_us <= now_us));
+        due.sort_by_key(|(_, due_us)| **due_us);
+        due.iter()
+            .map(|(key, _)| (!key.is_empty()).then(|| root_of(key)))
+            .collect()
+    }
+
+    /// The range that begins at `start`.
+    pub fn range(&self, start: Option<String>) -> Range {
+        let after = (
+            Bound::Excluded(key_of(start.as_deref().unwrap_or_default())),
+            Bound::Unbounded,
+        );
+        let end = self.due_us.range(after).next().map(|(key, _)| root_of(key));
+        Range { start, end }
+    }
+
+    /// Records that `count` objects of `range` were judged, and are next due at `next_us`. Those from `rest` on were left, and stay due.
+    pub fn judged(&mut self, range: &Range, rest: Option<&str>, count: usize, next_us: u64) {
+        let start = range.start.as_deref().unwrap_or_default();
+        let former_us = self.due_us.insert(key_of(start), next_us);
+        match rest {
+            Some(rest) => self.due_us.extend(former_us.map(|due_us| (key_of(rest), due_us))),
+            None if count < RANGE_OBJECTS_MIN && !start.is_empty() => {
+                self.due_us.remove(&key_of(start));
+                self.note(start, next_us);
+            }
+            None => {}
+        }
+    }
+
+    /// Finds the earliest time again, after some ranges were [judged](Self::judged).
+    pub fn settle(&mut self) {
+        self.earliest_us = self.due_us.values().copied().min().unwrap_or(NEVER);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The ranges begin at the start, at `a/m` and at `a-b/a`, which follows all of `a/`.
+    fn three_ranges() -> Schedule {
+        let mut schedule = Schedule::new(5);
+        for (start, rest) in [(None, Some("a/m")), (Some("a/m"), Some("a-b/a")), (Some("a-b/a"), None)] {
+            let start = start.map(str::to_owned);
+            assert_eq!(schedule.due(5), std::slice::from_ref(&start));
+            schedule.judged(&schedule.range(start), rest, RANGE_OBJECTS, NEVER);
+        }
+        schedule.settle();
+        assert_eq!(schedule.earliest_us(), NEVER);
+        schedule
+    }
+
+    #[test]
+    fn an_object_makes_only_its_range_due() {
+        let mut schedule = three_ranges();
+        schedule.note("a/z", 20);
+        schedule.note("a/n", 30);
+        schedule.note("b/a", 10);
+        assert!(schedule.due(9).is_empty());
+        let due = schedule.due(20);
+        assert_eq!(due, [Some("a-b/a".to_owned()), Some("a/m".to_owned())]);
+        assert_eq!(schedule.range(due[1].clone()).end, due[0]);
+    }
+
+    #[test]
+    fn a_small_range_passes_its_time_to_the_one_before() {
+        let mut schedule = three_ranges();
+        schedule.judged(&schedule.range(Some("a/m".to_owned())), None, 1, 40);
+        assert_eq!(schedule.due(40), [None]);
+        assert_eq!(schedule.range(None).end.as_deref(), Some("a-b/a"));
+    }
+}
