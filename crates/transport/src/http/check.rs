@@ -21,6 +21,7 @@ use banyan_core::command::{
 use banyan_core::limits::SECURITY_USERS_MAX;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal, Trial};
 use banyan_runtime::blocking;
+use banyan_service::alerts::AlertKind;
 use banyan_service::sinks::SinkKind;
 use banyan_service::sources::SourceKind;
 use banyan_service::sync_jobs::SyncKind;
@@ -28,6 +29,7 @@ use banyan_service::warnings;
 use bytes::Bytes;
 
 use super::access::Caller;
+use super::alerts::definitions as alerts;
 use super::extract::json::JsonBody;
 use super::extract::target::{JOB_NAME, RequestTarget, TargetSyntax};
 use super::history::definitions as histories;
@@ -55,6 +57,7 @@ enum Kind {
     Keep,
     Source,
     Job,
+    Alert,
     Role,
     Issuer,
     User,
@@ -62,7 +65,7 @@ enum Kind {
 }
 
 /// The route of each kind, as the table of routes writes it.
-const ROUTES: [(&str, Kind); 15] = [
+const ROUTES: [(&str, Kind); 16] = [
     ("/v1/defaults/{*topic}", Kind::Defaults),
     ("/v1/quotas/{*topic}", Kind::Quota),
     ("/v1/histories/{name}", Kind::History),
@@ -74,6 +77,7 @@ const ROUTES: [(&str, Kind); 15] = [
     ("/v1/keeps/{name}", Kind::Keep),
     ("/v1/sources/{name}", Kind::Source),
     ("/v1/sync/jobs/{name}", Kind::Job),
+    ("/v1/alerts/{name}", Kind::Alert),
     ("/v1/security/roles/{name}", Kind::Role),
     ("/v1/security/issuers/{name}", Kind::Issuer),
     ("/v1/security/users/{name}", Kind::User),
@@ -208,6 +212,7 @@ async fn try_change(
         | Outcome::Synced => Ok(()),
         Outcome::SecurityRefused(refusal) => Err(security::refused(refusal)),
         Outcome::SyncRefused(SyncRefusal::TooManyJobs) if kind == Kind::Source => Err(SourceKind::too_many()),
+        Outcome::SyncRefused(SyncRefusal::TooManyJobs) if kind == Kind::Alert => Err(AlertKind::too_many()),
         other => Err(Failure::of_outcome(&other)),
     }
 }
@@ -256,6 +261,10 @@ async fn plan_put(
             .0
             .into(),
         Kind::Job => jobs::plan(&job_name()?, &body, state)?.into(),
+        Kind::Alert => {
+            let settings = JsonBody::of(http, body).read().await?;
+            alerts::plan(http, &job_name()?, &settings, state).await?.into()
+        }
         Kind::Role => of_security(roles::plan(target, JsonBody::of(http, body)).await?),
         Kind::Issuer => {
             let (name, settings) = (target.name(&ACCOUNT_NAME)?, JsonBody::of(http, body).read().await?);
@@ -300,6 +309,7 @@ fn plan_delete(kind: Kind, target: &RequestTarget, state: &StateSnapshot) -> Res
         .into(),
         Kind::Source => return removal::<SourceKind>(target, state),
         Kind::Job => return removal::<SyncKind>(target, state),
+        Kind::Alert => return removal::<AlertKind>(target, state),
         Kind::Role => of_security(SecurityChange::DeleteRole(account()?)),
         Kind::Issuer => of_security(SecurityChange::DeleteIssuer(account()?)),
         Kind::User => of_security(SecurityChange::DeleteUser(

@@ -1,4 +1,4 @@
-//! The handlers that sync jobs, sinks and sources share.
+//! The handlers that sync jobs, sinks, sources and alerts share.
 
 use axum::Json;
 use axum::http::StatusCode;
@@ -113,6 +113,7 @@ pub(super) async fn latest(http: &Caller) -> Result<StateSnapshot, Failure> {
 pub(super) fn find<'a, K: ServedKind>(snapshot: &'a StateSnapshot, name: &str) -> Result<&'a Job<K::Input>, Failure> {
     K::all(snapshot.definitions())
         .get(name)
+        .filter(|job| !K::is_deleted(job))
         .ok_or_else(|| K::not_found(name))
 }
 

@@ -18,7 +18,8 @@
 //! | `cluster` | the cluster and its nodes |
 //! | `views` | definitions of views, their rows and feeds |
 //! | `couch`, `sync` | databases over the CouchDB protocol; their settings, conflicts and jobs |
-//! | `jobs` | the handlers that sync jobs, sinks and sources share |
+//! | `jobs` | the handlers that sync jobs, sinks, sources and alerts share |
+//! | `alerts` | definitions of alerts, and the list of those that are raised |
 //! | `sinks` | webhooks, tables and brokers that receive messages |
 //! | `sources`, `links` | subscriptions at other brokers; the checks that they share with sinks |
 //! | `dead_letters` | dead letters of sinks and groups |
@@ -32,6 +33,7 @@
 )]
 
 mod access;
+mod alerts;
 mod budget;
 mod check;
 mod cluster;

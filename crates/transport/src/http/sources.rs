@@ -16,11 +16,12 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicFilter;
 use banyan_outbound::sources::{Upstream, random_client_id};
 use banyan_runtime::blocking;
+use banyan_service::alerts::conflicts;
 use banyan_service::jobs::{JobKind, encode};
 use banyan_service::links::{KEEP_ALIVE_S, LinkName, Links};
 use banyan_service::local_node::LocalNode;
 use banyan_service::sinks::Secrets;
-use banyan_service::sources::{SourceDefinition, SourceKind, describe};
+use banyan_service::sources::{SourceDefinition, SourceKind, describe, written_filters};
 use banyan_service::warnings::{self, Defined};
 
 use crate::http::access::Caller;
@@ -111,6 +112,9 @@ pub(super) async fn plan(
     state: &StateSnapshot,
 ) -> Result<(ChangeSource, Upstream), Failure> {
     require_level(&http.service, Need::NONE.and(need_of_connection(&settings.mqtt))).await?;
+    if let Some(detail) = conflicts::of_source(state.definitions(), &written_filters(&settings)) {
+        return Err(Failure::new(ProblemKind::UnsafeChange, detail));
+    }
     let source = state.definitions().sources.get(name);
     let former = source.map(|source| stored(state, name, source)).transpose()?;
     let session = |definition: &SourceDefinition| (definition.settings.from.clone(), definition.client_id.clone());

@@ -101,6 +101,11 @@ const REQUESTS: &[Request] = &[
     to("POST", "/v1/transactions")
         .with(r#"{"else":[{"delete":{"topic":"{topic}"}}]}"#)
         .note("that writes"),
+    to("GET", "/v1/alerts"),
+    to("GET", "/v1/alerts/{name}").at("/v1/alerts/a"),
+    to("PUT", "/v1/alerts/{name}").at("/v1/alerts/a").with("{}"),
+    to("DELETE", "/v1/alerts/{name}").at("/v1/alerts/a"),
+    to("GET", "/v1/raised-alerts"),
     to("GET", "/v1/sources"),
     to("GET", "/v1/sources/{name}").at("/v1/sources/s"),
     to("PUT", "/v1/sources/{name}").at("/v1/sources/s").with("{}"),

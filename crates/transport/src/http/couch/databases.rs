@@ -86,7 +86,11 @@ pub(super) async fn create(http: &Caller, name: &str) -> Answer {
     }
     let (root, _) = parse_name(name)?;
     databases::check_name(&root).map_err(CouchError::illegal_name)?;
-    match databases::store(http, root, Condition::Absent, DatabaseSettings::default()).await? {
+    let settings = DatabaseSettings::default();
+    if http.access.require(ClusterRight::Admin).is_ok() {
+        databases::refuse_alerts(&http.service.reader().local(), &root, &settings)?;
+    }
+    match databases::store(http, root, Condition::Absent, settings).await? {
         Outcome::Applied { .. } => Ok(ok(StatusCode::CREATED)),
         Outcome::ConditionFailed { .. } => Err(exists()),
         other => Err(CouchError::of_outcome(&other)),

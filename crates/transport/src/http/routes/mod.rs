@@ -2,10 +2,11 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `reads`, `objects`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `sources`, `security`, `tenants`, `definitions`, `cluster`, `groups` | the parts of the table |
+//! | `reads`, `objects`, `alerts`, `writes`, `keeps`, `history`, `views`, `sync`, `sinks`, `sources`, `security`, `tenants`, `definitions`, `cluster`, `groups` | the parts of the table |
 //! | `input` | refuses or names the input that a route does not take |
 //! | `parameters` | parameters and headers that several routes have |
 
+mod alerts;
 mod cluster;
 mod definitions;
 mod groups;
@@ -209,10 +210,11 @@ impl Checks {
 }
 
 /// All routes, by section.
-pub(super) fn table() -> [(&'static str, Vec<Route>); 17] {
+pub(super) fn table() -> [(&'static str, Vec<Route>); 18] {
     [
         ("reads", reads::topics()),
         ("objects", objects::routes()),
+        ("alerts", alerts::routes()),
         ("feeds", reads::feeds()),
         ("writes", writes::topics()),
         ("defaults", writes::defaults()),

@@ -11,6 +11,7 @@ use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::alerts::conflicts;
 use banyan_service::warnings::{self, Defined};
 
 use super::sharing;
@@ -77,7 +78,14 @@ pub fn plan(
         Some(database) => (Condition::Revision(database.revision), database.settings.clone()),
         None => (Condition::Absent, DatabaseSettings::default()),
     };
-    Ok((condition, updated(former, request, name)?))
+    let settings = updated(former, request, name)?;
+    refuse_alerts(state, name, &settings).map(|()| (condition, settings))
+}
+
+/// Refuses a database in which sync could write the topics of an alert.
+pub fn refuse_alerts(state: &StateSnapshot, name: &TopicName, settings: &DatabaseSettings) -> Result<(), Failure> {
+    let conflict = conflicts::of_database(state.definitions(), name, &settings.skip);
+    conflict.map_or(Ok(()), |detail| Err(Failure::new(ProblemKind::UnsafeChange, detail)))
 }
 
 /// Answers with the database as it was.

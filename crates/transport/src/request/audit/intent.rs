@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use banyan_api::alert::AlertSettings;
 use banyan_api::job::JobSettings;
 use banyan_api::sink::Route;
 use banyan_core::command::{
@@ -189,6 +190,7 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
             )
         }
         Operation::ChangeSource(source) => return Vec::from_iter(of_source(&source.0).map(setting)),
+        Operation::ChangeAlert(alert) => return Vec::from_iter(of_alert(&alert.job).map(setting)),
         Operation::ChangeSink(sink) => return Vec::from_iter(of_sink(&sink.job).map(setting)),
         Operation::Sync(sync) => return Vec::from_iter(of_sync(sync).map(setting)),
         _ => return Vec::new(),
@@ -290,6 +292,25 @@ fn of_source(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
             )
         }
         JobChange::Delete => format!("source {name} deleted"),
+        JobChange::Assign(_) | JobChange::Report(..) => return None,
+    })
+}
+
+fn of_alert(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
+    Some(match change {
+        JobChange::Put { definition, .. } => {
+            let alert: AlertSettings = serde_json::from_slice(definition).unwrap_or_default();
+            format!(
+                "alert {name} set: filter {}, where {}, for {} s, until {}, select {}, topic {}",
+                alert.filter,
+                alert.condition,
+                alert.for_s,
+                or_none(alert.until),
+                list(&alert.select),
+                or_none(alert.topic),
+            )
+        }
+        JobChange::Delete => format!("alert {name} deleted"),
         JobChange::Assign(_) | JobChange::Report(..) => return None,
     })
 }

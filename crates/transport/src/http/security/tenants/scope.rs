@@ -12,16 +12,16 @@ use banyan_core::command::{
 };
 use banyan_core::dead_letter::{DEFAULT_ROOT, LetterOwner};
 use banyan_core::keyspace::history::Stamp;
-use banyan_core::keyspace::job::SourceJob;
 use banyan_core::keyspace::{Selection, TopicRecord};
 use banyan_core::security::{Directory, is_covered, meet};
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::alerts::AlertKind;
 use banyan_service::jobs::JobKind;
 use banyan_service::sinks::{SinkKind, dead_letters};
-use banyan_service::sources::SourceKind;
+use banyan_service::sources::{SourceKind, written_filters};
 use banyan_service::sync_jobs::SyncKind;
 
 use super::ownership;
@@ -146,7 +146,7 @@ impl Scope {
         snapshot.group_policies().filter(|(scope, _)| self.owns(scope.name))
     }
 
-    /// The sinks, sources, sync jobs and databases. They end before the values, or they would pass the deletions on to the tenant's own
+    /// The sinks, sources, alerts, sync jobs and databases. They end before the values, or they would pass the deletions on to the tenant's own
     /// servers, and bring values back.
     pub(super) fn connections(&self, snapshot: &StateSnapshot) -> Vec<Definition> {
         let mut found = Vec::new();
@@ -157,9 +157,15 @@ impl Scope {
             }
         }
         for (name, source) in &snapshot.definitions().sources {
-            if self.covers(&written_filters(source)) {
+            if self.covers(&written_filters(&SourceKind::shown(source).0.settings)) {
                 let deletion = SourceKind::command(name, source, JobChange::Delete);
                 found.push(definition(format!("source {name}"), deletion));
+            }
+        }
+        for (name, alert) in AlertKind::select(snapshot.definitions(), None) {
+            if is_covered(&alert.input.place.roots, &self.subtrees) {
+                let deletion = AlertKind::command(name, alert, JobChange::Delete);
+                found.push(definition(format!("alert {name}"), deletion));
             }
         }
         for (name, job) in snapshot.jobs().iter().filter(|(_, job)| self.contains(&job.input)) {
@@ -330,7 +336,7 @@ impl Scope {
             }
         }
         for (name, source) in &snapshot.definitions().sources {
-            if meets(&written_filters(source)) {
+            if meets(&written_filters(&SourceKind::shown(source).0.settings)) {
                 warnings.push(format!(
                     "The source {name} stays, because it also has other topics. Narrow its filters, or it may write the subtree again."
                 ));
@@ -363,17 +369,6 @@ impl Scope {
         }
         warnings
     }
-}
-
-/// The filters of the topics that `source` writes in this cluster.
-fn written_filters(source: &SourceJob) -> Vec<String> {
-    let settings = SourceKind::definition(source).unwrap_or_default().settings;
-    let stripped_count = settings.mqtt.strip.as_ref().map_or(0, |strip| strip.split('/').count());
-    let rename = |filter: &String| {
-        let levels = settings.mqtt.prefix.as_deref().into_iter();
-        Vec::from_iter(levels.chain(filter.split('/').skip(stripped_count))).join("/")
-    };
-    settings.filters.iter().map(rename).collect()
 }
 
 /// The first wanted topic of `filter` of which a history shows anything. It may have been deleted.
