@@ -8,7 +8,7 @@ use crate::commands::Command;
 const GROUPS: [(&str, &str); 6] = [
     (
         "Topics",
-        "get put patch delete list children query watch txn history keep defaults quota",
+        "get put patch delete list children query alert watch txn history keep defaults quota",
     ),
     ("Views and copies", "view sync sink source export import"),
     ("Monitoring", "status health top session group presence"),

@@ -1,5 +1,6 @@
 //! The commands, one file per verb.
 
+mod alert;
 mod cert;
 mod children;
 mod completion;
@@ -140,6 +141,9 @@ pub(crate) enum Command {
     /// Send messages, or the latest values, to a webhook, a PostgreSQL table or another broker
     #[command(subcommand)]
     Sink(sink::Commands),
+    /// Keep a topic below each object that meets a condition, such as "too warm for ten minutes"
+    #[command(subcommand)]
+    Alert(alert::Commands),
     /// Receive the messages of another MQTT broker
     #[command(subcommand)]
     Source(source::Commands),
@@ -227,6 +231,7 @@ impl Command {
             Self::Session(session) => session.run(client, output),
             Self::Group(group) => group.run(client, output),
             Self::Sink(sink) => sink.run(client, output),
+            Self::Alert(alert) => alert.run(client, output),
             Self::Source(source) => source.run(client, output),
             Self::Presence(presence) => presence.run(client, output),
             Self::Security(security) => security.run(client, output),
@@ -242,7 +247,7 @@ impl Command {
 }
 
 /// Required freshness of a read.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 struct ReadOptions {
     /// linearizable, local (the node's own state, even without a quorum) or at_least=REVISION
     #[arg(long, value_name = "HOW")]

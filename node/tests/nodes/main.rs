@@ -5,6 +5,7 @@
 #![allow(clippy::disallowed_methods, reason = "these nodes run in real time")]
 
 mod alarms;
+mod alerts;
 mod availability;
 mod compatibility;
 mod conformance;

@@ -28,6 +28,7 @@ pub(super) enum Kind {
     Keeps,
     Sources,
     Jobs,
+    Alerts,
     Roles,
     Issuers,
     Users,
@@ -60,6 +61,7 @@ impl Kind {
             Self::Keeps => ("keeps", "/v1/keeps"),
             Self::Sources => ("sources", "/v1/sources"),
             Self::Jobs => ("jobs", "/v1/sync/jobs"),
+            Self::Alerts => ("alerts", "/v1/alerts"),
             Self::Roles => ("roles", "/v1/security/roles"),
             Self::Issuers => ("issuers", "/v1/security/issuers"),
             Self::Users => ("users", "/v1/security/users"),
@@ -140,7 +142,7 @@ impl Id {
                 let topic = TopicName::parse(name).map(drop);
                 return topic.map_err(|error| format!("the name is the root of a subtree: {error}"));
             }
-            Kind::Histories | Kind::Views | Kind::Sinks | Kind::Keeps | Kind::Sources | Kind::Jobs => (
+            Kind::Histories | Kind::Views | Kind::Sinks | Kind::Keeps | Kind::Sources | Kind::Jobs | Kind::Alerts => (
                 is_view_name(name),
                 "up to 64 lowercase letters and digits, with _ or - after the first",
             ),

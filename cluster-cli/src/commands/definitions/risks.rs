@@ -27,6 +27,7 @@ pub(super) fn loss(step: &Step<'_>) -> Option<&'static str> {
             Kind::Sinks | Kind::Sources => Some("discards its waiting messages"),
             Kind::Policies => Some("discards the messages of its groups that have no members"),
             Kind::Presence => Some("deletes the topics of connected clients"),
+            Kind::Alerts => Some("deletes the topics of its raised alerts"),
             Kind::Users => Some("deletes its password, tokens and sessions"),
             Kind::Issuers => Some("deletes the sessions of its users"),
             Kind::Defaults | Kind::Quotas | Kind::Views | Kind::Keeps | Kind::Jobs | Kind::Roles | Kind::Security => {

@@ -3,6 +3,7 @@
 
 use std::fmt::Display;
 
+use banyan_api::alert::AlertSettings;
 use banyan_api::defaults::Defaults;
 use banyan_api::group::GroupPolicy;
 use banyan_api::job::JobSettings;
@@ -58,6 +59,7 @@ impl Form {
             Kind::Keeps => Self::with::<KeepSettings>(),
             Kind::Sources => Self::with::<SourceSettings>(),
             Kind::Jobs => Self::with::<JobSettings>(),
+            Kind::Alerts => Self::with::<AlertSettings>(),
             Kind::Roles => Self::with::<RoleSettings>(),
             Kind::Issuers => Self::with::<IssuerSettings>(),
             Kind::Users => Self::with::<UserSettings>(),
@@ -273,6 +275,14 @@ impl Settings for JobSettings {
     fn check(&self) -> Checked {
         check("remote", RemoteUrl::parse(&self.remote))?;
         check("filter", self.filter.as_deref().map(TopicFilter::parse).transpose()).map(drop)
+    }
+}
+
+impl Settings for AlertSettings {
+    fn check(&self) -> Checked {
+        check("filter", TopicFilter::parse(&self.filter))?;
+        let advice = "write the roots of the objects without `#`, such as fleet/+/+";
+        require("filter", !self.filter.ends_with('#'), advice)
     }
 }
 

@@ -25,7 +25,7 @@ use crate::error::CliError;
 use crate::output::Output;
 
 /// Arguments of `query`.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct Query {
     /// The roots of the objects, without #, such as 'fleet/+/+'
     filter: String,
@@ -87,6 +87,16 @@ fn parameter(text: &str) -> Result<(String, Box<RawValue>), String> {
 }
 
 impl Query {
+    /// The objects of `filter` that meet `condition`.
+    pub(super) fn of(filter: &str, condition: &str, select: &[String]) -> Self {
+        Self {
+            filter: filter.to_owned(),
+            condition: Some(condition.to_owned()),
+            select: select.to_vec(),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         if self.watch {
             return self.follow(client, output);

@@ -1,4 +1,4 @@
-//! Prepares the cluster over HTTP: the topic `about`, the view, the history, the keep rule, presence, and a user if the rules
+//! Prepares the cluster over HTTP: the topic `about`, the view, the history, the keep rule, presence, two alerts, and a user if the rules
 //! apply.
 
 use std::io;
@@ -26,6 +26,10 @@ const VIEW: &str = r#"{"filter":"sites/+/+/state","key":["topic[1]","topic[2]"],
 const HISTORY: &str = r#"{"filter":"sites/#","keep_s":86400,"keep_bytes":33554432}"#;
 const KEEP: &str = r#"{"filter":"sites/+/+/state"}"#;
 const PRESENCE: &str = r#"{"topic":"presence/%c"}"#;
+/// One boiler exceeds this power at its first target.
+const HIGH_POWER: &str = r#"{"filter":"sites/+/+","where":"$.state.power_kw > 25","for_s":10,"until":"$.state.power_kw < 23",
+    "select":["$.state.power_kw"]}"#;
+const SILENT: &str = r#"{"filter":"sites/+/+","where":"age($.state) > 60"}"#;
 
 /// Preserves the user's edits across a restart.
 const IF_ABSENT: &str = "If-None-Match: *\r\n";
@@ -50,8 +54,14 @@ pub(super) async fn prepare(plan: &PlaygroundPlan) -> io::Result<Option<String>>
     if let Err(error) = put(plan, "/v1/histories/sites", &if_absent, JSON, HISTORY).await {
         say(&format!("the demo runs without its history: {error}"));
     }
-    if let Err(error) = enable_presence(plan, login.as_deref().unwrap_or_default()).await {
-        say(&format!("the demo runs without presence: {error}"));
+    for (what, path, body) in [
+        ("presence", "/v1/presence", PRESENCE),
+        ("the alert high-power", "/v1/alerts/high-power", HIGH_POWER),
+        ("the alert silent", "/v1/alerts/silent", SILENT),
+    ] {
+        if let Err(error) = put_unless_set(plan, path, login.as_deref().unwrap_or_default(), body).await {
+            say(&format!("the demo runs without {what}: {error}"));
+        }
     }
 
     let Some(login) = login else { return Ok(None) };
@@ -62,12 +72,12 @@ pub(super) async fn prepare(plan: &PlaygroundPlan) -> io::Result<Option<String>>
     Ok(Some(password))
 }
 
-/// Preserves the user's own setting. This PUT takes no precondition.
-async fn enable_presence(plan: &PlaygroundPlan, login: &str) -> io::Result<()> {
-    let request = format!("GET /v1/presence HTTP/1.0\r\nHost: 127.0.0.1\r\n{login}\r\n");
+/// Preserves the user's own setting, where a PUT takes no precondition.
+async fn put_unless_set(plan: &PlaygroundPlan, path: &str, login: &str, body: &str) -> io::Result<()> {
+    let request = format!("GET {path} HTTP/1.0\r\nHost: 127.0.0.1\r\n{login}\r\n");
     match send(plan, &request).await {
         200 => Ok(()),
-        _ => put(plan, "/v1/presence", login, JSON, PRESENCE).await,
+        _ => put(plan, path, login, JSON, body).await,
     }
 }
 

@@ -108,6 +108,13 @@ impl Definitions<'_> {
                     None => {}
                 }
             }
+            Kind::Alerts => {
+                let topic = settings["topic"].as_str().unwrap_or("alerts/NAME");
+                for path in texts(&settings["select"]) {
+                    let (verb, place) = (format!("copies {path} of"), format!("to their topic {topic}"));
+                    add(&verb, parsed(&settings["filter"]), &[], &place, Value::Null);
+                }
+            }
             Kind::Sinks => {
                 let place = format!("to {}", origin(text("to")));
                 add("sends", parsed(&settings["filters"]), &[], &place, link(text("to")));

@@ -59,7 +59,7 @@ impl<'a> Comparison<'a> {
             Kind::Issuers => self.of_issuer(step),
             Kind::Quotas => self.of_quota(step.id),
             Kind::Security => Vec::from_iter(of_mode(step)),
-            Kind::Keeps | Kind::Sinks | Kind::Sources | Kind::Jobs => self.of_flows(step),
+            Kind::Keeps | Kind::Sinks | Kind::Sources | Kind::Jobs | Kind::Alerts => self.of_flows(step),
             Kind::Policies | Kind::Presence | Kind::Databases => self.of_flows(step),
             // A reader needs the right to read the topic itself.
             Kind::Defaults | Kind::Histories | Kind::Views => Vec::new(),
