@@ -193,6 +193,11 @@ pub const SCENARIOS: &[Scenario] = &[
         turn: combined,
     },
     Scenario {
+        name: "alerts",
+        about: "rooms become too warm, fall silent and expire, with crashes, partitions, jumps of clocks and outages of the whole cluster",
+        turn: alerts,
+    },
+    Scenario {
         name: "copies",
         about: "nodes return with earlier copies of their disks, and clones start beside them, with crashes and partitions",
         turn: |plan| plan.classes = [Class::Rollback, Class::Clone, Class::Crash, Class::Partition].into(),
@@ -314,9 +319,22 @@ fn queries(plan: &mut Plan) {
 
 /// The faults are those of [`fleet`]. The features of the seed adapt the rest.
 pub(crate) fn combined(plan: &mut Plan) {
+    combine(plan, ClientSet::Combined);
+}
+
+/// The faults are those of [`combined`], partitions, and jumps of clocks. The run adds an outage. Afterwards the cluster is healthy for long
+/// enough to measure delays.
+pub(crate) fn alerts(plan: &mut Plan) {
+    combine(plan, ClientSet::Alerts);
+    plan.classes.insert(Class::Partition);
+    plan.classes.extend((plan.seed % 4 == 1).then_some(Class::ClockJump));
+    plan.after_healing_us = 22_000_000;
+}
+
+fn combine(plan: &mut Plan, clients: ClientSet) {
     let keep_bytes = plan.knobs.message_keep_bytes;
     fleet(plan);
-    plan.clients = ClientSet::Combined;
+    plan.clients = clients;
     (plan.knobs.message_keep_bytes, plan.knobs.drain_will_delay_s) = (keep_bytes, 1);
     // All checks need the whole log, so no node may purge an entry in the step in which it applies that entry.
     plan.knobs.log_keep_bytes = plan.knobs.log_keep_bytes.max(32 * 1024);

@@ -82,6 +82,7 @@ impl PlantedBug {
     pub fn turn(&self, plan: &mut Plan) {
         plan.classes.extend(self.needs);
         match self.invariants {
+            ["I-96" | "I-97", ..] => scenario::alerts(plan),
             _ if self.is_of_two_features() => scenario::combined(plan),
             [bank::ID] => plan.clients = ClientSet::Bank,
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
@@ -806,6 +807,30 @@ pub const BUGS: &[PlantedBug] = &[
         what: "a keep rule stores an event under a topic that a deny rule excludes for its publisher",
         invariants: &["I-52"],
         budget: 30,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "outage",
+        planted_in: &[PlantedIn::Code(Bug::OutageAsSilence)],
+        what: "alerts count an outage of the cluster as the silence of devices",
+        invariants: &["I-96"],
+        budget: 10,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "duration",
+        planted_in: &[PlantedIn::Code(Bug::RestartedDuration)],
+        what: "a node that takes over an alert starts the durations of its pending objects again",
+        invariants: &["I-96"],
+        budget: 20,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "forgery",
+        planted_in: &[PlantedIn::Code(Bug::UnseenForgery)],
+        what: "an alert does not notice that a client has written its topic",
+        invariants: &["I-97"],
+        budget: 10,
         needs: &[],
     },
 ];

@@ -63,7 +63,7 @@ pub(super) async fn log_in(operator: &mut Client<'_>, user: &str, login: &Login)
 impl Customer {
     /// In a cluster that begins below the level of tenants, `a` has none, and `b` arrives as a tenant after the upgrade.
     pub(super) fn both(plan: &Plan) -> [Self; 2] {
-        let shares_names = features::is_chosen(&tenants::KIND, plan.seed);
+        let shares_names = features::is_chosen(&tenants::KIND, plan);
         ["a", "b"].map(|name| Self {
             name,
             is_tenant: shares_names && (name == "b" || plan.knobs.first_level_max >= HAS_TENANTS),

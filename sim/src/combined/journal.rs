@@ -34,6 +34,8 @@ pub(super) struct Logged {
     pub(super) expires: bool,
     /// Whether `keep clean` has made the deletion.
     pub(super) is_withdrawal: bool,
+    /// Whether an alert has written the value.
+    pub(super) is_alert: bool,
     /// The user that a value names.
     pub(super) user: Option<String>,
     /// If the value is a dead letter, the topic of its message.
@@ -90,6 +92,7 @@ impl Logged {
             qos: 0,
             expires: false,
             is_withdrawal: false,
+            is_alert: false,
             user: None,
             dead_topic: None,
         };
@@ -100,6 +103,7 @@ impl Logged {
                 bytes: (plain.topic.len() + record.metadata_bytes().len() + record.payload_bytes().len()) as u64,
                 qos: *qos,
                 expires: record.expires_at_us().is_some(),
+                is_alert: record.alert().is_some(),
                 user: record.user().map(str::to_owned),
                 dead_topic: record.metadata().user_property("dead-topic").map(str::to_owned),
                 ..plain

@@ -37,7 +37,7 @@ use self::world::World;
 use crate::cluster::Cluster;
 use crate::faults::plan::Plan;
 use crate::fleet::Phase;
-use crate::history::{CommittedLog, RunSettings};
+use crate::history::{CommittedLog, RunSettings, Time};
 use crate::invariants::coverage::Coverage;
 
 /// A broken invariant, and a sentence with the facts.
@@ -45,12 +45,14 @@ pub(crate) type Breach = (&'static str, String);
 
 /// Lets the features of the seed adapt its plan.
 pub(crate) fn adapt(plan: &mut Plan) {
-    features::chosen(plan.seed).for_each(|feature| (feature.adapt)(plan));
+    for feature in features::chosen(plan) {
+        (feature.adapt)(plan);
+    }
 }
 
-/// The names of the features that `seed` has chosen.
-pub(crate) fn feature_names(seed: u64) -> Vec<&'static str> {
-    features::chosen(seed).map(|feature| feature.name).collect()
+/// The names of the features that the seed of `plan` has chosen.
+pub(crate) fn feature_names(plan: &Plan) -> Vec<&'static str> {
+    features::chosen(plan).iter().map(|feature| feature.name).collect()
 }
 
 /// The events that a set of seeds must contain: those of each feature, and each kind of operation and definition.
@@ -70,7 +72,9 @@ impl Combined {
     /// Starts the clients.
     pub(crate) fn start(cluster: &mut Cluster, plan: &Plan, settings: &RunSettings) -> Rc<Self> {
         let world = World::new(cluster, plan, settings);
-        let features = features::chosen(plan.seed).map(|feature| (feature.create)(&world));
+        let features = features::chosen(plan)
+            .into_iter()
+            .map(|feature| (feature.create)(&world));
         let combined = Rc::new(Self {
             features: features.collect(),
             world,
@@ -89,9 +93,10 @@ impl Combined {
         self.world.phase.get()
     }
 
-    /// Lets clients connect to these nodes only.
-    pub(crate) fn serve_at(&self, nodes: &[u64]) {
+    /// The faults have ended at `now`. Clients connect to these `nodes` only.
+    pub(crate) fn on_healed(&self, nodes: &[u64], now: Time) {
         self.world.nodes.replace(nodes.to_vec());
+        self.world.healed_at.set(Some(now));
     }
 
     pub(crate) fn end_traffic(&self) {

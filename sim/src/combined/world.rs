@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Breach;
 use super::customer::Customer;
-use super::features::{self, Kind};
+use super::features::Kind;
 use super::journal::Journal;
 use crate::client::Login;
 use crate::client::http::HttpClient;
@@ -28,7 +28,7 @@ use crate::components::net::SimNet;
 use crate::components::random::stream;
 use crate::faults::plan::Plan;
 use crate::fleet::Phase;
-use crate::history::RunSettings;
+use crate::history::{RunSettings, Time};
 use crate::invariants::coverage::Coverage;
 
 /// Time limit for a CONNACK or an answer.
@@ -44,10 +44,13 @@ const POLL: Duration = Duration::from_millis(50);
 
 pub(super) struct World {
     pub(super) seed: u64,
+    /// The names of the features that the seed has chosen.
+    features: Vec<&'static str>,
     net: SimNet,
     /// The nodes to which clients connect.
     pub(super) nodes: RefCell<Vec<u64>>,
     pub(super) phase: Cell<Phase>,
+    pub(super) healed_at: Cell<Option<Time>>,
     pub(super) admin: Login,
     pub(super) customers: [Customer; 2],
     pub(super) journal: RefCell<Journal>,
@@ -74,6 +77,8 @@ impl World {
     pub(super) fn new(cluster: &Cluster, plan: &Plan, settings: &RunSettings) -> Self {
         Self {
             seed: plan.seed,
+            features: super::feature_names(plan),
+            healed_at: Cell::default(),
             net: SimNet::new(Arc::clone(cluster.wire())),
             nodes: RefCell::new((1..=plan.node_count).collect()),
             phase: Cell::new(Phase::Setup),
@@ -91,7 +96,7 @@ impl World {
 
     /// Whether the seed has chosen `feature`.
     pub(super) fn has(&self, feature: &Kind) -> bool {
-        features::is_chosen(feature, self.seed)
+        self.features.contains(&feature.name)
     }
 
     /// A client with the randomness of `name`, which must be unique.

@@ -223,6 +223,8 @@ pub enum ClientSet {
     Queries,
     /// The clients of the features that the seed chooses.
     Combined,
+    /// The same for alerts, and the few features that concern them most.
+    Alerts,
 }
 
 /// The network after the faults have ended.
@@ -381,7 +383,7 @@ impl Plan {
     pub fn describe(&self) -> String {
         let classes: Vec<_> = self.classes.iter().map(|class| class.name()).collect();
         let variant = match self.clients {
-            ClientSet::Combined => format!(" with {}", combined::feature_names(self.seed).join(", ")),
+            ClientSet::Combined | ClientSet::Alerts => format!(" with {}", combined::feature_names(self).join(", ")),
             ClientSet::Mesh(mesh) => match mesh.topology {
                 Topology::Links(links) => format!(" in {CLUSTERS} clusters ({})", links.describe()),
                 topology => format!(" in {CLUSTERS} clusters ({topology:?})"),

@@ -165,6 +165,8 @@ pub const REQUIRED_OF_WORKERS: &[&str] = &[WORKERS_DONE, WORKERS_DEAD_LETTERS, F
 /// The same for the scenario `sinks`.
 pub const REQUIRED_OF_SINKS: &[&str] = &[FLEET_RECEIPTS, FLEET_SESSION_GAPS, SINK_REPETITIONS];
 
+/// The same for the scenario `alerts`.
+pub const REQUIRED_OF_ALERTS: &[&str] = &[ALERTS_ON_TIME, ALERTS_KEPT, ALERT_OUTAGES];
 /// The same for the scenario `queries`.
 pub const REQUIRED_OF_QUERIES: &[&str] = &[QUERY_STATES, QUERY_RIGHTS_CHANGES];
 
@@ -290,6 +292,14 @@ const HISTORY_REVERTS: &str = "history reverts";
 /// Topics that changed between the comparison of a revert and its commit.
 const HISTORY_OVERTAKEN: &str = "history reverts overtaken";
 
+/// Runs of the scenario `alerts`.
+pub const ALERT_RUNS: &str = "runs with alerts";
+/// Checks of an alert topic in a healthy cluster, whose values decide about it.
+pub const ALERTS_ON_TIME: &str = "alerts that were on time";
+/// The same for a raised alert whose values decide nothing.
+pub const ALERTS_KEPT: &str = "alerts that have kept their state";
+/// Outages of a cluster that has alerts.
+pub const ALERT_OUTAGES: &str = "outages with alerts";
 /// Answered queries of views.
 pub const VIEW_QUERIES: &str = "view queries";
 /// Answers that were compared with another node's.
@@ -610,6 +620,8 @@ impl Coverage {
             REQUIRED_OF_MESH
         } else if self.get(QUERY_RIGHTS_CHANGES) > 0 {
             REQUIRED_OF_QUERIES
+        } else if self.get(ALERT_RUNS) > 0 {
+            REQUIRED_OF_ALERTS
         } else if self.get(LINKS_KEPT) > 0 {
             REQUIRED_OF_LINKS
         } else if self.get(LISTED_FOUNDINGS) + self.get(LISTED_ADOPTIONS) > 0 {

@@ -79,6 +79,8 @@
 //! | I-93 | sessions, groups and dead letters of one tenant never reach another | the scenario `combined` |
 //! | I-94 | once all is quiet, both ends of a link have equal values, or an alarm says why not | the scenario `links` |
 //! | I-95 | no link stays stopped after the faults; a refusal of everything makes no dead letters | the same |
+//! | I-96 | an alert is raised once and cleared once, each time with a cause in the values; an outage is no such cause | the scenarios `alerts` and `combined` |
+//! | I-97 | in a healthy cluster, each alert topic follows its values within 2 s, also after a client has written it | the same |
 //! | membership | nodes at the same log index have the same membership | every moment |
 //! | goals | the membership reaches the desired one after healing | the end of the [run](crate::run) |
 //! | refused | refused requests have no effect | history |

@@ -81,6 +81,7 @@ impl Clients {
             ClientSet::Views | ClientSet::History => None,
             ClientSet::Mesh(_)
             | ClientSet::Combined
+            | ClientSet::Alerts
             | ClientSet::Founding
             | ClientSet::Listed
             | ClientSet::Lasting

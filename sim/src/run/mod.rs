@@ -295,7 +295,7 @@ impl<'a> Run<'a> {
             ClientSet::Founding => return founding::whole(self),
             ClientSet::Lasting => return lasting::whole(self),
             ClientSet::Queries => return queries::whole(self),
-            ClientSet::Combined => return combined::whole(self),
+            ClientSet::Combined | ClientSet::Alerts => return combined::whole(self),
             ClientSet::Listed => return listed::whole(self),
             ClientSet::Fleet | ClientSet::Tenants | ClientSet::Workers | ClientSet::Sinks => return fleet::whole(self),
             ClientSet::Mixed | ClientSet::Bank | ClientSet::Views | ClientSet::History => {}

@@ -10,9 +10,9 @@ use banyan_sim::faults::plan::Class;
 use banyan_sim::invariants::coverage::{
     BANK_TRANSFERS, Coverage, LEADER_CHANGES, LISTED_GROWTHS, LISTED_RECOVERIES, LISTED_REPLACEMENTS, LISTED_SHRINKS,
     MESH_CONFLICTS, MESH_RESTORES, MESH_RESUMED_SYNCS, MESH_TRANSFERS, ORIGIN_RESENDS, REFUSED_CLONES,
-    REFUSED_CORRUPTIONS, REFUSED_READS, REFUSED_ROLLBACKS, REPLACED_STATES, REQUIRED_OF_FLEET, REQUIRED_OF_FOUNDING,
-    REQUIRED_OF_HISTORY, REQUIRED_OF_LINKS, REQUIRED_OF_QUERIES, SNAPSHOT_INSTALLS, SPLIT_BATCHES, VIEW_CHANGE_OVERS,
-    VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
+    REFUSED_CORRUPTIONS, REFUSED_READS, REFUSED_ROLLBACKS, REPLACED_STATES, REQUIRED_OF_ALERTS, REQUIRED_OF_FLEET,
+    REQUIRED_OF_FOUNDING, REQUIRED_OF_HISTORY, REQUIRED_OF_LINKS, REQUIRED_OF_QUERIES, SNAPSHOT_INSTALLS,
+    SPLIT_BATCHES, VIEW_CHANGE_OVERS, VIEW_COPIES, VIEW_PAIRS, VIEW_QUERIES,
 };
 use banyan_sim::{apart, combined};
 
@@ -167,6 +167,12 @@ fn a_fleet_loses_nothing_without_a_notice() {
 #[ignore = "slow"]
 fn each_state_of_a_live_result_was_true() {
     cover_scenario("queries", 0..1, REQUIRED_OF_QUERIES);
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_transition_of_an_alert_has_a_cause() {
+    cover_scenario("alerts", 1..2, REQUIRED_OF_ALERTS);
 }
 
 /// Two of five nodes, one of them the leader, are cut off or behind each kind of firewall.

@@ -1,5 +1,6 @@
 //! The features among which a seed chooses. A new feature is a file with a [`Kind`], and a row in [`FEATURES`].
 
+mod alerts;
 mod deny_rules;
 mod departures;
 mod expiry;
@@ -34,7 +35,7 @@ use super::journal::Entry;
 use super::world::World;
 use crate::cluster::Cluster;
 use crate::components::random::stream;
-use crate::faults::plan::Plan;
+use crate::faults::plan::{ClientSet, Plan};
 
 /// All features. Their checks run in this order, so a feature stands before those whose checks its faults would break too.
 pub(super) const FEATURES: &[Kind] = &[
@@ -63,6 +64,15 @@ pub(super) const FEATURES: &[Kind] = &[
     histories::KIND,
     views::KIND,
     queries::KIND,
+    alerts::KIND,
+];
+
+/// The features among which the scenario `alerts` chooses, beside the alerts themselves.
+const BESIDE_ALERTS: [&str; 4] = [
+    rights::KIND.name,
+    tenants::KIND.name,
+    quotas::KIND.name,
+    histories::KIND.name,
 ];
 
 /// One seed in this many has all features, beginning with seed 0.
@@ -107,10 +117,14 @@ pub(super) trait Feature {
 }
 
 /// Each feature draws from its own stream, so a new one does not change the choice among the others.
-pub(super) fn is_chosen(feature: &Kind, seed: u64) -> bool {
-    seed.is_multiple_of(ALL_EVERY) || stream(seed, &format!("feature {}", feature.name)).random_bool(feature.share)
+pub(super) fn is_chosen(feature: &Kind, plan: &Plan) -> bool {
+    if plan.clients == ClientSet::Alerts && !BESIDE_ALERTS.contains(&feature.name) {
+        return feature.name == alerts::KIND.name;
+    }
+    plan.seed.is_multiple_of(ALL_EVERY)
+        || stream(plan.seed, &format!("feature {}", feature.name)).random_bool(feature.share)
 }
 
-pub(super) fn chosen(seed: u64) -> impl Iterator<Item = &'static Kind> {
-    FEATURES.iter().filter(move |feature| is_chosen(feature, seed))
+pub(super) fn chosen(plan: &Plan) -> Vec<&'static Kind> {
+    FEATURES.iter().filter(|feature| is_chosen(feature, plan)).collect()
 }

@@ -116,7 +116,7 @@ fn check_growth(world: &World, journal: &Journal, changes: &[Logged]) -> Result<
             if (0..2).all(|unit| after[unit] <= before[unit].max(limits[unit])) {
                 continue;
             }
-            if change.dead_topic.is_none() && !is_within(PRESENCE, topic) {
+            if change.dead_topic.is_none() && !is_within(PRESENCE, topic) && !change.is_alert {
                 let message = format!(
                     "revision {revision} writes {topic}, and takes {root} from {before:?} to {after:?} bytes and topics, beyond {limits:?}"
                 );

@@ -79,7 +79,7 @@ impl Source {
     async fn feed(&self, world: &World) {
         let (mut operator, roots) = (world.operator("source"), ["a", "b", COMMON]);
         let source =
-            json!({ "filters": roots.map(|root| format!("{root}/#")), "from": format!("mqtt://{CLIENTS}:{PORT}") });
+            json!({ "filters": roots.map(|root| format!("{root}/+/+")), "from": format!("mqtt://{CLIENTS}:{PORT}") });
         operator.insist("PUT", &format!("{SOURCE}?try=false"), &source).await;
         let mut packet_id = 0;
         while operator.goes_on(1..=400).await {
