@@ -97,6 +97,7 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
       while (messages.length) await admin('POST', 'publish', messages.splice(0, 256))
     },
     define: (definition) => (definition ? admin('PUT', `views/${name}`, definition) : admin('DELETE', `views/${name}`)),
+    alert: (settings) => admin('PUT', `alerts/${name}`, settings),
     fleet: () => admin('POST', 'publish', fleetOf(name)),
     policy: (policy) => admin('PUT', `groups/${name}/policy`, policy),
     async letters() {
