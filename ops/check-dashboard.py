@@ -124,6 +124,7 @@ def main():
             source = {"filters": ["unused"], "from": "mqtt://127.0.0.1:1", "paused": True}
             fetch(f"http://{NODES[0]}/v1/sources/idle?try=false", json.dumps(source).encode(), "PUT")
             fetch(f"http://{NODES[0]}/v1/keeps/idle", b'{"filter": "unused"}', "PUT")
+            fetch(f"http://{NODES[0]}/v1/alerts/idle", b'{"filter": "unused/+", "where": "$.state"}', "PUT")
             (directory / "rules.yml").write_text((OPS / "prometheus/rules.yml").read_text())
             config = (OPS / "prometheus/prometheus.yml").read_text()
             config = config.replace("15s", "1s").replace(

@@ -129,7 +129,7 @@ probes:
   # Outlasts an election.
   readiness: { periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 3 }
 
-# A ServiceMonitor and the alert rules, for the Prometheus Operator.
+# A ServiceMonitor and the Prometheus rules, for the Prometheus Operator.
 monitoring:
   enabled: false
   # A Secret whose key `token` has the right `monitor`.
