@@ -30,6 +30,7 @@ RECIPES = "docs/develop/recipes.md"
 PAGES = {
     "README.md": PLAYGROUND,
     "docs/start/try-it.md": PLAYGROUND,
+    "docs/develop/alerts.md": [*PLAYGROUND, ("127.0.0.1", 3001)],
     "docs/operate/production.md": MACHINES,
     RECIPES: PLAYGROUND,
 }
