@@ -17,7 +17,7 @@ type Vehicle = {
   desired?: { speedLimit?: unknown }
   reported?: { speedLimit?: unknown }
   presence?: { online: boolean }
-  alert?: string
+  alerts?: { 'low-battery'?: { since: string } }
 }
 
 const show = (value: unknown) => (typeof value === 'string' || typeof value === 'number' ? value : '–')
@@ -55,7 +55,7 @@ function Fleet({ db, username }: Session) {
 }
 
 function VehicleRow({ db, topic, value }: { db: Database } & Row<Vehicle>) {
-  const { state, desired, reported, presence, alert } = value
+  const { state, desired, reported, presence, alerts } = value
   const name = topic.split('/')[2]
   const status = presence?.online ? 'online' : 'offline'
   const limit = show(desired?.speedLimit ?? reported?.speedLimit)
@@ -82,7 +82,7 @@ function VehicleRow({ db, topic, value }: { db: Database } & Row<Vehicle>) {
         </select>
         {limit === reported?.speedLimit ? <small>applied</small> : <small className="waiting">waiting</small>}
       </td>
-      <td className="alert">{alert && <mark>{show(alert)}</mark>}</td>
+      <td className="alert">{alerts?.['low-battery'] && <mark>Battery low</mark>}</td>
     </tr>
   )
 }

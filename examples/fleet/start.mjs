@@ -8,7 +8,6 @@ import { secret } from './cluster.mjs'
 
 const PROGRAMS = [
   'webhook.mjs',
-  'worker.mjs',
   'vehicle.mjs acme van-1 88',
   'vehicle.mjs acme van-2 20',
   'vehicle.mjs acme van-3 64',

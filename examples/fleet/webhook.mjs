@@ -7,14 +7,14 @@ import { Webhook } from 'standardwebhooks'
 
 import { secret } from './cluster.mjs'
 
-/** @typedef {{ kind: string, topic?: string, payload?: string }} Item */
+/** @typedef {{ kind: string, topic?: string, json?: unknown }} Item */
 
 const webhook = new Webhook(secret('webhook'))
 
 createServer(async (request, response) => {
   try {
     const items = /** @type {Item[]} */ (webhook.verify(await text(request), Object(request.headers)))
-    for (const { kind, topic, payload } of items) console.log('webhook:', kind, topic ?? '', payload ?? '')
+    for (const { kind, topic, json } of items) console.log('webhook:', kind, topic ?? '', JSON.stringify(json) ?? '')
     response.writeHead(204).end()
   } catch (error) {
     response.writeHead(401).end(String(error))

@@ -89,7 +89,6 @@ def follow(home: Path, archive: str | None) -> None:
             "example": str(example),
             "log": str(log),
             "van": pid_of(terminal, r"vehicle\.mjs acme van-5"),
-            "worker": pid_of(terminal, r"worker\.mjs"),
             "nodes": {port: pid_of(terminal, rf"--http.127\.0\.0\.1:{port}") for port in (8080, 8081, 8082)},
         }
         subprocess.run(["node", ROOT / "interop/tutorial/page.mjs", json.dumps(running)], check=True)

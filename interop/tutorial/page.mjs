@@ -10,7 +10,7 @@ import { kill, launch } from '../support/sandbox.mjs'
 
 /** @import { Page } from 'playwright-core' */
 
-/** @type {{ example: string, log: string, van: number, worker: number, nodes: Record<string, number> }} */
+/** @type {{ example: string, log: string, van: number, nodes: Record<string, number> }} */
 const running = JSON.parse(process.argv[2])
 const { SCREENSHOTS } = process.env
 const browser = await chromium.launch({ executablePath: process.env.CHROMIUM })
@@ -118,7 +118,7 @@ await step('each user is limited to its own topics', async () => {
     ['van-2', 'PUT', 'van-1/state'],
     ['van-1', 'PUT', 'van-1/desired'],
     ['van-1', 'PUT', 'van-1/presence'],
-    ['worker', 'PUT', 'van-1/desired'],
+    ['van-1', 'PUT', 'van-1/alerts/low-battery'],
   ]) {
     const { status } = await request(user, method, `topics/fleet/acme/${topic}`, method === 'PUT' ? {} : undefined)
     assert.equal(status, 403, `${user}: ${method} ${topic}`)
@@ -145,16 +145,14 @@ await step('a stopped vehicle is offline, and applies a setting when it returns'
   await kill(van)
   await row(acme, 'van-5 offline').waitFor()
 })
-await step('a low battery waits for the next worker; its alert reaches the page and the webhook, and ends', async () => {
-  process.kill(running.worker, 'SIGKILL')
+await step('the alert of a low battery reaches the page and the webhook, and ends', async () => {
   await writeAsVan5({ battery: 1 })
   await becomes(() => acme.locator('tbody th').first().textContent(), 'van-5 offline')
-  start('worker.mjs')
   await row(acme, 'van-5').getByText('Battery low').waitFor()
-  await webhookPrints('value fleet/acme/van-5/alert Battery low')
+  await webhookPrints('value fleet/acme/van-5/alerts/low-battery {"since":')
   await writeAsVan5({ battery: 90 })
   await row(acme, 'van-5').getByText('Battery low').waitFor({ state: 'detached' })
-  await webhookPrints('deletion fleet/acme/van-5/alert')
+  await webhookPrints('deletion fleet/acme/van-5/alerts/low-battery')
 })
 await step('the webhook refuses a wrong signature', async () => {
   const headers = { 'webhook-id': '1', 'webhook-timestamp': `${Math.floor(Date.now() / 1000)}`, 'webhook-signature': 'v1,AAAA' }
@@ -167,14 +165,14 @@ await step("a vehicle's text stays text, and values of other types leave the tab
   await writeAsVan5({ battery: [], place: { toString: 1 } })
   await becomes(() => row(acme, 'van-5').locator('.place').textContent(), '–')
 })
-await step("after the page's node is killed, vehicles, worker, sink and page continue", async () => {
+await step("after the page's node is killed, vehicles, alert, sink and page continue", async () => {
   const port = String(ports.get(acme))
   process.kill(running.nodes[port], 'SIGKILL')
   await eventually(() => assert.notEqual(ports.get(acme), port))
   await acme.getByText('Live', { exact: true }).waitFor()
   await setLimit(acme, 'van-3', '80', 'applied')
   for (const name of ['van-1', 'van-2', 'van-3', 'van-4']) await seesDriving(acme, name)
-  const lines = () => readFileSync(running.log, 'utf8').split('webhook: value fleet/acme/van-5/alert').length
+  const lines = () => readFileSync(running.log, 'utf8').split('webhook: value fleet/acme/van-5/alerts/').length
   const former = lines()
   start('vehicle.mjs', 'acme', 'van-5', '18')
   await row(acme, 'van-5 online').getByText('Battery low').waitFor()
