@@ -47,6 +47,7 @@ test('the files of each screen are few and small', async () => {
   check('the first screen', ({ isFirst }) => isFirst, 200, 20)
   for (const [screen, pattern] of Object.entries(SCREENS)) check(screen, ({ name }) => pattern.test(name), 40, 3)
   check('Table', ({ name }) => name.includes('/objects/'), 60, 11)
+  check('Alerts', ({ name }) => name.includes('/alerts/'), 24, 5)
 })
 
 for (const [screen, route] of Object.entries({ Topics: `topics/${messages[0].topic}`, Table: 'table/site', Watch: 'watch' })) {

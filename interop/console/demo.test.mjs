@@ -37,6 +37,7 @@ test('the page goes on without its node, and shows its return', async () => {
   const screens = {
     'search?contains=boiler': 'sites/osaka/boiler-1/config',
     'table/sites': 'lisbon/pump-1',
+    alerts: '$.state.power_kw > 25',
     watch: 'self-test',
     [`history/${PUMP}/state`]: 'Maximum:',
     'topics/presence/lisbon-pump-1': '"online": true',

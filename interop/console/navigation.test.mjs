@@ -134,11 +134,12 @@ test('users are found among 10,000 by name, role, attribute and tenant', async (
 })
 
 test('each user has the tabs of the screens that it may use', async () => {
-  const readable = ['Topics', 'Table', 'Watch', 'History']
+  const readable = ['Topics', 'Table', 'Alerts', 'Watch', 'History']
   const users = {
     customer: [['allow read vans/#'], readable],
     writer: [['allow write vans/#'], ['Topics']],
     monitor: [['allow monitor'], ['Topics', 'Sync', 'Cluster']],
+    dispatcher: [['allow operate'], ['Topics', 'Alerts', 'Sync', 'Sinks', 'Sources', 'Sessions', 'Groups', 'Cluster']],
     operator: [
       ['allow operate', 'allow read #'],
       [...readable, 'Sync', 'Sinks', 'Sources', 'Sessions', 'Groups', 'Cluster'],
@@ -170,7 +171,7 @@ test('each user has the tabs of the screens that it may use', async () => {
     }
     await page.close()
   }
-  assert.equal((await tabs(await signedIn('root'))).length, 13)
+  assert.equal((await tabs(await signedIn('root'))).length, 14)
 
   const limited = await signedIn('operator', { 'Or a token': token })
   assert.deepEqual(await tabs(limited), users.monitor[1])

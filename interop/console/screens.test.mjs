@@ -56,6 +56,7 @@ test('loading and empty', async () => {
   const page = await openPage(node.url)
   await inspect(page, 'empty', 'No topics yet')
   await visit(page, 'no-result', 'search?filter=a/%23&contains=fern', 'Search everywhere')
+  await visit(page, 'no-alerts', 'alerts', 'No alerts are defined')
   await page.route('**/v1/sessions*', () => {})
   await go(page, 'sessions')
   await page.getByLabel('Loading').first().waitFor()
@@ -103,6 +104,17 @@ test('the table', async () => {
   await visit(page, 'table', 'table/sites', '12 objects')
   await page.getByRole('gridcell').first().dblclick()
   await inspect(page, 'table-edit', 'Changes the topic')
+})
+
+test('alerts', async () => {
+  const page = await openPage(`${address}#/alerts`)
+  await see(page, 'Definitions')
+  await visit(page, 'alerts', 'alerts', 'osaka/boiler-1', 'Delete…')
+  await go(page, `table?${new URLSearchParams({ filter: 'sites/+/+', where: '$.state.power_kw > 5' })}`)
+  await page.getByRole('img', { name: 'Raised: high-power' }).first().waitFor()
+  await inspect(page, 'table-marks', /^Live$/)
+  await press(page, 'Alert on this')
+  await inspect(page, 'alert-new', /match(es)? now/)
 })
 
 test('history', async () => {

@@ -15,7 +15,7 @@ let output = ''
 playground.stdout?.on('data', (text) => (output += text))
 await eventually(() => assert.match(output, /^Console: /m))
 assert(output.includes(`Console: ${NODE}/`), `the default ports are in use: ${output}`)
-await eventually(async () => assert.equal((await call('GET', `${NODE}/v1/topics?prefix=sites&count=true`)).count, 36))
+await eventually(async () => assert.equal((await call('GET', `${NODE}/v1/topics?filter=sites/+/+/+&count=true`)).count, 36))
 
 const page = await openPage(NODE, { viewport: { width: 1280, height: 852 }, deviceScaleFactor: 1.5 })
 await row(page, 'sites/lisbon/pump-1/state').click()

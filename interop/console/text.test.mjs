@@ -77,6 +77,15 @@ test('no screen turns text into elements', async () => {
   await page.getByRole('gridcell').first().dblclick()
   await see(page, 'Changes the topic')
   await assertOnlyText(page, page.getByRole('form'))
+  await press(page, 'Cancel')
+
+  const where = `$[${JSON.stringify(HOSTILE)}]`
+  await call('PUT', `${node.url}/v1/alerts/odd`, { filter: 'objects/+', where, select: [where] })
+  await go(page, 'alerts')
+  await assertOnlyText(page, page.locator('[data-title=Object]'))
+  await press(page, 'Edit')
+  await assertOnlyText(page, dialog(page).getByRole('table'))
+  await press(page, 'Cancel')
 
   await go(page, 'watch')
   await see(page, '0/s')

@@ -12,6 +12,7 @@ import { empty, onKey } from './ui/widgets.js'
 const SCREENS = {
   topics: async () => topics,
   table: () => import('./objects/screen.js'),
+  alerts: () => import('./alerts/screen.js'),
   search: () => import('./screens/search.js'),
   watch: () => import('./screens/watch.js'),
   keep: () => import('./screens/keeps.js'),

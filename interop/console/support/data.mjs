@@ -26,7 +26,7 @@ export async function startNodes(count = 3) {
 export async function startDemo() {
   const { address, nodes } = await startPlayground()
   await untilAcquainted(nodes)
-  await becomes(async () => (await call('GET', `${nodes[0].url}/v1/topics?prefix=sites&count=true`)).count, 36)
+  await becomes(async () => (await call('GET', `${nodes[0].url}/v1/topics?filter=sites/+/+/+&count=true`)).count, 36)
   return { address, nodes }
 }
 

@@ -10,7 +10,8 @@ const ANSWER_TIMEOUT_MS = 60_000
 const POLL_GAP_MS = 500
 const BUSY_PAUSE_MS_MAX = 10_000
 /** The reads that take `consistency`. */
-const READS_OF_STATE = /^\/v1\/(topics|objects|children|changes|history|histories|views|keeps|sync|sinks|sources|sessions|groups)/
+const READS_OF_STATE =
+  /^\/v1\/(topics|objects|children|changes|history|histories|views|keeps|sync|sinks|sources|sessions|groups|(raised-)?alerts)/
 /** The writes that take `Idempotency-Key`. */
 const KEYED_WRITES = /^\/v1\/(topics|publish|transactions)/
 

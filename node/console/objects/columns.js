@@ -53,7 +53,7 @@ function childrenOf(json) {
 }
 
 /** @type {(json: string, path: string, depth: number) => [string, string][]} */
-function cellsOf(json, path, depth) {
+export function cellsOf(json, path, depth) {
   const children = depth < DEPTH_MAX ? childrenOf(json) : []
   if (!children.length) return [[path, json]]
   return children.flatMap(([names, value]) => cellsOf(value, path + names.map(segmentOf).join(''), depth + 1))

@@ -1,5 +1,6 @@
 // Objects as an ARIA grid. Only the visible rows are elements.
 
+import { Marks } from '../alerts/marks.js'
 import { hasRight } from '../net/link.js'
 import { h, render } from '../ui/dom.js'
 import { dateTime, href } from '../ui/format.js'
@@ -50,6 +51,7 @@ export class Grid {
   /** @type {ReturnType<typeof cellEditor> | undefined} */
   #editor
   #unmark = 0
+  #alerts = new Marks(() => this.element.isConnected && this.#draw())
 
   /**
    * @param {(changes: State) => void} change changes the address
@@ -75,7 +77,7 @@ export class Grid {
   show(rows, paths, state) {
     const former = this.#state
     const isNew = state !== former
-    if (state.filter !== former.filter) [this.#titles, this.#widths] = [new Map(), new Map()]
+    if (state.filter !== former.filter) [this.#titles, this.#widths, this.#alerts.known] = [new Map(), new Map(), new Map()]
     if (isNew && !this.hasInput) this.#closeEditor()
     if (isNew && !this.#editor) [this.element.scrollTop, this.#active.index, this.#active.topic] = [0, 0, '']
     this.#state = state
@@ -176,7 +178,8 @@ export class Grid {
     const isActive = index === this.#active.index && path === this.#active.path
     const text =
       path === TOPIC ? topic : json === undefined ? '' : path.startsWith('time(') ? dateTime(Number(json)) : shown(json)
-    this.#widen(path, text.length)
+    const mark = path === TOPIC && this.#alerts.of(row)
+    this.#widen(path, text.length + (mark ? 3 : 0))
     const attributes = {
       // A screen reader announces the active cell when its identifier changes.
       id: isActive && `cell-${index}-${this.#columns.indexOf(path)}`,
@@ -188,7 +191,7 @@ export class Grid {
       'data-changed': former && performance.now() - former.at < MARK_MS && former.cells.get(path) !== cells.get(path),
       onclick: () => this.#click(row, index, path),
     }
-    return h('div', attributes, isData(path) || isFunction(path) ? text : this.#linkOf(row, path))
+    return h('div', attributes, isData(path) || isFunction(path) ? text : [this.#linkOf(row, path), mark])
   }
 
   /** @type {(row: Row, path: string) => HTMLElement} */

@@ -50,17 +50,18 @@ function conditionOf(paths, text, bind) {
 
 /**
  * The parameters that select the objects. The condition of the user comes first, in parentheses if there are filters.
+ * With `isInline`, the condition has their values in place of parameters.
  *
- * @type {(state: State, searched: string[]) => { filter: string, select: string[], where?: string, params?: string }}
+ * @type {(state: State, searched: string[], isInline?: boolean) => { filter: string, select: string[], where?: string, params?: string }}
  */
-export function selectionOf(state, searched) {
+export function selectionOf(state, searched, isInline) {
   const { filter, where, search } = state
   const functions = functionsOf(state)
   const select = functions.length ? ['$', ...functions] : []
   /** @type {string[]} */
   const values = []
   /** @param {string} json */
-  const bind = (json) => `:filter${values.push(json) - 1}`
+  const bind = (json) => (isInline ? json : `:filter${values.push(json) - 1}`)
   const levels = filter.split('/').flatMap((level, index) => (level === '+' ? `topic[${index}]` : []))
   const filters = filteredColumns(state).map((path) =>
     conditionOf(path === TOPIC ? [path, ...levels] : [path], state[path], bind),

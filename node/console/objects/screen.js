@@ -1,7 +1,9 @@
 // Table: the live result of a query, with a row for each object.
 
+import { alertOn } from '../alerts/editor.js'
+import { alertsLast } from '../alerts/marks.js'
 import { get, getText, hasStatus, Problem, whileBusy } from '../net/api.js'
-import { link, on } from '../net/link.js'
+import { hasRight, link, on } from '../net/link.js'
 import { showUndoable } from '../topics/undo.js'
 import { ask, inform } from '../ui/dialog.js'
 import { h, render } from '../ui/dom.js'
@@ -279,8 +281,8 @@ class TableScreen {
       .flatMap(pathsIn)
     this.#discover(this.#result.rows)
     if (this.#result.currentAt) for (const path of [...chosen, ...used]) found.add(path)
-    if (found.size !== this.#ordered.length) this.#ordered = grouped(found)
-    const shown = new Set([...(chosen.length ? chosen : [...found].slice(0, COLUMNS_SHOWN)), ...used, ...functions])
+    if (found.size !== this.#ordered.length) this.#ordered = grouped(alertsLast(found))
+    const shown = new Set([...(chosen.length ? chosen : alertsLast(found).slice(0, COLUMNS_SHOWN)), ...used, ...functions])
     const all = [...new Set([...this.#ordered, ...shown])]
     return [all.filter((path) => shown.has(path)), all]
   }
@@ -374,6 +376,7 @@ class TableScreen {
         reset,
       ),
       button(this.#isPaused ? 'Resume' : 'Pause', () => this.#togglePause(), { class: this.#isPaused && 'primary' }),
+      hasRight('admin') && button('Alert on this', () => alertOn(selectionOf(state, this.#searched, true))),
       button('Undo…', showUndoable),
       this.#export,
     ]

@@ -11,6 +11,7 @@ import { code } from '../ui/message.js'
 const PAGES = new Map([
   ['topics', ['start/concepts']],
   ['table', ['develop/questions']],
+  ['alerts', ['develop/alerts']],
   ['search', ['develop/reading']],
   ['watch', ['develop/mqtt']],
   ['keep', ['move/devices']],

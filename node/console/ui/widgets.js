@@ -111,7 +111,8 @@ export const tab = (label, href, isCurrent, needs) =>
 
 on('link', () => {
   document.querySelectorAll('button').forEach(gate)
-  for (const each of document.querySelectorAll('a')) if (each.dataset.needs) each.hidden = !hasRight(each.dataset.needs)
+  for (const each of document.querySelectorAll('a'))
+    if (each.dataset.needs) each.hidden = !each.dataset.needs.split(' ').some(hasRight)
 })
 on('signed-out', () => byId('notices').replaceChildren())
 
