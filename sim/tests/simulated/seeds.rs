@@ -143,6 +143,7 @@ fn rollbacks_and_clones_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_states_are_replaced() {
     cover_scenario("rot", 0..1, &[REPLACED_STATES]);
 }

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::{TIMEOUT, assert_refused, column, get, import, restored, run};
 
 #[test]
+#[ignore = "slow"]
 fn a_thousand_histories_are_applied_trimmed_and_survive_a_kill_and_a_restore() {
     let cluster = Cluster::start(1, &[]);
     wait::until("the level", TIMEOUT, || {

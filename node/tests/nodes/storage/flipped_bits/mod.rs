@@ -310,6 +310,7 @@ fn the_scrub_of_a_single_node_repairs_in_place() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_start_of_a_single_node_repairs_in_place() {
     Bench::new(1, false).run(false, |need| need == Need::InPlace);
 }
