@@ -291,6 +291,11 @@ fn dashboard_and_alert_rules_use_existing_metrics() {
     let source = json!({ "filters": ["received"], "from": format!("mqtt://{}", nodes[1].mqtt()), "paused": true });
     nodes[0].send_json("PUT", "/v1/sources/s?try=false", &source);
     nodes[0].send_json("PUT", "/v1/keeps/k", &json!({ "filter": "kept" }));
+    nodes[0].send_json(
+        "PUT",
+        "/v1/alerts/a",
+        &json!({ "filter": "unused/+", "where": "$.state" }),
+    );
     nodes[0].put("a/b", "1");
     let scrapes = calm(&nodes);
     let names: BTreeSet<_> = scrapes.iter().flat_map(Scrape::names).collect();
