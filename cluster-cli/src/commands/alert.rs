@@ -70,7 +70,12 @@ pub(crate) struct Set {
 }
 
 fn duration_s(text: &str) -> Result<u32, String> {
-    u32::try_from(times::seconds(text)?).map_err(|_| "write at most 100 years".to_owned())
+    let seconds = if matches!(text, "0" | "0s") {
+        0
+    } else {
+        times::seconds(text)?
+    };
+    u32::try_from(seconds).map_err(|_| "write at most 100 years".to_owned())
 }
 
 fn path(name: &str) -> String {

@@ -11,8 +11,31 @@ use bytes::Bytes;
 
 use super::ChangeJob;
 use super::body::{Body, PART_BYTES};
-use crate::keyspace::job::alert::{AlertPlace, AlertState};
+use crate::topic::TopicFilter;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_numbers, put_option};
+
+const IS_RAISED: u8 = 1;
+const HAS_EXPIRED: u8 = 2;
+
+/// The objects of an alert, and the topic at which it is raised for each.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AlertPlace {
+    /// The roots of the objects.
+    pub roots: TopicFilter,
+    /// The levels that follow a root.
+    pub below: String,
+}
+
+/// The state of an object for which an alert is pending or raised.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AlertState {
+    /// When the condition began to hold, microseconds of log time.
+    pub since_us: u64,
+    /// `false`: it is pending.
+    pub is_raised: bool,
+    /// Whether a value has expired whose age the condition reads. The tombstone shows that only for a while.
+    pub has_expired: bool,
+}
 
 /// A change of one alert.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +70,42 @@ pub struct Transition {
     pub state: Option<AlertState>,
     /// The value to write to the topic of a raised alert; `None` leaves the topic as it is.
     pub payload: Option<Bytes>,
+}
+
+impl AlertPlace {
+    /// The filter of all its alert topics; `None` if that is too long.
+    #[must_use]
+    pub fn topics(&self) -> Option<TopicFilter> {
+        TopicFilter::parse(&format!("{}/{}", self.roots, self.below)).ok()
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_field(out, self.roots.as_bytes());
+        put_field(out, self.below.as_bytes());
+    }
+
+    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            roots: reader.filter()?.detach(),
+            below: reader.text()?,
+        })
+    }
+}
+
+impl AlertState {
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        put_numbers(out, &[self.since_us]);
+        out.push(u8::from(self.is_raised) * IS_RAISED + u8::from(self.has_expired) * HAS_EXPIRED);
+    }
+
+    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let (since_us, flags) = (reader.u64()?, reader.flags(IS_RAISED | HAS_EXPIRED)?);
+        Ok(Self {
+            since_us,
+            is_raised: flags & IS_RAISED != 0,
+            has_expired: flags & HAS_EXPIRED != 0,
+        })
+    }
 }
 
 impl Transition {

@@ -314,7 +314,7 @@ fn operations() -> Vec<Operation> {
         })
         .event_only(),
         super::ChangeAlert {
-            place: crate::keyspace::job::alert::AlertPlace {
+            place: crate::command::AlertPlace {
                 roots: TopicFilter::parse("a/+").unwrap(),
                 below: "alerts/a".to_owned(),
             },
@@ -332,7 +332,7 @@ fn operations() -> Vec<Operation> {
             ages_from_us: 3,
             objects: vec![super::Transition {
                 root: "a/b".to_owned(),
-                state: Some(crate::keyspace::job::alert::AlertState {
+                state: Some(crate::command::AlertState {
                     since_us: 4,
                     is_raised: true,
                     has_expired: false,

@@ -121,7 +121,7 @@ mod unstored;
 mod will;
 mod write;
 
-pub use alert::{ChangeAlert, Transition, Transitions};
+pub use alert::{AlertPlace, AlertState, ChangeAlert, Transition, Transitions};
 pub use batch::{Batch, BatchBuilder, BatchId, Commands};
 pub use catalog::{ChangeView, ViewChange};
 pub use connection::{Connect, Disconnect, Kick, Redirect};

@@ -9,4 +9,4 @@ mod rule;
 mod transition;
 
 pub use self::rule::{Judgement, Parser, Rule};
-pub use self::transition::{Verdict, due_us, next_state};
+pub use self::transition::{Verdict, Wait, next_state};

@@ -122,10 +122,11 @@ impl Rule {
         })
     }
 
-    /// The paths whose ages it reads, and that `object` lacks. Each consists of the names before its first index.
-    pub fn missing_ages(&self, object: &Folded) -> Vec<Vec<&str>> {
+    /// The paths that it reads and `object` lacks, or `only_ages` among them. Each consists of the names before its first index.
+    pub fn missing_paths(&self, object: &Folded, only_ages: bool) -> Vec<Vec<&str>> {
         let is_missing = |input: &&Input| {
-            input.reading == Reading::Time && object.with_source(|source| source.get(input, 0).is_absent())
+            (input.reading == Reading::Time || !only_ages)
+                && object.with_source(|source| source.get(input, 0).is_absent())
         };
         self.inputs.iter().filter(is_missing).filter_map(Input::names).collect()
     }

@@ -6,7 +6,8 @@
 //!   └──────────────────┴──────────────────────────────────────┘
 //! ```
 
-use banyan_core::keyspace::job::alert::AlertState;
+use banyan_core::command::AlertState;
+use banyan_core::limits::OUTAGE_MIN_US;
 
 /// A state that begins further in the future than this is from before a reset of the cluster's time, microseconds.
 const CLOCK_SLACK_US: u64 = 5_000_000;
@@ -26,8 +27,29 @@ pub enum Verdict {
     Doubt,
 }
 
-/// The state of an object after `verdict` at `now_us`. `duration_us` is the time for which `where` must hold.
-pub fn next_state(state: Option<AlertState>, verdict: Verdict, now_us: u64, duration_us: u64) -> Option<AlertState> {
+/// The times that decide when a pending object is raised, microseconds.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Wait {
+    /// The time for which `where` must hold.
+    pub duration_us: u64,
+    /// When `where` was last replaced. The time before does not count.
+    pub pending_from_us: u64,
+    /// The end of the last outage. Devices then have the duration, or a minute if that is shorter, to connect and to report.
+    pub outage_end_us: u64,
+}
+
+impl Wait {
+    /// The time at which an object has waited for long enough, if it is pending.
+    pub fn due_us(self, state: AlertState) -> Option<u64> {
+        let resumed_us = self.outage_end_us + self.duration_us.min(OUTAGE_MIN_US);
+        (!state.is_raised).then(|| resumed_us.max(state.since_us.saturating_add(self.duration_us)))
+    }
+}
+
+/// The state of an object after `verdict` at `now_us`.
+pub fn next_state(state: Option<AlertState>, verdict: Verdict, now_us: u64, wait: Wait) -> Option<AlertState> {
+    let state = state
+        .filter(|state| state.is_raised || (wait.pending_from_us..=now_us + CLOCK_SLACK_US).contains(&state.since_us));
     let begun = AlertState {
         since_us: now_us,
         is_raised: false,
@@ -36,10 +58,9 @@ pub fn next_state(state: Option<AlertState>, verdict: Verdict, now_us: u64, dura
     let with_expiry = |has_expired| move |state| AlertState { has_expired, ..state };
     match verdict {
         Verdict::Holds => {
-            let continues = |state: &AlertState| state.is_raised || state.since_us <= now_us + CLOCK_SLACK_US;
-            let state = state.filter(continues).unwrap_or(begun);
+            let state = state.unwrap_or(begun);
             Some(AlertState {
-                is_raised: due_us(state, duration_us).is_none_or(|due_us| due_us <= now_us),
+                is_raised: wait.due_us(state).is_none_or(|due_us| due_us <= now_us),
                 has_expired: false,
                 ..state
             })
@@ -49,9 +70,4 @@ pub fn next_state(state: Option<AlertState>, verdict: Verdict, now_us: u64, dura
         Verdict::Expired => state.map(with_expiry(true)),
         Verdict::Doubt => state,
     }
-}
-
-/// The time at which a pending object has waited for the duration.
-pub fn due_us(state: AlertState, duration_us: u64) -> Option<u64> {
-    (!state.is_raised).then(|| state.since_us.saturating_add(duration_us))
 }

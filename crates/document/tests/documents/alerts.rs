@@ -1,8 +1,8 @@
 //! The verdicts of alerts, their transitions, and the value that they write.
 
-use banyan_core::keyspace::job::alert::AlertState;
+use banyan_core::command::AlertState;
 use banyan_document::alert::Verdict::{Doubt, Ends, Expired, Holds, Lingers};
-use banyan_document::alert::{Parser, Rule, Verdict, next_state};
+use banyan_document::alert::{Parser, Rule, Verdict, Wait, next_state};
 use banyan_document::{Condition, Fields, Object, Part};
 
 const S: u64 = 1_000_000;
@@ -40,11 +40,18 @@ fn judge(rule: &Rule, (state, age_s): (&str, u64), is_raised: bool, outage_s: u6
     )
 }
 
+fn wait(duration_s: u64) -> Wait {
+    Wait {
+        duration_us: duration_s * S,
+        ..Wait::default()
+    }
+}
+
 /// The state after each of `verdicts`, one a second: `-` none, `p` pending, `R` raised. Also returns the last `since`.
 fn states(duration_s: u64, verdicts: &[Verdict]) -> (String, Option<u64>) {
     let mut state = None;
     let text = String::from_iter(verdicts.iter().zip(0..).map(|(verdict, second)| {
-        state = next_state(state, *verdict, second * S, duration_s * S);
+        state = next_state(state, *verdict, second * S, wait(duration_s));
         state.map_or('-', |state: AlertState| if state.is_raised { 'R' } else { 'p' })
     }));
     (text, state.map(|state| state.since_us / S))
@@ -75,10 +82,34 @@ fn a_doubt_neither_raises_a_pending_alert_nor_starts_it_again() {
 
 #[test]
 fn a_duration_starts_again_after_the_time_was_set_back() {
-    let pending = next_state(None, Holds, 1_000 * S, 10 * S);
-    let since_s = |state, now_s| next_state(state, Holds, now_s * S, 10 * S).unwrap().since_us / S;
+    let pending = next_state(None, Holds, 1_000 * S, wait(10));
+    let since_s = |state, now_s| next_state(state, Holds, now_s * S, wait(10)).unwrap().since_us / S;
     assert_eq!([since_s(pending, 999), since_s(pending, 500)], [1_000, 500]);
-    assert_eq!(since_s(next_state(pending, Holds, 1_010 * S, 10 * S), 500), 1_000);
+    assert_eq!(since_s(next_state(pending, Holds, 1_010 * S, wait(10)), 500), 1_000);
+}
+
+#[test]
+fn a_new_condition_starts_a_duration_again_and_an_outage_leaves_time_to_report() {
+    let pending = next_state(None, Holds, 100 * S, wait(600));
+    let replaced = Wait {
+        pending_from_us: 200 * S,
+        ..wait(600)
+    };
+    assert_eq!(next_state(pending, Holds, 201 * S, replaced).unwrap().since_us, 201 * S);
+    let due_s = |duration_s, end_s| {
+        let outage_end_us = end_s * S;
+        Wait {
+            outage_end_us,
+            ..wait(duration_s)
+        }
+        .due_us(pending.unwrap())
+        .unwrap()
+            / S
+    };
+    assert_eq!(
+        [due_s(600, 200), due_s(600, 900), due_s(10, 900), due_s(0, 900)],
+        [700, 960, 910, 900]
+    );
 }
 
 #[test]

@@ -3,8 +3,8 @@
 //! An alert deletes each value that another writer leaves at its topics. A job would write it again, or pass the deletion on.
 
 use banyan_api::alert::AlertSettings;
+use banyan_core::command::AlertPlace;
 use banyan_core::keyspace::Selection;
-use banyan_core::keyspace::job::alert::AlertPlace;
 use banyan_core::security::{Action, EVERYONE, Rights, Role, RuleSet, Subject, is_covered, meet};
 use banyan_core::state::{Definitions, StateSnapshot, rival_alert};
 use banyan_core::store::{Direction, StoreError};
@@ -57,7 +57,11 @@ pub fn other_writer(all: &Definitions, name: &str, topics: &TopicFilter) -> Opti
             "The source {source} can write {topics}. Give the source narrower filters, or choose a topic that they do not match."
         ))
     };
-    of_alert.or_else(of_database).or_else(of_source)
+    let of_presence = || {
+        meet(&all.presence.setting.as_ref()?.filter()?, topics)?;
+        Some(format!("Presence can write {topics}. Choose another topic."))
+    };
+    of_alert.or_else(of_database).or_else(of_source).or_else(of_presence)
 }
 
 /// The first alert whose topics satisfy `is_written`, with their filter.
@@ -80,6 +84,15 @@ pub fn of_source(all: &Definitions, filters: &[String]) -> Option<String> {
     let (name, topics) = first_alert(all, |topics| meets_any(topics, filters))?;
     Some(format!(
         "The source could write {topics}, the topics of the alert {name}. Give it narrower filters, or a prefix."
+    ))
+}
+
+/// Why presence cannot write `filter`, with the remedy.
+#[must_use]
+pub fn of_presence(all: &Definitions, filter: &TopicFilter) -> Option<String> {
+    let (name, topics) = first_alert(all, |topics| meet(topics, filter).is_some())?;
+    Some(format!(
+        "Presence could write {topics}, the topics of the alert {name}. Choose another topic."
     ))
 }
 

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use banyan_core::command::Transition;
+use banyan_core::command::{AlertState, Transition};
 use banyan_core::keyspace::TopicRecord;
-use banyan_core::keyspace::job::alert::{AlertJob, AlertState, alert_topic};
+use banyan_core::keyspace::job::alert::{AlertJob, alert_topic};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
-use banyan_document::alert::{Judgement, Rule, Verdict, due_us, next_state};
+use banyan_document::alert::{Judgement, Rule, Verdict, Wait, next_state};
 use banyan_document::{Condition, Folded};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -40,11 +40,10 @@ pub(super) enum Written {
 /// See the module.
 pub(super) struct Member {
     pub name: String,
-    /// [`AlertPlace::below`](banyan_core::keyspace::job::alert::AlertPlace::below).
+    /// [`AlertPlace::below`](banyan_core::command::AlertPlace::below).
     pub below: String,
     pub rule: Rule,
-    duration_us: u64,
-    ages_from_us: u64,
+    wait: Wait,
     /// The hashes of the roots that it cannot judge.
     pub doubts: BTreeSet<u64>,
     begun_us: u64,
@@ -75,8 +74,11 @@ impl Member {
             name: name.to_owned(),
             below: alert.input.place.below.clone(),
             rule: Rule::new(parse(&settings.condition)?, until, &settings.select)?,
-            duration_us: u64::from(settings.for_s) * 1_000_000,
-            ages_from_us: alert.input.ages_from_us,
+            wait: Wait {
+                duration_us: u64::from(settings.for_s) * 1_000_000,
+                pending_from_us: alert.input.pending_from_us.min(now_us),
+                outage_end_us: alert.input.ages_from_us,
+            },
             doubts: BTreeSet::new(),
             begun_us: now_us,
         })
@@ -111,7 +113,7 @@ impl Member {
         } else if !self.doubts.is_empty() {
             self.doubts.remove(&xxh3_64(root.as_bytes()));
         }
-        let next = next_state(continued, verdict, turn.now_us, self.duration_us);
+        let next = next_state(continued, verdict, turn.now_us, self.wait);
         let raised = next.filter(|next| next.is_raised);
         let is_moved = row.is_some_and(|row| row.below != self.below);
         let is_right = match written {
@@ -135,7 +137,7 @@ impl Member {
             };
             turn.push(&self.name, transition);
         }
-        let due_us = next.and_then(|next| due_us(next, self.duration_us));
+        let due_us = next.and_then(|next| self.wait.due_us(next));
         let due_us = due_us.filter(|_| verdict == Verdict::Holds);
         Ok(review_at_us.into_iter().chain(due_us).min().unwrap_or(NEVER))
     }
@@ -154,11 +156,16 @@ impl Member {
             });
         };
         let is_raised = state.is_some_and(|state| state.is_raised);
-        let mut judgement = self.rule.judge(object, is_raised, turn.now_us, self.ages_from_us);
+        let mut judgement = self.rule.judge(object, is_raised, turn.now_us, self.wait.outage_end_us);
         match (judgement.verdict, state) {
             (Verdict::Holds, None) if alert_topic(root, &self.below).is_none() => judgement.verdict = Verdict::Doubt,
+            (Verdict::Holds, _) if !is_raised && self.wait.outage_end_us > 0 => {
+                if let Some(at_us) = self.expiry_after_outage(turn, root, object)? {
+                    (judgement.verdict, judgement.review_at_us) = (Verdict::Ends, Some(at_us));
+                }
+            }
             (Verdict::Ends | Verdict::Lingers, Some(state)) => {
-                for names in self.rule.missing_ages(object) {
+                for names in self.rule.missing_paths(object, true) {
                     let tombstone = turn.snapshot.last_deletion_at(root, &names)?;
                     // A withdrawn value has the time 0.
                     if tombstone.map_or(state.has_expired, |tombstone| tombstone.expired_at_us > Some(0)) {
@@ -169,5 +176,20 @@ impl Member {
             _ => {}
         }
         Ok(judgement)
+    }
+
+    /// A value that the conditions read may have expired because of the last outage. Its lifetime then counts from the end of that outage, as
+    /// its age would. Returns the end of such a lifetime, if it is still to come.
+    fn expiry_after_outage(&self, turn: &Turn, root: &str, object: &Folded) -> Result<Option<u64>, StoreError> {
+        let (end_us, mut latest_us) = (self.wait.outage_end_us, 0);
+        for names in self.rule.missing_paths(object, false) {
+            if let Some(tombstone) = turn.snapshot.last_deletion_at(root, &names)?
+                && (tombstone.timestamp_us..=tombstone.deleted_at_us).contains(&end_us)
+            {
+                let lifetime_us = (tombstone.expired_at_us.unwrap_or(0)).saturating_sub(tombstone.timestamp_us);
+                latest_us = latest_us.max(end_us.saturating_add(lifetime_us));
+            }
+        }
+        Ok(Some(latest_us).filter(|at_us| *at_us > turn.now_us))
     }
 }

@@ -64,7 +64,10 @@ fn an_alert_shares_its_topics_with_no_other_writer() {
         ("alert set x c/+ --where $.a --topic a/+", "without wildcards"),
         ("alert set x c/+ --where $.a --until $.a<", "until: "),
         ("alert set x c/+ --where $.a>:limit", "no parameters"),
-        ("alert set x c/+ --where $.alerts.x", "do not see its own topic"),
+        ("alert set x c/+ --where $.alerts.x", "do not see alert topics"),
+        ("alert set x c/+ --where $.alerts.first --for 0", "such as alerts/first"),
+        ("presence on c/%u/alerts/first", "Presence could write"),
+        ("alert raised x", "No alert has the name"),
     ] {
         assert_refused(&cluster, line, reason);
     }

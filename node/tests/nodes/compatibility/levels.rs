@@ -46,7 +46,7 @@ fn commands() -> Vec<Command> {
         .into(),
         ChangeSource(job.clone()).into(),
         banyan_core::command::ChangeAlert {
-            place: banyan_core::keyspace::job::alert::AlertPlace {
+            place: banyan_core::command::AlertPlace {
                 roots: filter.clone(),
                 below: name.clone(),
             },

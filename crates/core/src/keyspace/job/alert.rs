@@ -1,34 +1,24 @@
 //! Alerts, and the objects for which one is pending or raised.
 //!
 //! ```text
-//! input   filter of the roots | topic below the root | pending, raised, ages from: u64 each | is deleted u8
+//! input   filter of the roots | topic below the root | pending, raised, ages from, pending from: u64 each | is deleted u8
 //! object  key: name of the alert | 0xFF | levels of the root u16 | stored root
 //!         value: since u64 | flags u8 | topic below the root
 //! flags   1: raised; 2: a value whose age the condition reads has expired
+//! outage  end u64
 //! ```
 
 use bytes::Bytes;
 
 use super::Job;
+use crate::command::{AlertPlace, AlertState};
 use crate::keyspace::sync::{Row, Table};
 use crate::keyspace::topic::{STORED_SEPARATOR, put_stored};
-use crate::topic::{LEVEL_SEPARATOR, TopicFilter, TopicName};
+use crate::topic::{LEVEL_SEPARATOR, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_field, put_numbers};
-
-const IS_RAISED: u8 = 1;
-const HAS_EXPIRED: u8 = 2;
 
 /// The row of an alert.
 pub type AlertJob = Job<AlertInput>;
-
-/// The objects of an alert, and the topic at which it is raised for each.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AlertPlace {
-    /// The roots of the objects.
-    pub roots: TopicFilter,
-    /// The levels that follow a root.
-    pub below: String,
-}
 
 /// The part of an alert that apply reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,22 +31,13 @@ pub struct AlertInput {
     pub raised: u64,
     /// The end of the last outage of the cluster, microseconds of log time; 0 if there was none.
     pub ages_from_us: u64,
+    /// When its condition was last replaced, microseconds of log time. An object that was pending before starts its duration again.
+    pub pending_from_us: u64,
     /// Whether it was deleted. The row stays until its last object is cleared.
     pub is_deleted: bool,
 }
 
-/// The state of an object for which an alert is pending or raised.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AlertState {
-    /// When the condition began to hold, microseconds of log time.
-    pub since_us: u64,
-    /// `false`: it is pending.
-    pub is_raised: bool,
-    /// Whether a value has expired whose age the condition reads. The tombstone shows that only for a while.
-    pub has_expired: bool,
-}
-
-/// The row of such an object.
+/// The row of an object for which an alert is pending or raised.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlertObject {
     /// Its state.
@@ -65,12 +46,11 @@ pub struct AlertObject {
     pub below: String,
 }
 
-impl AlertPlace {
-    /// The filter of all its alert topics; `None` if that is too long.
-    #[must_use]
-    pub fn topics(&self) -> Option<TopicFilter> {
-        TopicFilter::parse(&format!("{}/{}", self.roots, self.below)).ok()
-    }
+/// The last outage of the cluster, for the alerts that are defined after it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Outage {
+    /// Its end, microseconds of log time.
+    pub end_us: u64,
 }
 
 impl AlertInput {
@@ -109,40 +89,13 @@ pub fn root_of_alert_key(name: &str, key: &[u8]) -> String {
     String::from_utf8_lossy(stored).replace(char::from(STORED_SEPARATOR), "/")
 }
 
-impl AlertPlace {
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        put_field(out, self.roots.as_bytes());
-        put_field(out, self.below.as_bytes());
-    }
-
-    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            roots: reader.filter()?.detach(),
-            below: reader.text()?,
-        })
-    }
-}
-
-impl AlertState {
-    pub(crate) fn encode(self, out: &mut Vec<u8>) {
-        put_numbers(out, &[self.since_us]);
-        out.push(u8::from(self.is_raised) * IS_RAISED + u8::from(self.has_expired) * HAS_EXPIRED);
-    }
-
-    pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let (since_us, flags) = (reader.u64()?, reader.flags(IS_RAISED | HAS_EXPIRED)?);
-        Ok(Self {
-            since_us,
-            is_raised: flags & IS_RAISED != 0,
-            has_expired: flags & HAS_EXPIRED != 0,
-        })
-    }
-}
-
 impl Row for AlertInput {
     fn encode(&self, out: &mut Vec<u8>) {
         self.place.encode(out);
-        put_numbers(out, &[self.pending, self.raised, self.ages_from_us]);
+        put_numbers(
+            out,
+            &[self.pending, self.raised, self.ages_from_us, self.pending_from_us],
+        );
         out.push(self.is_deleted.into());
     }
 
@@ -152,8 +105,19 @@ impl Row for AlertInput {
             pending: reader.u64()?,
             raised: reader.u64()?,
             ages_from_us: reader.u64()?,
+            pending_from_us: reader.u64()?,
             is_deleted: reader.flag()?,
         })
+    }
+}
+
+impl Row for Outage {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_numbers(out, &[self.end_us]);
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        reader.u64().map(|end_us| Self { end_us })
     }
 }
 

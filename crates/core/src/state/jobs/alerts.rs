@@ -5,9 +5,9 @@
 use bytes::Bytes;
 
 use super::{JobState, Jobs, changed_job};
-use crate::command::{ChangeAlert, Condition, Delete, JobChange, Put, Transition, Transitions};
+use crate::command::{AlertState, ChangeAlert, Condition, Delete, JobChange, Put, Transition, Transitions};
 use crate::keyspace::job::alert::{
-    AlertInput, AlertJob, AlertObject, AlertState, alert_object_key, alert_objects_key, alert_topic, root_of_alert_key,
+    AlertInput, AlertJob, AlertObject, Outage, alert_object_key, alert_objects_key, alert_topic, root_of_alert_key,
 };
 use crate::keyspace::job::secret_key;
 use crate::keyspace::sync::{Row, Table};
@@ -47,10 +47,13 @@ impl JobState {
             return SyncRefusal::Conflict.into();
         }
         let old = self.alerts.get(&name).cloned();
-        let (pending, raised, ages_from_us) = old.as_ref().map_or((0, 0, 0), |old| {
+        let (pending, raised, ages_from_us) = old.as_ref().map_or((0, 0, self.outage_end_us()), |old| {
             (old.input.pending, old.input.raised, old.input.ages_from_us)
         });
+        let starts_over = matches!(job.change, JobChange::Put { starts_over: true, .. });
+        let continued = old.as_ref().filter(|_| !starts_over);
         let input = AlertInput {
+            pending_from_us: continued.map_or(rows.log_time_us(), |old| old.input.pending_from_us),
             place,
             pending,
             raised,
@@ -106,10 +109,18 @@ impl JobState {
         }
     }
 
-    /// Replaces the end of the last outage in each alert.
+    fn outage_end_us(&self) -> u64 {
+        self.outage.map_or(0, |outage| outage.end_us)
+    }
+
+    /// Replaces the end of the last outage, also in each alert. No time of an alert stays in the future.
     pub(in crate::state) fn move_outage(&mut self, rows: &mut Rows, moved: impl Fn(u64) -> u64) {
+        let end_us = moved(self.outage_end_us());
+        let former = std::mem::replace(&mut self.outage, (end_us > 0).then_some(Outage { end_us }));
+        rows.replace(Table::Outage.key(&[]), former.as_ref(), self.outage.as_ref());
         for (name, mut alert) in self.alerts.clone() {
             alert.input.ages_from_us = moved(alert.input.ages_from_us);
+            alert.input.pending_from_us = alert.input.pending_from_us.min(rows.log_time_us());
             self.store_alert(rows, name, Some(alert));
         }
     }

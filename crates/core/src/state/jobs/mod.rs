@@ -12,6 +12,7 @@ use super::rows::Rows;
 use super::sync::SyncRefusal;
 use super::{OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeJob, JobChange};
+use crate::keyspace::job::alert::Outage;
 use crate::keyspace::job::{Job, secret_key};
 use crate::keyspace::sync::{Row, Table};
 use crate::limits::JOBS_MAX;
@@ -26,6 +27,7 @@ pub(super) struct JobState {
     sources: Sources,
     /// The alerts, with their nodes and counts.
     alerts: Alerts,
+    outage: Option<Outage>,
 }
 
 impl JobState {
@@ -34,6 +36,7 @@ impl JobState {
             sync_jobs: read_jobs(store, Table::Job)?,
             sources: read_jobs(store, Table::Source)?,
             alerts: read_jobs(store, Table::Alert)?,
+            outage: (store.get(&Table::Outage.key(&[]))?.as_ref().map(Outage::from_row)).transpose()?,
         })
     }
 

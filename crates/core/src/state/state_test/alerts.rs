@@ -1,8 +1,8 @@
 //! The rows and topics of alerts.
 
 use super::*;
-use crate::command::{ChangeAlert, ChangeJob, JobChange, Transition, Transitions};
-use crate::keyspace::job::alert::{AlertJob, AlertPlace, AlertState};
+use crate::command::{AlertPlace, AlertState, ChangeAlert, ChangeJob, JobChange, Transition, Transitions};
+use crate::keyspace::job::alert::AlertJob;
 use crate::limits::OUTAGE_MIN_US;
 
 const RAISED: AlertState = AlertState {
@@ -15,6 +15,11 @@ fn row(node: &Harness, name: &str) -> Option<AlertJob> {
     node.state.definitions().alerts.get(name).cloned()
 }
 
+/// Unlike `run`, this allows changes that no topic shows.
+fn apply(node: &mut Harness, operation: impl Into<Operation>) -> Outcome {
+    node.batch(&[operation.into()]).0.remove(0)
+}
+
 fn change(node: &mut Harness, name: &str, below: &str, change: JobChange) -> Outcome {
     let place = AlertPlace {
         roots: "a/+".parse().unwrap(),
@@ -22,7 +27,7 @@ fn change(node: &mut Harness, name: &str, below: &str, change: JobChange) -> Out
     };
     let (revision, name) = (row(node, name).map_or(0, |row| row.revision), name.to_owned());
     let job = ChangeJob { name, revision, change };
-    node.run(ChangeAlert { place, job })
+    apply(node, ChangeAlert { place, job })
 }
 
 fn set(node: &mut Harness, name: &str, below: &str) -> Outcome {
@@ -51,6 +56,11 @@ fn transit(node: &Harness, is_raised: bool) -> Transitions {
     }
 }
 
+fn commit(node: &mut Harness, is_raised: bool) {
+    let transitions = transit(node, is_raised);
+    assert_eq!(apply(node, transitions), Outcome::Imported { count: 1 });
+}
+
 #[test]
 fn a_former_node_or_definition_writes_nothing() {
     let mut node = Harness::new();
@@ -70,11 +80,11 @@ fn a_moved_alert_takes_its_topic_along_and_a_deleted_one_stays_until_it_is_clear
     let mut node = Harness::new();
     set(&mut node, "x", "old");
     node.run(put_at("a/1/old", "forged", node.state.log_time_us() + 1_000_000));
-    node.run(transit(&node, true));
+    commit(&mut node, true);
     assert_eq!(node.get("a/1/old").unwrap().alert(), Some("x"));
     set(&mut node, "x", "new");
     node.restore();
-    node.run(transit(&node, true));
+    commit(&mut node, true);
     assert_eq!(
         (node.get("a/1/old").is_some(), node.get("a/1/new").is_some()),
         (false, true)
@@ -86,7 +96,7 @@ fn a_moved_alert_takes_its_topic_along_and_a_deleted_one_stays_until_it_is_clear
     );
     // The topic is no longer that of an alert.
     node.run(put("a/1/new", "of a client"));
-    node.run(transit(&node, false));
+    commit(&mut node, false);
     assert_eq!((row(&node, "x"), node.get("a/1/new").is_some()), (None, true));
 }
 
@@ -105,4 +115,10 @@ fn only_a_long_gap_without_contact_is_an_outage() {
     assert!(!resume(OUTAGE_MIN_US / 2, 10 * OUTAGE_MIN_US));
     assert!(resume(OUTAGE_MIN_US, OUTAGE_MIN_US));
     assert_eq!(node.run(before_outage), SyncRefusal::Conflict.into());
+    node.restore();
+    set(&mut node, "later", "other");
+    assert_eq!(
+        row(&node, "later").unwrap().input.ages_from_us,
+        row(&node, "x").unwrap().input.ages_from_us
+    );
 }

@@ -6,9 +6,10 @@ use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::alert::{self as api, AlertSettings};
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::{ChangeAlert, ChangeJob, JobChange, OperationKind};
-use banyan_core::keyspace::job::alert::{AlertJob, AlertPlace};
-use banyan_core::limits::ALERTS_MAX;
+use banyan_core::command::{AlertPlace, ChangeAlert, ChangeJob, JobChange, OperationKind};
+use banyan_core::keyspace::job::alert::AlertJob;
+use banyan_core::limits::{ALERTS_MAX, TOPIC_BYTES_MAX, TOPIC_LEVELS_MAX};
+use banyan_core::security::meet;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
@@ -100,10 +101,15 @@ pub(crate) async fn plan(
         clears = Some(condition(http, "until", text).await?);
     }
     let rule = Rule::new(raises, clears, &settings.select).map_err(|advice| Failure::body(format!("{advice}.")))?;
-    if rule.reads(&place.below) {
+    let others = AlertKind::select(state.definitions(), None).filter(|(other, _)| *other != name);
+    let places = Vec::from_iter(others.map(|(_, other)| &other.input.place).chain([&place]));
+    if let Some(read) = places
+        .into_iter()
+        .find(|other| meet(&other.roots, &place.roots).is_some() && rule.reads(&other.below))
+    {
         return Err(Failure::body(format!(
-            "The conditions of an alert do not see its own topic, {}. Test other paths, or choose another topic.",
-            place.below
+            "The conditions of alerts do not see alert topics such as {}. Test the values of the object instead.",
+            read.below
         )));
     }
     if let Some(detail) = conflicts::other_writer(state.definitions(), name, &topics) {
@@ -117,14 +123,15 @@ pub(crate) async fn plan(
             format!("The alert would delete the value of {topic}. Choose another topic, or delete such values first.");
         return Err(Failure::new(ProblemKind::UnsafeChange, detail));
     }
+    let former = state.definitions().alerts.get(name);
     let job = ChangeJob {
         name: name.to_owned(),
-        revision: (state.definitions().alerts.get(name)).map_or(0, |alert| alert.revision),
+        revision: former.map_or(0, |alert| alert.revision),
         change: JobChange::Put {
             definition,
             secret: None,
             is_paused: false,
-            starts_over: true,
+            starts_over: former.is_none_or(|former| AlertKind::shown(former).0.condition != settings.condition),
         },
     };
     Ok(ChangeAlert { place, job })
@@ -139,9 +146,15 @@ fn place_of(name: &str, settings: &AlertSettings) -> Result<(AlertPlace, TopicFi
     let below = settings.topic.clone().unwrap_or_else(|| format!("alerts/{name}"));
     let is_valid =
         TopicName::parse(&format!("root/{below}")).is_ok() && below.split('/').all(|level| !level.is_empty());
+    if !is_valid {
+        let advice = "topic: write the levels below the root of an object, without wildcards and empty levels, such as alerts/too-warm.";
+        return Err(Failure::body(advice));
+    }
     let place = AlertPlace { roots, below };
-    let topics = place.topics().filter(|_| is_valid).ok_or_else(|| {
-        Failure::body("topic: write the levels below the root of an object, without wildcards and empty levels, such as alerts/too-warm.")
+    let topics = place.topics().ok_or_else(|| {
+        Failure::body(format!(
+            "topic: together with the filter, it exceeds {TOPIC_LEVELS_MAX} levels or {TOPIC_BYTES_MAX} bytes. Write a shorter one."
+        ))
     })?;
     Ok((place, topics))
 }

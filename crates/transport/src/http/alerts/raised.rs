@@ -1,11 +1,13 @@
 //! `GET /v1/raised-alerts`: the raised alerts that the caller may read.
 
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
-use banyan_service::alerts::raised;
+use banyan_core::security::ClusterRight;
+use banyan_service::alerts::{AlertKind, raised};
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::target::RequestTarget;
+use crate::http::jobs::find;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::render;
 
@@ -14,6 +16,13 @@ pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
     let limit = query.number_up_to("limit", LIMIT_MAX)?.unwrap_or(LIMIT_DEFAULT);
     let snapshot = consistency::snapshot(&http, &target).await?;
     (http.access.require_some(None)).map_err(|refused| Failure::refused(&http.access, &refused))?;
+    // Others must not learn which alerts exist.
+    if let Some(name) = query
+        .get("alert")
+        .filter(|_| http.access.require(ClusterRight::Operate).is_ok())
+    {
+        find::<AlertKind>(&snapshot, name)?;
+    }
     let answer = raised::list(&http.service, &http.access, snapshot, query.get("alert"), limit).await;
     let answer = answer.map_err(|error| Failure::of_query(&http.access, error))?;
     let bytes = answer.items.iter().map(|item| item.values.get().len()).sum();

@@ -44,7 +44,8 @@ pub(super) fn routes() -> Vec<Route> {
         ),
     ])
     .with(CONSISTENCY)
-    .returns::<RaisedAlerts>();
+    .returns::<RaisedAlerts>()
+    .fails(&[AlertNotFound]);
     vec![
         route(GET, "/v1/alerts", OPERATE, jobs::list::<AlertKind>).is(list),
         route(GET, ALERT, OPERATE, jobs::get::<AlertKind>).is(named("get_alert", "Show an alert").with(CONSISTENCY)),

@@ -8,6 +8,7 @@ use banyan_core::command::{Presence, SetPresence};
 use banyan_core::limits::{CLIENT_ID_BYTES_MAX, TOPIC_BYTES_MAX};
 use banyan_core::state::Outcome;
 use banyan_core::topic::TopicName;
+use banyan_service::alerts::conflicts;
 use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
@@ -55,7 +56,12 @@ pub(in crate::http) async fn plan(http: &Caller, body: JsonBody<PresenceSettings
     if keep_s == 0 {
         return Err(Failure::body("keep_s: write 1 or more."));
     }
-    Ok(Presence { topic, keep_s })
+    let presence = Presence { topic, keep_s };
+    let definitions = http.service.reader().local().definitions().clone();
+    match (presence.filter()).and_then(|filter| conflicts::of_presence(&definitions, &filter)) {
+        Some(detail) => Err(Failure::new(ProblemKind::UnsafeChange, detail)),
+        None => Ok(presence),
+    }
 }
 
 pub(crate) async fn delete(http: Caller) -> Answer {

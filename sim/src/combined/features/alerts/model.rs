@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use banyan_api::timestamp::format_utc_seconds;
-use banyan_core::command::{JobChange, Operation, Transition};
-use banyan_core::keyspace::job::alert::AlertState;
+use banyan_core::command::{AlertState, JobChange, Operation, Transition};
+use banyan_core::feature::HAS_ALERTS;
 use banyan_core::state::{Change, ChangeKind, Outcome};
 use serde_json::Value;
 
@@ -58,6 +58,8 @@ struct Definition {
     seen_at: Time,
     /// `None` for the alert about silence.
     size_min: Option<u64>,
+    /// The log time at which that bound was set.
+    bound_set_us: u64,
     duration_us: u64,
     is_deleted: bool,
 }
@@ -103,7 +105,7 @@ impl Model {
     pub fn follow(&mut self, world: &World, entry: &Entry) -> Result<(), Breach> {
         let now_us = world.journal.borrow().state().log_time_us();
         self.is_time_reset |= now_us < self.log_time_us;
-        if now_us >= self.log_time_us + OUTAGE_US && !self.definitions.is_empty() {
+        if now_us >= self.log_time_us + OUTAGE_US && world.level() >= HAS_ALERTS {
             self.outage_end_us = now_us;
             world.count(ALERT_OUTAGES, 1);
         }
@@ -147,10 +149,13 @@ impl Model {
             JobChange::Assign(_) | JobChange::Report(..) => return,
         };
         let bound = settings["where"].as_str().and_then(|text| text.split_once(">= "));
+        let size_min = bound.and_then(|(_, bound)| bound.parse().ok());
+        let continued = self.definitions.get(name).filter(|former| former.size_min == size_min);
         let definition = Definition {
+            bound_set_us: continued.map_or(self.log_time_us, |former| former.bound_set_us),
             revision,
             seen_at: self.now,
-            size_min: bound.and_then(|(_, bound)| bound.parse().ok()),
+            size_min,
             duration_us: settings["for_s"].as_u64().unwrap_or(0) * S,
             is_deleted: settings.is_null(),
         };
@@ -214,6 +219,11 @@ impl Model {
     fn check(&self, key: &(String, String), transition: &Transition) -> Result<(), String> {
         let (definition, watched) = (self.definitions[&key.0], self.watched.get(key));
         let (former, since_revision) = watched.map_or((None, 0), |watched| (watched.state, watched.revision));
+        let is_kept = |next: AlertState| former.is_some_and(|former| former.since_us == next.since_us);
+        // A new condition may start a duration again.
+        let former = former.filter(|former| {
+            former.is_raised || former.since_us >= definition.bound_set_us || transition.state.is_some_and(is_kept)
+        });
         let versions = self.rooms.get(&key.1).map_or(&[][..], Vec::as_slice);
         let first = versions.partition_point(|room| room.revision <= since_revision.max(definition.revision));
         let seen = &versions[first.saturating_sub(1)..];
