@@ -49,6 +49,8 @@ const CHANGES: &[(&str, &str, &str, &str)] = &[
     ("POST /v1/sources/{name}/run", "/v1/sources/s/run", "", "source s set: filters s/#, from mqtt://127.0.0.1:1, strip none, prefix none, paused false"),
     ("POST /v1/sources/{name}/pause", "/v1/sources/s/pause", "", "source s set: filters s/#, from mqtt://127.0.0.1:1, strip none, prefix none, paused true"),
     ("DELETE /v1/sources/{name}", "/v1/sources/s", "", "source s deleted"),
+    ("PUT /v1/alerts/{name}", "/v1/alerts/w", r#"{"filter":"w/+","where":"$.x > 8","for_s":5}"#, "alert w set: filter w/+, where $.x > 8, for 5 s"),
+    ("DELETE /v1/alerts/{name}", "/v1/alerts/w", "", "alert w deleted"),
     ("PUT /v1/keeps/{name}", "/v1/keeps/k", r#"{"filter":"k/#","to":"c/%t"}"#, "keep rule k set: skip none, to c/%t, as Value, expiry_s none"),
     ("DELETE /v1/keeps/{name}", "/v1/keeps/k", "", "keep rule k deleted"),
     ("PUT /v1/quotas/{*topic}", "/v1/quotas/q", r#"{"topics":5}"#, "quota of q set: bytes none, topics 5"),
