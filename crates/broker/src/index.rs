@@ -135,6 +135,8 @@ impl Held {
 /// State shared by the dispatcher, the backlog and subscribing connections.
 pub(crate) struct Index {
     subscribers: BTreeMap<ConnectionId, Subscriber>,
+    /// The filters of all subscribers.
+    subscription_count: usize,
     /// Those of them that are behind.
     lagging: BTreeSet<ConnectionId>,
     /// Subscriptions of connections that the dispatcher feeds.
@@ -158,6 +160,7 @@ impl Index {
     pub(crate) fn new() -> Self {
         Self {
             subscribers: BTreeMap::new(),
+            subscription_count: 0,
             lagging: BTreeSet::new(),
             live: FilterTrie::new(),
             behind: FilterTrie::new(),
@@ -189,6 +192,7 @@ impl Index {
         for (filter, held) in subscriber.filters.iter() {
             self.remove_held(id, filter, held);
         }
+        self.subscription_count -= subscriber.filters.len();
         self.waiting_replays.retain(|(_, outbox, _)| outbox.id() != id);
         self.lagging.remove(&id);
         self.shares.remove(subscriber.slot);
@@ -204,10 +208,9 @@ impl Index {
 
     /// Subscriptions of all connections; shared ones belong to the cluster.
     pub(crate) fn subscription_count(&self) -> usize {
-        self.subscribers
-            .values()
-            .map(|subscriber| subscriber.filters.len())
-            .sum()
+        let counts = self.subscribers.values().map(|subscriber| subscriber.filters.len());
+        debug_assert_eq!(self.subscription_count, counts.sum::<usize>());
+        self.subscription_count
     }
 
     pub(crate) fn outboxes_from(&self, first: ConnectionId) -> impl Iterator<Item = &Arc<Outbox>> {
@@ -258,6 +261,7 @@ impl Index {
             })
         });
         let former = subscriber.filters.remove(filter);
+        self.subscription_count -= usize::from(former.is_some());
         let after = former.as_ref().map_or(after, |former| former.after);
         let held = Held { after, parts };
         let (outbox, slot, behind) = (Arc::clone(&subscriber.outbox), subscriber.slot, subscriber.behind);
@@ -276,6 +280,7 @@ impl Index {
         }
         if let Some(subscriber) = self.subscribers.get_mut(&id) {
             subscriber.filters.insert(filter.clone(), held);
+            self.subscription_count += 1;
         }
     }
 
@@ -348,6 +353,7 @@ impl Index {
     pub(crate) fn unsubscribe(&mut self, id: ConnectionId, filter: &TopicFilter) {
         let subscriber = self.subscribers.get_mut(&id);
         if let Some(held) = subscriber.and_then(|subscriber| subscriber.filters.remove(filter)) {
+            self.subscription_count -= 1;
             self.remove_held(id, filter, &held);
         }
     }

@@ -32,6 +32,8 @@ pub struct Notes<N> {
     weigh: fn(&N) -> usize,
     /// Notes in all parts.
     count: usize,
+    /// The memory of all parts.
+    bytes: usize,
 }
 
 struct Part<N> {
@@ -73,6 +75,7 @@ impl<N> Notes<N> {
             bytes_max,
             weigh,
             count: 0,
+            bytes: 0,
         }
     }
 
@@ -83,7 +86,8 @@ impl<N> Notes<N> {
 
     /// Its present memory, bytes.
     pub fn bytes(&self) -> usize {
-        self.parts.iter().map(Part::bytes).sum()
+        debug_assert_eq!(self.bytes, self.parts.iter().map(Part::bytes).sum::<usize>());
+        self.bytes
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -106,6 +110,7 @@ impl<N> Notes<N> {
         let (at, bytes_max) = (self.part_of(hash), self.bytes_max / self.parts.len());
         let (part, weigh) = (&mut self.parts[at], self.weigh);
         self.count -= part.note_count;
+        self.bytes -= part.bytes();
         let slot = part.find(key, hash);
         if let Some(former) = slot.and_then(|slot| part.slots[slot].note.take()) {
             part.note_count -= 1;
@@ -126,6 +131,7 @@ impl<N> Notes<N> {
             }
         }
         self.count += part.note_count;
+        self.bytes += part.bytes();
     }
 
     /// As [`Layered::preload`](super::Layered::preload).

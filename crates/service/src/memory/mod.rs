@@ -30,6 +30,8 @@ use crate::Service;
 /// The time between two measurements while the state changes, and while it does not.
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two measurements of the allocator's part, unless memory is short. No decision depends on that part.
+const ALLOCATOR_INTERVAL: Duration = Duration::from_secs(10);
 /// The shares of the limit from which each pressure applies, percent.
 const STEPS: [(u64, Pressure); 4] = [
     (FULL_PERCENT, Pressure::Connections),
@@ -123,8 +125,13 @@ pub(crate) async fn keep_bounding(service: Service) {
     let (replica, memory, lines) = (&layers.replica, &service.budgets().memory, LogLimit::default());
     let [mut thrift, mut small_layers, mut shortage] = <[Lasting; 3]>::default();
     let (mut applied, mut of_snapshots) = (0, Pressure::None);
+    let mut ask_allocator_at = Instant::now();
     loop {
-        let usage = parts::measure(&service);
+        let is_recent = Instant::now() < ask_allocator_at && memory.pressure() == Pressure::None;
+        if !is_recent {
+            ask_allocator_at = Instant::now() + ALLOCATOR_INTERVAL;
+        }
+        let usage = parts::measure(&service, is_recent.then(|| memory.usage().of(Part::Allocator)));
         let percent = settings.percent_of(&usage);
         if let Some(allocator) = layers.components.allocator.clone()
             && let Some(is_thrifty) = thrift.update(percent >= THRIFTY_PERCENT)
@@ -247,7 +254,7 @@ fn largest_parts(usage: &MemoryUsage) -> String {
 
 #[rustfmt::skip] // one line a row
 pub(crate) fn gather(service: &Service, families: &mut Families) {
-    let usage = parts::measure(service);
+    let usage = parts::measure(service, None);
     families.add(usage.parts().map(|(part, bytes)| {
         gauge("banyan_memory", bytes, "Memory by its use.").bytes().label("part", part.name())
     }));

@@ -22,7 +22,8 @@ pub fn subscription_bytes(filter: &TopicFilter) -> usize {
     SUBSCRIPTION_BYTES * filter.levels().count() + 2 * filter.as_bytes().len()
 }
 
-pub(super) fn measure(service: &Service) -> MemoryUsage {
+/// Asks the allocator for its part unless `allocator_bytes` has that. The answer costs more than all other parts together.
+pub(super) fn measure(service: &Service, allocator_bytes: Option<u64>) -> MemoryUsage {
     let (layers, settings, budgets) = (&service.0.layers, &service.0.settings.memory, service.budgets());
     let (replica, broker) = (&layers.replica, &layers.broker);
     let resident = settings
@@ -35,7 +36,7 @@ pub(super) fn measure(service: &Service) -> MemoryUsage {
         .filter_map(Resident::of)
         .map(|process| process.private_bytes)
         .sum();
-    let allocator_bytes = || {
+    let ask_allocator = || {
         let ((at_start, now), allocator) = resident.zip(layers.components.allocator.as_ref())?;
         now.private_bytes
             .checked_sub(at_start.private_bytes + allocator.allocated_bytes()?)
@@ -64,7 +65,7 @@ pub(super) fn measure(service: &Service) -> MemoryUsage {
             budgets.results.taken_count() + budgets.steps.taken_count() + alert_bytes
         }
         Part::Functions => function_bytes,
-        Part::Allocator => allocator_bytes().unwrap_or(0),
+        Part::Allocator => allocator_bytes.or_else(ask_allocator).unwrap_or(0),
     });
     MemoryUsage {
         limit_bytes: settings.limit_bytes,
