@@ -87,8 +87,9 @@ fn a_small_cache_keeps_filters_and_indexes_out_of_the_memory() {
     let directory = tempfile::tempdir().expect("a directory");
     drop(open(directory.path(), LARGE));
     let store = open(directory.path(), SMALL);
-    store.write(rows(0..16_000, &vec![7; 100].into())).expect("writes");
-    store.lsm().rotate_memtable_and_wait().expect("flushes");
+    // Not through the memtable, whose flush would end at an unknown time.
+    let rows = SortedBatch::from(rows(0..16_000, &vec![7; 100].into()));
+    ingest::write(&store.lsm(), &rows).expect("ingests");
     store.refresh();
     assert!(store.memory().table_bytes < 4_000, "{:?}", store.memory());
 }
