@@ -1,4 +1,4 @@
-//! Keeps a node within `memory_bytes`. It measures the parts a few times a second, and gives up in this order:
+//! Keeps a node within `memory_bytes`. It measures the parts up to five times a second, and gives up in this order:
 //!
 //! | when | what |
 //! |---|---|
@@ -27,9 +27,11 @@ use tokio::time::{Instant, sleep};
 pub use self::parts::{CONNECTION_BYTES, subscription_bytes};
 use crate::Service;
 
-/// The time between two measurements while the state changes, and while it does not.
+/// The time between two measurements while the state changes near a threshold, and otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// More memory than a node fills in an [`IDLE_INTERVAL`], bytes.
+const AMPLE_BYTES: u64 = 1 << 30;
 /// The time between two measurements of the allocator's part, unless memory is short. No decision depends on that part.
 const ALLOCATOR_INTERVAL: Duration = Duration::from_secs(10);
 /// The shares of the limit from which each pressure applies, percent.
@@ -178,9 +180,16 @@ pub(crate) async fn keep_bounding(service: Service) {
             })
             .await;
         }
-        let is_busy = std::mem::replace(&mut applied, replica.applied().index) != applied || pressure > Pressure::None;
+        let has_changed = std::mem::replace(&mut applied, replica.applied().index) != applied;
+        let is_busy = has_changed && is_near_a_threshold(&usage, percent) || pressure > Pressure::None;
         sleep(if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL }).await;
     }
+}
+
+/// Whether a node that uses `percent` of its limit may soon have to give something up.
+fn is_near_a_threshold(usage: &MemoryUsage, percent: u64) -> bool {
+    let spare_bytes = usage.limit_bytes / 100 * THRIFTY_PERCENT.saturating_sub(percent);
+    spare_bytes < AMPLE_BYTES || usage.of(Part::Snapshots) > REPEATED_BYTES_MAX / 2
 }
 
 /// Ends cursors that were never continued, as far as needed. Returns the pressure that the remaining snapshots cause.
