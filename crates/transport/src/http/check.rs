@@ -247,7 +247,7 @@ async fn plan_put(
             ChangeGroup::SetPolicy { scope, policy }.into()
         }
         Kind::Sink => sinks::plan(http, &job_name()?, &body, state).await?.change.into(),
-        Kind::Presence => SetPresence(Some(presence::plan(http, JsonBody::of(http, body)).await?)).into(),
+        Kind::Presence => SetPresence(Some(presence::plan(http, JsonBody::of(http, body), state).await?)).into(),
         Kind::Keep => {
             let rule = Some(keeps::plan(http, JsonBody::of(http, body)).await?);
             SetKeep {

@@ -106,6 +106,8 @@ fn a_dry_run_has_the_refusals_of_the_real_requests() {
         (put("defaults/%24SYS", json!({ "expiry_s": 1 })), true),
         (put("defaults/a", json!({ "expiry_s": 1 })), false),
         (put("presence", json!({ "topic": "%c/online" })), true),
+        (put("alerts/a", json!({ "filter": "rooms/+", "where": "$.c > 8" })), false),
+        (put("presence", json!({ "topic": "rooms/%c/alerts/a" })), true),
         (put("presence", json!({ "topic": "p/%c" })), false),
         (put("keeps/k", json!({ "filter": "a/+", "to": "b/%3" })), true),
         (put("groups/g/policy?filter=a", json!({ "key_levels": 200 })), true),

@@ -25,6 +25,10 @@ pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
     }
     let answer = raised::list(&http.service, &http.access, snapshot, query.get("alert"), limit).await;
     let answer = answer.map_err(|error| Failure::of_query(&http.access, error))?;
-    let bytes = answer.items.iter().map(|item| item.values.get().len()).sum();
+    let texts = answer
+        .items
+        .iter()
+        .flat_map(|item| item.computed.iter().chain([&item.values]));
+    let bytes = texts.map(|text| text.get().len()).sum();
     render::respond(render::weight(answer.items.len(), bytes), move || answer).await
 }

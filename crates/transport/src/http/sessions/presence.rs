@@ -6,7 +6,7 @@ use banyan_api::presence::PresenceSettings;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Presence, SetPresence};
 use banyan_core::limits::{CLIENT_ID_BYTES_MAX, TOPIC_BYTES_MAX};
-use banyan_core::state::Outcome;
+use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::TopicName;
 use banyan_service::alerts::conflicts;
 use banyan_service::warnings::Defined;
@@ -38,13 +38,17 @@ pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
 }
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<PresenceSettings>) -> Answer {
-    let presence = plan(&http, body).await?;
+    let presence = plan(&http, body, &http.service.reader().local()).await?;
     target.query()?;
     set(&http, Some(presence)).await
 }
 
 /// The setting that a `PUT` requests.
-pub(in crate::http) async fn plan(http: &Caller, body: JsonBody<PresenceSettings>) -> Result<Presence, Failure> {
+pub(in crate::http) async fn plan(
+    http: &Caller,
+    body: JsonBody<PresenceSettings>,
+    state: &StateSnapshot,
+) -> Result<Presence, Failure> {
     let PresenceSettings { topic, keep_s } = body.read().await?;
     let topic = TopicName::parse(&topic)?;
     refuse_reserved(&http.service, &topic)?;
@@ -57,8 +61,7 @@ pub(in crate::http) async fn plan(http: &Caller, body: JsonBody<PresenceSettings
         return Err(Failure::body("keep_s: write 1 or more."));
     }
     let presence = Presence { topic, keep_s };
-    let definitions = http.service.reader().local().definitions().clone();
-    match (presence.filter()).and_then(|filter| conflicts::of_presence(&definitions, &filter)) {
+    match (presence.filter()).and_then(|filter| conflicts::of_presence(state.definitions(), &filter)) {
         Some(detail) => Err(Failure::new(ProblemKind::UnsafeChange, detail)),
         None => Ok(presence),
     }
