@@ -88,6 +88,10 @@ impl Runner {
             self.monitor.rest(self.now_us);
             return false;
         }
+        // Until then, a command of this node's former process can still take effect.
+        if !*self.service.0.layers.origin.is_open().borrow() {
+            return false;
+        }
         let Ok(snapshot) = self.service.read().await else {
             return false;
         };
@@ -200,11 +204,16 @@ impl Runner {
         }
     }
 
-    /// Stores the reports that have changed. The end of a start is reported at once.
+    /// Stores the reports that have changed. The end of a start is reported at once, and so is the end of a long refusal, which a
+    /// restarted node does not know.
     async fn report(&mut self) {
         let (is_due, mut writes) = (self.reported_at.elapsed() >= REPORT_INTERVAL, Vec::new());
-        let assigned = self.assigned(&self.service.definitions());
+        let definitions = self.service.definitions();
+        let assigned = self.assigned(&definitions);
         for (name, alert) in assigned.iter().filter(|(_, alert)| !alert.input.is_deleted) {
+            if (definitions.alerts.get(name)).is_some_and(|stored| stored.input.ages_from_us < self.refused_until_us) {
+                writes.push(self.service.write(self.command(name, alert, Vec::new()).into()));
+            }
             let stored = AlertKind::shown(alert).1;
             let progress = match &self.error {
                 Some(error) => AlertProgress {

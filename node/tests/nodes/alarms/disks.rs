@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use banyan_api::cluster::{Alarm, ClusterStatus};
 use banyan_api::problem::Problem;
+use banyan_core::limits::OUTAGE_MIN_US;
 use banyan_mqtt::packet::{ProtocolVersion, QoS};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_service::components::Components;
@@ -208,6 +209,24 @@ fn writes_refused_while_majority_of_disks_full() {
     wait_for_no_alarm(&nodes[0]);
     client.write("d/1", "after");
     assert_eq!(nodes[1].get("/v1/topics/d/1").1, "after");
+}
+
+#[test]
+#[ignore = "slow"]
+fn alerts_store_the_end_of_a_long_refusal() {
+    let ([node], disks) = cluster::<1>(|_| {});
+    ctl(&node, "alert set silent rooms/+ --where age($.state)>900");
+    disks[0].set_free(GIB);
+    wait_for_alarm(&node, "writes-refused", 1);
+    let ends_us = node.service().log_time_us() + OUTAGE_MIN_US + 2_000_000;
+    wait::until("a long refusal", 2 * Duration::from_micros(OUTAGE_MIN_US), || {
+        (node.service().log_time_us() > ends_us).then_some(())
+    });
+    disks[0].set_free(TOTAL);
+    wait::until("its end in the state", ALARM_TIMEOUT, || {
+        let state = node.service().reader().local();
+        (state.definitions().alerts["silent"].input.ages_from_us > ends_us).then_some(())
+    });
 }
 
 #[test]
