@@ -130,10 +130,15 @@ impl Listener for TcpListener {
     }
 }
 
+/// The most connections that wait to be accepted. Linux lowers it to `net.core.somaxconn`.
+const BACKLOG: i32 = 65_535;
+
 impl Net for Tcp {
     fn bind<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
             let listener = tokio::net::TcpListener::bind(address).await?;
+            // Tokio has begun to listen with 128.
+            socket2::SockRef::from(&listener).listen(BACKLOG)?;
             Ok(Box::new(TcpListener(listener)) as Box<dyn Listener>)
         })
     }
