@@ -51,7 +51,7 @@ pub const LEVELS: [LevelInfo; 7] = [
     LevelInfo {
         level: FeatureLevel(7),
         version: "0.6",
-        what: "sinks count their messages exactly; a deny rule stops a keep rule; generated passwords have a fast hash, and users have their former passwords; a default login service; tenants can be suspended and removed; a user that leaves its tenant loses its tokens; earlier values can be erased any number of times; presence follows the attributes of a user, and can begin with the tenant; sinks, policies and sync jobs are marked with their meaning; links tell copies of a data directory apart, converge after an interruption, and can have a will; kept values are marked, and can follow deletions; messages that were not stored are counted; up to 1,000 histories, of which 16 write to partitions; alerts",
+        what: "sinks count their messages exactly; a deny rule stops a keep rule; generated passwords have a fast hash, and users have their former passwords; a default login service; tenants can be suspended and removed; a user that leaves its tenant loses its tokens; earlier values can be erased any number of times; presence follows the attributes of a user, and can begin with the tenant; sinks, policies and sync jobs are marked with their meaning; links tell copies of a data directory apart, converge after an interruption, and can have a will; kept values are marked, and can follow deletions; messages that were not stored are counted; up to 1,000 histories, of which 16 write to partitions; alerts; persistent sessions get messages of QoS 1 before these are recorded; an ordered group hands over key by key; larger batches",
     },
 ];
 
@@ -283,6 +283,15 @@ pub const EXTENDS_QUERIES: FeatureLevel = FeatureLevel(7);
 
 /// The state contains alerts, and the leader marks the end of an outage.
 pub const HAS_ALERTS: FeatureLevel = FeatureLevel(7);
+
+/// A node sends a message of QoS 1 to a persistent session before the state records it.
+pub const SENDS_UNRECORDED: FeatureLevel = FeatureLevel(7);
+
+/// During a handover, an ordered group assigns the messages of keys that no other member has.
+pub const HANDS_OVER_BY_KEY: FeatureLevel = FeatureLevel(7);
+
+/// A batch may have more than 256 commands.
+pub const HAS_LARGE_BATCHES: FeatureLevel = FeatureLevel(7);
 
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -120,6 +120,14 @@ pub enum Bug {
     RestartedDuration,
     /// An alert does not notice that a client has written its topic.
     UnseenForgery,
+    /// Each connection numbers its messages from 1.
+    RestartedIdentifiers,
+    /// A session that has not acknowledged its unrecorded messages counts as idle.
+    IdleInFlight,
+    /// A message counts as delivered in each command that names it.
+    CountedTwice,
+    /// A session does not note that a lost connection may have sent unrecorded messages.
+    UnmarkedRepetition,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use banyan_core::authorize::Permit;
 use banyan_core::command::{Batch, BatchBuilder, BatchId, Operation};
-use banyan_core::feature::{DENIES_KEEPING, FeatureLevel};
-use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
+use banyan_core::feature::{DENIES_KEEPING, FeatureLevel, HAS_LARGE_BATCHES};
+use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX, LARGE_BATCH_COMMANDS_MAX};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
 use banyan_runtime::simulation;
@@ -175,11 +175,12 @@ impl Stream {
             BatchBuilder::with_capacity(self.queue.batch_bytes(class)),
             weight_before,
         );
-        let mut waiters = Vec::with_capacity(self.queue.count().min(BATCH_COMMANDS_MAX));
         let commands_max = match simulation::is_triggered(FaultPoint::SmallBatch) {
             true => 1,
-            false => BATCH_COMMANDS_MAX,
+            false if self.level < HAS_LARGE_BATCHES => BATCH_COMMANDS_MAX,
+            false => LARGE_BATCH_COMMANDS_MAX,
         };
+        let mut waiters = Vec::with_capacity(self.queue.count().min(commands_max));
         while builder.len() < commands_max && builder.bytes() < BATCH_BYTES_TARGET {
             let Some(queued) = self.queue.pop(class, now, deadline + DEADLINE_SPREAD_MAX, &mut weight) else {
                 break;

@@ -999,10 +999,10 @@ fn session_operations_are_validated_when_decoded() {
 #[test]
 fn a_batch_is_bounded() {
     let mut bytes = batch_of(&[]).to_vec();
-    bytes[33..37].copy_from_slice(&257_u32.to_be_bytes());
+    bytes[33..37].copy_from_slice(&2_049_u32.to_be_bytes());
     assert_eq!(
         Batch::parse(Bytes::from(bytes)),
-        Err(DecodeError::TooManyOperations(257))
+        Err(DecodeError::TooManyOperations(2_049))
     );
 }
 
