@@ -22,6 +22,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::group::Group;
+use super::order::MovingKeys;
 use super::receiver::receiver;
 use super::retries::Blame;
 use crate::counter;
@@ -190,13 +191,13 @@ impl Consumers {
         let Some(group) = self.groups.get(text).filter(|group| !group.is_withheld(rows, change)) else {
             return Ok(false);
         };
-        let must_wait = group.is_behind() || group.is_held_up();
+        let must_wait = group.is_behind() || group.is_paused() || group.is_handing_over;
         let next = if change.qos() == 0 {
             group.next_connected(&group.latest, &change.topic)
         } else if must_wait {
             None
         } else {
-            group.next_ready(&change.topic)
+            group.next_ready(&change.topic, &MovingKeys::new())
         };
         if let Some(client_id) = next.cloned() {
             let is_tracked = self.assign_to(rows, text, &client_id, change, assigned)?;
@@ -233,25 +234,31 @@ impl Consumers {
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
         while let Some(text) = self.group_marks.touched.pop_first() {
-            self.settle_handover(&text);
+            let moving = self.settle_handover(rows, &text)?;
             match rows.level() >= HAS_GROUP_WINDOWS {
-                true => self.fill_windows(rows, &text, assigned)?,
-                false => drop(self.serve(rows, &text, GROUP_SERVE_ROWS, assigned)?),
+                true => self.fill_windows(rows, &text, &moving, assigned)?,
+                false => drop(self.serve(rows, &text, &moving, GROUP_SERVE_ROWS, assigned)?),
             }
         }
         Ok(())
     }
 
     /// Assigns waiting messages until the members have no room, or the entry has read its share.
-    fn fill_windows(&mut self, rows: &mut Rows, text: &Bytes, assigned: &mut Vec<Assigned>) -> Result<(), ApplyError> {
-        while let Some(group) = self.groups.get(text).filter(|group| group.is_due()) {
+    fn fill_windows(
+        &mut self,
+        rows: &mut Rows,
+        text: &Bytes,
+        moving: &MovingKeys,
+        assigned: &mut Vec<Assigned>,
+    ) -> Result<(), ApplyError> {
+        while let Some(group) = self.groups.get(text).filter(|group| group.is_due(rows.level())) {
             // Returned messages are read one by one, without a limit of bytes.
             let rows_max = match group.returned.is_empty() {
                 true => group.room(ENTRY_SERVE_ROWS_MAX.saturating_sub(self.scratch.served_rows)),
                 false => 0,
             };
             let first = assigned.len();
-            let row_count = self.serve(rows, text, rows_max.max(GROUP_SERVE_ROWS), assigned)?;
+            let row_count = self.serve(rows, text, moving, rows_max.max(GROUP_SERVE_ROWS), assigned)?;
             let bytes: usize = assigned[first..].iter().map(|one| payload_bytes(&one.change)).sum();
             self.scratch.served_rows += row_count + bytes / GROUP_SERVE_ROW_BYTES;
             if self.scratch.served_rows >= ENTRY_SERVE_ROWS_MAX || rows.is_item_full() {
@@ -271,7 +278,12 @@ impl Consumers {
         let mut left = limit.min(ASSIGN_CHUNK_MESSAGES_MAX) as usize;
         let behind: Vec<_> = self.group_marks.behind.iter().cloned().collect();
         for text in behind {
-            left -= self.serve(rows, &text, left, assigned)?;
+            let is_due = |group: &Group| left > 0 && group.is_handing_over && group.is_due(rows.level());
+            let moving = match self.groups.get(&text).is_some_and(is_due) {
+                true => self.settle_handover(rows, &text)?,
+                false => MovingKeys::new(),
+            };
+            left -= self.serve(rows, &text, &moving, left, assigned)?;
         }
         Ok(())
     }
@@ -282,21 +294,22 @@ impl Consumers {
         &mut self,
         rows: &mut Rows,
         text: &Bytes,
+        moving: &MovingKeys,
         rows_max: usize,
         assigned: &mut Vec<Assigned>,
     ) -> Result<usize, ApplyError> {
         let mut row_count = 0;
         while row_count < rows_max && !rows.is_item_full() {
-            let Some(group) = self.groups.get(text).filter(|group| group.is_due()) else {
+            let Some(group) = self.groups.get(text).filter(|group| group.is_due(rows.level())) else {
                 return Ok(row_count);
             };
             match (group.returned.get_min().copied(), group.cursor) {
                 (Some(position), _) => {
-                    self.serve_returned(rows, text, position, assigned)?;
+                    self.serve_returned(rows, text, moving, position, assigned)?;
                     row_count += 1;
                 }
                 (None, Some(cursor)) => {
-                    self.serve_waiting(rows, text, cursor, rows_max - row_count, assigned)?;
+                    self.serve_waiting(rows, text, moving, cursor, rows_max - row_count, assigned)?;
                     return Ok(rows_max);
                 }
                 (None, None) => return Ok(row_count),
@@ -309,6 +322,7 @@ impl Consumers {
         &mut self,
         rows: &mut Rows,
         text: &Bytes,
+        moving: &MovingKeys,
         position: MessagePosition,
         assigned: &mut Vec<Assigned>,
     ) -> Result<(), ApplyError> {
@@ -317,7 +331,10 @@ impl Consumers {
         let mut is_tracked = false;
         let cause = change.as_ref().map_or(DropCause::Retention, |_| DropCause::Expired);
         if let Some(change) = change.filter(|change| !is_expired(rows, change)) {
-            let next = self.groups.get(text).and_then(|group| group.next_ready(&change.topic));
+            let next = self
+                .groups
+                .get(text)
+                .and_then(|group| group.next_ready(&change.topic, moving));
             let Some(client_id) = next.cloned() else {
                 self.await_owner(text, &change.topic);
                 return Ok(());
@@ -339,6 +356,7 @@ impl Consumers {
         &mut self,
         rows: &mut Rows,
         text: &Bytes,
+        moving: &MovingKeys,
         cursor: MessagePosition,
         rows_max: usize,
         assigned: &mut Vec<Assigned>,
@@ -360,7 +378,10 @@ impl Consumers {
             if !is_matched || group.is_withheld(rows, &change) {
                 continue;
             }
-            let (filter, next) = (group.filter.filter().clone(), group.next_ready(&change.topic).cloned());
+            let (filter, next) = (
+                group.filter.filter().clone(),
+                group.next_ready(&change.topic, moving).cloned(),
+            );
             if self.is_dropped_for(rows, &filter, change.position())? {
                 continue;
             }
@@ -543,11 +564,16 @@ impl State {
     #[must_use]
     pub fn assign_due(&self) -> bool {
         let mut behind = self.consumers.group_marks.behind.iter();
-        behind.any(|text| self.consumers.groups.get(text).is_some_and(Group::is_due))
+        behind.any(|text| {
+            self.consumers
+                .groups
+                .get(text)
+                .is_some_and(|group| group.is_due(self.rows.level()))
+        })
     }
 }
 
-fn payload_bytes(change: &Change) -> usize {
+pub(super) fn payload_bytes(change: &Change) -> usize {
     match &change.kind {
         ChangeKind::Put { record, .. } => record.as_bytes().len(),
         ChangeKind::Delete(_) => 0,

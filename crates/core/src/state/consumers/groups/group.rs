@@ -14,9 +14,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 
+use super::order::MovingKeys;
 use super::policies::Policies;
 use crate::command::GroupPolicy;
 use crate::delivery_outcome::DeliveryCounters;
+use crate::feature::{FeatureLevel, HANDS_OVER_BY_KEY};
 use crate::keyspace::group::{GroupBook, Retry, RevisionGap};
 use crate::limits::{GROUP_OWNERS_MAX, GROUP_PAUSED_MAX};
 use crate::planted::{Bug, planted};
@@ -68,7 +70,7 @@ pub struct Group {
     pub(super) policy: Option<Arc<GroupPolicy>>,
     /// Keys have changed their owners, and not all messages that were assigned before are finished.
     pub(super) is_handing_over: bool,
-    /// The owner of the next message, which had no room for it.
+    /// The owner of the next message, which had no room for it, or had to wait for its key.
     pub(super) awaited: Option<Bytes>,
     /// The counts of the group.
     pub(in crate::state::consumers) book: GroupBook,
@@ -185,9 +187,9 @@ impl Group {
     }
 
     /// The member that takes a message of `topic` now, if there is one with room.
-    pub(super) fn next_ready(&self, topic: &TopicName) -> Option<&Bytes> {
-        match self.owner_of(topic) {
-            Some(owner) => self.ready.contains(owner).then_some(owner),
+    pub(super) fn next_ready(&self, topic: &TopicName, moving: &MovingKeys) -> Option<&Bytes> {
+        match self.key_hash(topic) {
+            Some(key) => (self.owner_of_key(key)).filter(|owner| self.ready.contains(*owner) && !moving.contains(&key)),
             None => next_of(&self.ready, &self.latest),
         }
     }
@@ -240,15 +242,15 @@ impl Group {
         self.cursor.is_some() || !self.returned.is_empty()
     }
 
-    /// Whether no message may be assigned, even to a member with room.
-    pub(super) fn is_held_up(&self) -> bool {
-        let paused_max = self.key_levels().map_or(GROUP_PAUSED_MAX, |_| 1);
-        self.is_handing_over || self.paused.len() >= paused_max
+    /// Whether so many messages pause that no other may be assigned.
+    pub(super) fn is_paused(&self) -> bool {
+        self.paused.len() >= self.key_levels().map_or(GROUP_PAUSED_MAX, |_| 1)
     }
 
     /// Whether messages wait, and a member may have room for the next one.
-    pub(super) fn is_due(&self) -> bool {
-        self.is_behind() && !self.ready.is_empty() && !self.is_held_up() && self.awaited().is_none()
+    pub(super) fn is_due(&self, level: FeatureLevel) -> bool {
+        let awaits_key = self.is_handing_over && (level < HANDS_OVER_BY_KEY || self.awaited.is_some());
+        self.is_behind() && !self.ready.is_empty() && !self.is_paused() && !awaits_key && self.awaited().is_none()
     }
 
     /// Whether messages of QoS 1 or 2 wait if no member has room.
@@ -448,7 +450,7 @@ mod tests {
     }
 
     fn turn(group: &mut Group) -> Option<Bytes> {
-        let next = group.next_ready(&any_topic()).cloned()?;
+        let next = group.next_ready(&any_topic(), &MovingKeys::new()).cloned()?;
         group.latest = next.clone();
         group.assigned(&next);
         Some(next)

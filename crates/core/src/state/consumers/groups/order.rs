@@ -4,20 +4,34 @@
 //!    joins or leaves move. The hash decides assignments: changing it needs a feature level.
 //! 2. If the owner of the next message has no room, the whole group waits.
 //! 3. The messages of a lost member return, and go to their new owners before any later message.
-//! 4. A member that joins takes keys of which others may still have messages. So the group assigns nothing until all assigned messages
-//!    are acknowledged or returned: a *handover*. There is one too when the key changes, and when a member unsubscribes with messages.
+//! 4. A member that joins takes keys of which others may still have messages. Such a key is *moving*: its next message waits
+//!    until those are acknowledged or returned, and the messages after it wait too. That time is a *handover*. There is one too when
+//!    the key changes, and when a member unsubscribes with messages. If the members have too many messages to find their keys, and below
+//!    the feature level of that, the group assigns nothing during a handover.
 //!
 //! Nothing is stored for a key.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU8;
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use super::assign::payload_bytes;
+use crate::feature::HANDS_OVER_BY_KEY;
 use crate::limits::GROUP_OWNERS_MAX;
 use crate::state::consumers::Consumers;
+use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::{Assignment, Group, Session};
+use crate::store::StoreError;
 use crate::topic::TopicName;
+
+/// The most messages that are read to find the moving keys, and the most comparisons of such a message with an owner.
+const HANDOVER_MESSAGES_MAX: usize = 2_048;
+const HANDOVER_COMPARISONS_MAX: usize = 64 * 1024;
+
+/// The hashes of the keys of which a client has messages although it does not own them.
+pub(super) type MovingKeys = BTreeSet<u64>;
 
 impl Assignment {
     /// The key of a message of `topic`; `None` if its group has no order.
@@ -60,8 +74,15 @@ impl Group {
 
     /// `None` if the group has no order, or no connected member.
     pub(super) fn owner_of(&self, topic: &TopicName) -> Option<&Bytes> {
-        let levels = self.key_levels()?;
-        let key = xxh3_64(key_of(topic, levels).as_bytes());
+        self.owner_of_key(self.key_hash(topic)?)
+    }
+
+    /// `None` if the group has no order.
+    pub(super) fn key_hash(&self, topic: &TopicName) -> Option<u64> {
+        Some(xxh3_64(key_of(topic, self.key_levels()?).as_bytes()))
+    }
+
+    pub(super) fn owner_of_key(&self, key: u64) -> Option<&Bytes> {
         self.owners().max_by_key(|client_id| xxh3_64_with_seed(client_id, key))
     }
 }
@@ -75,17 +96,70 @@ impl Consumers {
         }
     }
 
-    /// Begins or ends the handover of a group whose members have changed or made progress.
-    pub(super) fn settle_handover(&mut self, text: &Bytes) {
+    /// Begins or ends the handover of a group whose members have changed or made progress. Returns its moving keys.
+    pub(super) fn settle_handover(&mut self, rows: &mut Rows, text: &Bytes) -> Result<MovingKeys, StoreError> {
         let Some(group) = self.groups.get(text).filter(|group| group.key_levels().is_some()) else {
-            return;
+            return Ok(MovingKeys::new());
         };
-        // A member without a connection has only messages of QoS 2, from the time before the order.
-        let is_waiting = self.groups.leavers_of(text).next().is_some()
-            || group.is_handing_over && group.connected.iter().any(|member| group.unacknowledged(member) > 0);
-        if let Some(group) = self.groups.get_mut(text) {
-            group.is_handing_over = is_waiting;
+        let (was_handing_over, leavers) = (group.is_handing_over, self.groups.leavers_of(text));
+        let mut holders = Vec::from_iter(leavers.cloned());
+        if was_handing_over || !holders.is_empty() {
+            // A member without a connection has only messages of QoS 2, from the time before the order.
+            holders.extend(
+                group
+                    .connected
+                    .iter()
+                    .filter(|member| group.unacknowledged(member) > 0)
+                    .cloned(),
+            );
+        } else {
+            return Ok(MovingKeys::new());
         }
+        let is_by_key = rows.level() >= HANDS_OVER_BY_KEY;
+        let moving = match is_by_key {
+            true => self.moving_keys(rows, group, &holders)?,
+            false => None,
+        };
+        if let Some(group) = self.groups.get_mut(text) {
+            group.is_handing_over = moving.as_ref().map_or(!holders.is_empty(), |moving| !moving.is_empty());
+            if is_by_key {
+                // The next message is tried again, unless the keys are unknown.
+                group.awaited = holders.pop().filter(|_| moving.is_none());
+                self.group_marks.changed.insert(text.clone());
+            }
+        }
+        Ok(moving.unwrap_or_default())
+    }
+
+    /// The moving keys among the messages that `holders` have of `group`; `None` if it would take too long to find them.
+    fn moving_keys(&self, rows: &mut Rows, group: &Group, holders: &[Bytes]) -> Result<Option<MovingKeys>, StoreError> {
+        let owner_count = group.connected_count().clamp(1, GROUP_OWNERS_MAX);
+        let count_max = HANDOVER_MESSAGES_MAX.min(HANDOVER_COMPARISONS_MAX / owner_count);
+        let mut messages = Vec::new();
+        for (holder, session) in holders
+            .iter()
+            .filter_map(|holder| Some((holder, self.sessions.get(holder)?)))
+        {
+            messages.extend(
+                session
+                    .positions_of(group.filter.as_bytes())
+                    .map(|position| (holder, position)),
+            );
+            if messages.len() > count_max {
+                return Ok(None);
+            }
+        }
+        let mut moving = MovingKeys::new();
+        for (holder, position) in messages {
+            if rows.is_item_full() {
+                return Ok(None);
+            }
+            let change = rows.read_positions(|reader| reader.message_at(position))?;
+            rows.add_work(ROW_WORK + owner_count * SMALL_WORK + change.as_ref().map_or(0, payload_bytes));
+            let key = change.and_then(|change| group.key_hash(&change.topic));
+            moving.extend(key.filter(|key| group.owner_of_key(*key) != Some(holder)));
+        }
+        Ok(Some(moving))
     }
 
     /// Records whether a client is a leaver of the group with `text`. `holder` is its session, if that has messages of the group.

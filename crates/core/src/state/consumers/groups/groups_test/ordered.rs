@@ -66,6 +66,29 @@ fn a_group_that_waits_for_an_owner_needs_no_log_entries() {
 }
 
 #[test]
+fn a_new_member_waits_only_for_the_keys_that_another_has() {
+    let both = ordered(&["a", "b"]);
+    let mut keys = (0..)
+        .filter(|key| both.owner(*key) == "b")
+        .map(|key: usize| key.to_string());
+    let [moving, unrelated] = [(); 2].map(|()| keys.next().unwrap());
+    let mut w = ordered(&["a"]);
+    (0..GROUP_WINDOW_MIN).for_each(|_| drop(w.event(&moving, 1)));
+    let [first, second] = [&unrelated, &moving].map(|key| w.event(key, 1)[0].revision);
+    w.told();
+    w.join("b", GROUP, 1);
+    assert_eq!(w.told(), told(&[(first, "b", 1)]));
+    w.h.restore();
+    for _ in 0..GROUP_WINDOW_MIN {
+        assert!(w.told().is_empty() && !w.h.state.assign_due() && w.group(GROUP).is_handing_over());
+        w.send("a");
+        w.done("a");
+    }
+    assert_eq!(w.told(), told(&[(second, "b", 1)]));
+    assert!(!w.group(GROUP).is_handing_over());
+}
+
+#[test]
 fn a_member_that_unsubscribes_keeps_the_messages_that_its_client_has() {
     let mut w = ordered(&["a", "b"]);
     let key = w.key_of("a");
@@ -216,12 +239,15 @@ proptest! {
 fn a_new_key_takes_effect_after_a_handover() {
     let mut w = World::new();
     ["a", "b"].iter().for_each(|member| w.join(member, GROUP, 1));
-    w.event("7/x", 1);
+    let key = ordered(&["a", "b"]).key_of("b");
+    w.event(&format!("{key}/x"), 1);
     w.set_policy(by_levels(1));
     w.told();
-    let next = w.event("7/y", 1)[0].revision;
+    let next = w.event(&format!("{key}/y"), 1)[0].revision;
+    let assigned = w.h.items(&[Item::Assign { limit: 10 }]).assigned;
+    w.tell(assigned);
     assert!(w.told().is_empty() && w.group(GROUP).is_handing_over());
     w.send("a");
     w.done("a");
-    assert_eq!(w.told(), told(&[(next, str::from_utf8(&w.owner(7)).unwrap(), 1)]));
+    assert_eq!(w.told(), told(&[(next, "b", 1)]));
 }
