@@ -98,7 +98,8 @@ impl Rights {
             | Operation::Redirect(_)
             | Operation::Release(_)
             | Operation::Progress(_)
-            | Operation::CaughtUp(_) => Ok(Permit::Full),
+            | Operation::CaughtUp(_)
+            | Operation::Delivered(_) => Ok(Permit::Full),
         }
     }
 

@@ -47,7 +47,11 @@ impl Queued {
         let Operation::Progress(progress) = &self.command.operation else {
             return None;
         };
-        let count = progress.sent.len() + progress.done.len() + progress.received.len() + progress.settled.len();
+        let count = progress.sent.len()
+            + progress.done.len()
+            + progress.received.len()
+            + progress.settled.len()
+            + progress.delivered.len();
         (count >= OVERTAKING_MESSAGES_MIN).then_some(count * PROGRESS_MESSAGE_BYTES)
     }
 

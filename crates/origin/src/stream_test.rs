@@ -399,6 +399,7 @@ fn nothing_of_a_connection_overtakes_what_was_given_up() {
         expiry_s: None,
         publishes_will: false,
         cause: None,
+        sent_through: None,
     });
     for is_sealed in [false, true] {
         let mut stream = open_stream();

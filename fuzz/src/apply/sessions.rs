@@ -246,5 +246,6 @@ fn disconnect(choices: &mut Choices<'_>) -> Disconnect {
         expiry_s: (form & 2 != 0).then(|| EXPIRIES_S[usize::from(form >> 6)]),
         publishes_will: form & 1 != 0,
         cause: None,
+        sent_through: None,
     }
 }

@@ -99,6 +99,7 @@ mod tests {
             expiry_s: None,
             publishes_will,
             cause: None,
+            sent_through: None,
         };
         Command::of(2, leave)
     }

@@ -102,6 +102,7 @@ mod tests {
                 expiry_s: None,
                 publishes_will: true,
                 cause: Some(cause),
+                sent_through: None,
             };
             run.log.commands(&[Command::of(1, disconnect)]);
             run.history.departures.insert(will(1), departure);

@@ -275,6 +275,7 @@ fn random_command(log: &mut LogBuilder, rng: &mut StdRng) -> Command {
                 expiry_s: rng.random_bool(0.5).then(|| rng.random_range(0..3)),
                 publishes_will: rng.random_bool(0.5),
                 cause: None,
+                sent_through: None,
             },
         ),
         5 => Command::of(

@@ -52,7 +52,7 @@ pub enum SessionWhat {
         /// The client of the session's last connection, if another user had to be refused the session.
         owner: Option<Principal>,
     },
-    /// A message was put in flight; it is sent only after that.
+    /// A message was put in flight.
     Sent {
         /// The fence of the connection.
         fence: u64,
@@ -274,6 +274,7 @@ impl Replay {
                 expiry_s,
                 publishes_will,
                 cause,
+                ..
             }) => {
                 if session.expiry_s > 0 {
                     session.expiry_s = expiry_s.unwrap_or(session.expiry_s);

@@ -190,6 +190,11 @@ fn operations() -> Vec<Operation> {
         cursor: MessagePosition::end_of(7),
         fences: vec![1, u64::MAX],
     }));
+    operations.push(Operation::Delivered(super::Delivered(vec![super::DeliveredTo {
+        fence: 1,
+        cursor: MessagePosition::end_of(7),
+        messages: vec![MessagePosition::first_of(6)],
+    }])));
     operations.push(Operation::Kick(Kick::of(client_id)));
     operations.push(Operation::WriteOnly(Box::new(Operation::Put(put()))));
     operations.push(Operation::WriteOnly(Box::new(transaction().into())));
@@ -569,11 +574,13 @@ fn session_operations() -> Vec<Operation> {
             expiry_s: None,
             publishes_will: true,
             cause: None,
+            sent_through: None,
         }),
         Operation::Disconnect(Disconnect {
             expiry_s: Some(u32::MAX),
             publishes_will: false,
             cause: Some(crate::cause::Cause::KeepAlive),
+            sent_through: Some(MessagePosition::end_of(7)),
         }),
         Operation::Subscribe(Subscribe {
             subscriptions: vec![
@@ -600,6 +607,7 @@ fn session_operations() -> Vec<Operation> {
                     crate::delivery_outcome::DropCause::Expired,
                 ),
             ],
+            delivered: vec![position],
             reads: Some(7),
             window: None,
             noticed: None,
@@ -925,6 +933,7 @@ fn an_operation_requires_its_kind_of_sender() {
         let expected = match operation {
             Operation::Connect(_)
             | Operation::CaughtUp(_)
+            | Operation::Delivered(_)
             | Operation::Kick(_)
             | Operation::Security(_)
             | Operation::SetDefaults(_)

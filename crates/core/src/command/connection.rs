@@ -5,11 +5,14 @@ use bytes::Bytes;
 use super::Will;
 use super::body::Body;
 use crate::cause::Cause;
-use crate::feature::{FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS, HAS_SECURITY, HAS_TENANTS, Need};
+use crate::feature::{
+    FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS, HAS_SECURITY, HAS_TENANTS, Need, SENDS_UNRECORDED,
+};
 use crate::limits::CLIENT_ID_BYTES_MAX;
+use crate::position::MessagePosition;
 use crate::security::Credential;
 use crate::tenant::Qualified;
-use crate::wire::{DecodeError, FieldReader, put_field};
+use crate::wire::{DecodeError, FieldReader, put_field, put_position};
 
 const CLEAN_START: u8 = 0b01;
 const WILL: u8 = 0b10;
@@ -105,6 +108,7 @@ impl Body for Connect {
 const PUBLISHES_WILL: u8 = 0b01;
 const EXPIRY: u8 = 0b10;
 const CAUSE: u8 = 0b100;
+const HAS_SENT: u8 = 0b1000;
 
 /// The sender's connection has ended, with or without DISCONNECT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,6 +120,8 @@ pub struct Disconnect {
     pub publishes_will: bool,
     /// The cause, for presence; `None` if it is unknown.
     pub cause: Option<Cause>,
+    /// The last message that it has sent unrecorded. Its last `Progress` has passed that message, unless that command was lost.
+    pub sent_through: Option<MessagePosition>,
 }
 
 impl Body for Disconnect {
@@ -123,23 +129,29 @@ impl Body for Disconnect {
         let will = if self.publishes_will { PUBLISHES_WILL } else { 0 };
         let expiry = if self.expiry_s.is_some() { EXPIRY } else { 0 };
         let cause = if self.cause.is_some() { CAUSE } else { 0 };
-        out.push(will | expiry | cause);
+        let has_sent = if self.sent_through.is_some() { HAS_SENT } else { 0 };
+        out.push(will | expiry | cause | has_sent);
         if let Some(expiry_s) = self.expiry_s {
             out.extend_from_slice(&expiry_s.to_be_bytes());
         }
         out.extend(self.cause.map(|cause| cause as u8));
+        if let Some(position) = self.sent_through {
+            put_position(out, position);
+        }
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(PUBLISHES_WILL | EXPIRY | CAUSE)?;
+        let flags = reader.flags(PUBLISHES_WILL | EXPIRY | CAUSE | HAS_SENT)?;
         let expiry_s = if flags & EXPIRY != 0 { Some(reader.u32()?) } else { None };
         let number = if flags & CAUSE != 0 { Some(reader.u8()?) } else { None };
         let cause = number.map(|number| Cause::of_number(number).ok_or(DecodeError::Kind(number)));
+        let sent_through = (flags & HAS_SENT != 0).then(|| reader.position()).transpose()?;
         reader.finish()?;
         Ok(Self {
             expiry_s,
             publishes_will: flags & PUBLISHES_WILL != 0,
             cause: cause.transpose()?,
+            sent_through,
         })
     }
 
@@ -148,11 +160,12 @@ impl Body for Disconnect {
     }
 
     fn optional_level(&self) -> Option<FeatureLevel> {
-        self.cause.map(|_| HAS_CAUSES)
+        (self.sent_through.map(|_| SENDS_UNRECORDED)).or(self.cause.map(|_| HAS_CAUSES))
     }
 
     fn lower_to(&mut self, level: FeatureLevel) {
         self.cause.take_if(|_| level < HAS_CAUSES);
+        self.sent_through.take_if(|_| level < SENDS_UNRECORDED);
     }
 }
 

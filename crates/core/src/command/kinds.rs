@@ -3,14 +3,14 @@
 use super::body::Body;
 use super::{
     Attributed, CaughtUp, ChangeAlert, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSource,
-    ChangeSync, ChangeView, Connect, CountUnstored, Delete, DeleteFilter, Disconnect, EraseHistory, Event, Import,
-    Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults, SetKeep, SetPresence, SetQuota, Shed,
-    Subscribe, Transaction, Transitions, Unsubscribe, Withdraw,
+    ChangeSync, ChangeView, Connect, CountUnstored, Delete, DeleteFilter, Delivered, Disconnect, EraseHistory, Event,
+    Import, Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults, SetKeep, SetPresence, SetQuota,
+    Shed, Subscribe, Transaction, Transitions, Unsubscribe, Withdraw,
 };
 use crate::feature::{
     COUNTS_UNSTORED, DELAYS_WILLS, ERASES_WITHOUT_LIMIT, HAS_ALERTS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS,
     HAS_LINKS, HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS, MARKS_KEPT_VALUES, Need,
-    RETRIES_LETTERS, SHEDS_UNACKNOWLEDGED,
+    RETRIES_LETTERS, SENDS_UNRECORDED, SHEDS_UNACKNOWLEDGED,
 };
 use crate::wire::{DecodeError, FieldReader};
 
@@ -203,6 +203,8 @@ operations! {
     40 => ChangeAlert(Box<ChangeAlert>), "change alert", Node, Need::of(HAS_ALERTS, "an alert");
     /// Raise and clear an alert for some of its objects.
     41 => Transitions(Box<Transitions>), "alert transitions", Node, Need::of(HAS_ALERTS, "an alert");
+    /// Record the messages that these sessions have acknowledged.
+    42 => Delivered(Delivered), "delivered", Node, Need::of(SENDS_UNRECORDED, "recording delivered messages");
 }
 
 // Each write is moved about a dozen times. The larger operations are therefore boxed.

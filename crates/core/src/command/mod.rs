@@ -42,7 +42,8 @@
 //! credential user | created u64 | token, empty: none
 //! will       flags u8: bits 0-1 QoS, bit 2 retain, bit 3 expires | delay_s u32 | expiry_s u32 if bit 3
 //!            | topic | metadata | payload, to the end
-//! Disconnect flags u8: bit 0 publishes the will, bit 1 expiry | expiry_s u32 if bit 1
+//! Disconnect flags u8: bit 0 publishes the will, bit 1 expiry, bit 2 cause, bit 3 has sent | expiry_s u32 if bit 1
+//!            | cause u8 if bit 2 | position if bit 3
 //! Redirect   will_grace_s u16
 //! Subscribe  count u16 | subscription*
 //! subscription  flags u8: bits 0-1 QoS, bit 2 no local, bit 3 retain as published, bit 4 latest, bit 5 identifier,
@@ -52,11 +53,13 @@
 //! Unsubscribe  count u16 | filter* | if there are any: count u16 | position*
 //! Release    packet_id u16
 //! Progress   flags u8: bit 0 cursor | position if bit 0 | done | received | settled | sent | replayed | undelivered if bit 6
+//!            | delivered if bit 7
 //! done, received     count u16 | packet_id u16 *
-//! settled    count u16 | position*
+//! settled, delivered count u16 | position*
 //! sent       count u16 | (position | packet_id u16 | flags u8: bits 0-1 QoS, bit 2 shared)*
 //! replayed   count u16 | (filter | kind of replay u8 | replay)*
 //! CaughtUp   position | count u16 | fence u64 *
+//! Delivered  count u16 | (fence u64 | position | delivered)*
 //! Kick       client_id
 //! WriteOnly      kind u8 | body of a Put, Delete, Transaction or Attributed
 //! Transaction  count u16 | test* | then: count u16 | step* | otherwise: count u16 | step*
@@ -138,7 +141,7 @@ pub use letters::{GiveUp, RetryLetters};
 pub use member::{MemberChange, MemberGoal, TokenHash};
 pub(crate) use presence::is_of_library;
 pub use presence::{ASSIGNED_CLIENT_ID_PREFIX, Presence, SetPresence};
-pub use progress::{CaughtUp, Progress, Release, Sent};
+pub use progress::{CaughtUp, Delivered, DeliveredTo, Progress, Release, Sent};
 pub use quota::{Quota, SetQuota};
 pub use security::{ChangeSecurity, Rehash, SecurityChange, TenantChange};
 pub use sender::{Command, RequestKey, Sender};

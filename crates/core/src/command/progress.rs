@@ -3,7 +3,7 @@
 use super::body::{Body, PART_BYTES};
 use super::subscribe::{decode_replay, encode_replay, replay_kind};
 use super::{ReplayFrom, Undelivered};
-use crate::feature::{COUNTS_MESSAGES, FeatureLevel, HAS_GROUP_WINDOWS, STORES_GAPS};
+use crate::feature::{COUNTS_MESSAGES, FeatureLevel, HAS_GROUP_WINDOWS, Need, SENDS_UNRECORDED, STORES_GAPS};
 use crate::gap::Gap;
 use crate::limits::CAUGHT_UP_FENCES_MAX;
 use crate::position::MessagePosition;
@@ -18,11 +18,12 @@ const WINDOW: u8 = 0b1000;
 const GAP: u8 = 0b1_0000;
 const NOTICED: u8 = 0b10_0000;
 const UNDELIVERED: u8 = 0b100_0000;
+const DELIVERED: u8 = 0b1000_0000;
 const SENT_QOS: u8 = 0b011;
 const SENT_SHARED: u8 = 0b100;
 
-/// Messages that the sender's connection has finished, and those it is about to send. Packet identifiers are replicated
-/// before they are sent, so that a client receives the same ones after a failover.
+/// Messages that the sender's connection has finished, and those it has sent or is about to send. Their packet identifiers are
+/// replicated, so that a client receives the same ones after a failover.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Progress {
     /// Every message up to here is in flight, finished, or not for this session. It never decreases.
@@ -34,7 +35,7 @@ pub struct Progress {
     /// Shared messages that are finished without being in flight: QoS 0, expired, too large; for a session that ends
     /// with its connection, also acknowledged ones.
     pub settled: Vec<MessagePosition>,
-    /// Messages to send after this is committed, in this order.
+    /// Messages to put in flight, in the order of their sending.
     pub sent: Vec<Sent>,
     /// Progress of the replays of these subscriptions; `None`: finished.
     pub replayed: Vec<(SubscriptionFilter, Option<ReplayFrom>)>,
@@ -50,6 +51,9 @@ pub struct Progress {
     pub gap: Option<Gap>,
     /// The finished messages that were not delivered. All others count as delivered.
     pub undelivered: Vec<Undelivered>,
+    /// Messages of the session's own subscriptions that were acknowledged without being in flight. Only those count that `cursor`
+    /// passes, so several commands may name one.
+    pub delivered: Vec<MessagePosition>,
 }
 
 /// A message with its packet identifier.
@@ -84,7 +88,8 @@ impl Progress {
                 sent,
                 replayed,
                 undelivered,
-            } if undelivered.is_empty() && done.is_empty() && received.is_empty() && settled.is_empty() && sent.is_empty() && replayed.is_empty()
+                delivered,
+            } if undelivered.is_empty() && delivered.is_empty() && done.is_empty() && received.is_empty() && settled.is_empty() && sent.is_empty() && replayed.is_empty()
         )
     }
 }
@@ -99,7 +104,8 @@ impl Body for Progress {
                 | flag(self.window.is_some(), WINDOW)
                 | flag(self.gap.is_some(), GAP)
                 | flag(self.noticed.is_some(), NOTICED)
-                | flag(!self.undelivered.is_empty(), UNDELIVERED),
+                | flag(!self.undelivered.is_empty(), UNDELIVERED)
+                | flag(!self.delivered.is_empty(), DELIVERED),
         );
         if let Some(cursor) = self.cursor {
             put_position(out, cursor);
@@ -117,8 +123,7 @@ impl Body for Progress {
                 put_packet_id(out, *packet_id);
             }
         }
-        put_count(out, self.settled.len());
-        self.settled.iter().for_each(|position| put_position(out, *position));
+        put_positions(out, &self.settled);
         put_count(out, self.sent.len());
         self.sent.iter().for_each(|sent| sent.encode(out));
         put_count(out, self.replayed.len());
@@ -131,10 +136,13 @@ impl Body for Progress {
             put_count(out, self.undelivered.len());
             self.undelivered.iter().for_each(|undelivered| undelivered.encode(out));
         }
+        if !self.delivered.is_empty() {
+            put_positions(out, &self.delivered);
+        }
     }
 
     fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(CURSOR | READS | CREDENTIAL | WINDOW | GAP | NOTICED | UNDELIVERED)?;
+        let flags = reader.flags(CURSOR | READS | CREDENTIAL | WINDOW | GAP | NOTICED | UNDELIVERED | DELIVERED)?;
         let cursor = if flags & CURSOR != 0 {
             Some(reader.position()?)
         } else {
@@ -162,12 +170,8 @@ impl Body for Progress {
                 let kind = reader.u8()?;
                 Ok((filter, decode_replay(kind, reader)?))
             })?,
-            undelivered: match flags & UNDELIVERED {
-                0 => Vec::new(),
-                _ => Some(reader.list(Undelivered::decode)?)
-                    .filter(|list| !list.is_empty())
-                    .ok_or(DecodeError::Flags(flags))?,
-            },
+            undelivered: list_if(flags, UNDELIVERED, || reader.list(Undelivered::decode))?,
+            delivered: list_if(flags, DELIVERED, || reader.list(FieldReader::position))?,
         };
         reader.finish()?;
         Ok(progress)
@@ -175,6 +179,11 @@ impl Body for Progress {
 
     fn held_bytes(&self) -> usize {
         (self.settled.len() + self.sent.len() + self.replayed.len() + self.undelivered.len()) * PART_BYTES
+            + size_of_val(&self.delivered[..])
+    }
+
+    fn need(&self) -> Option<Need> {
+        (self.delivered.first()).map(|_| Need::of(SENDS_UNRECORDED, "recording delivered messages"))
     }
 
     fn optional_level(&self) -> Option<FeatureLevel> {
@@ -216,6 +225,21 @@ impl Sent {
     }
 }
 
+/// The list that `read` returns, if `flag` is among the `flags`. It must not be empty then.
+fn list_if<T>(flags: u8, flag: u8, read: impl FnOnce() -> Result<Vec<T>, DecodeError>) -> Result<Vec<T>, DecodeError> {
+    match flags & flag {
+        0 => Ok(Vec::new()),
+        _ => Some(read()?)
+            .filter(|list| !list.is_empty())
+            .ok_or(DecodeError::Flags(flags)),
+    }
+}
+
+fn put_positions(out: &mut Vec<u8>, positions: &[MessagePosition]) {
+    put_count(out, positions.len());
+    positions.iter().for_each(|position| put_position(out, *position));
+}
+
 fn put_packet_id(out: &mut Vec<u8>, packet_id: u16) {
     assert!(packet_id != 0, "packet identifiers begin at 1 [MQTT-2.2.1-3]");
     out.extend_from_slice(&packet_id.to_be_bytes());
@@ -252,6 +276,49 @@ impl Body for CaughtUp {
 
     fn held_bytes(&self) -> usize {
         size_of_val(&self.fences[..])
+    }
+}
+
+/// Records the messages that sessions of a node have acknowledged without having them in flight, for many sessions at once.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Delivered(pub Vec<DeliveredTo>);
+
+/// The part of one session in [`Delivered`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeliveredTo {
+    /// Its connection, which is ignored if it is no longer effective.
+    pub fence: u64,
+    /// See [`Progress::cursor`].
+    pub cursor: MessagePosition,
+    /// See [`Progress::delivered`].
+    pub messages: Vec<MessagePosition>,
+}
+
+impl Body for Delivered {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_count(out, self.0.len());
+        for session in &self.0 {
+            out.extend_from_slice(&session.fence.to_be_bytes());
+            put_position(out, session.cursor);
+            put_positions(out, &session.messages);
+        }
+    }
+
+    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
+        let sessions = reader.list(|reader| {
+            Ok(DeliveredTo {
+                fence: reader.u64()?,
+                cursor: reader.position()?,
+                messages: reader.list(FieldReader::position)?,
+            })
+        })?;
+        reader.finish()?;
+        Ok(Self(sessions))
+    }
+
+    fn held_bytes(&self) -> usize {
+        let bytes_of = |session: &DeliveredTo| size_of_val(session) + size_of_val(&session.messages[..]);
+        self.0.iter().map(bytes_of).sum()
     }
 }
 

@@ -18,7 +18,8 @@ const PARTY: u8 = 0x23;
 /// An operation, and the connection of the MQTT client that sent it.
 ///
 /// Operations of HTTP clients and of the node itself have no sender. Operations of a session always have one, except
-/// [`Operation::Connect`], which creates the connection, and [`Operation::CaughtUp`], which names several.
+/// [`Operation::Connect`], which creates the connection, and [`Operation::CaughtUp`] and [`Operation::Delivered`],
+/// which name several.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
     /// The connection that sent the operation.

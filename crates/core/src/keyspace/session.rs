@@ -4,9 +4,10 @@
 //!
 //! | bytes | field |
 //! |---|---|
-//! | 1 | format version: 3 if it has counted a message, otherwise 2 if the will has a grace period, otherwise 1 |
+//! | 1 | format version: 4 if it may have unrecorded messages, otherwise 3 if it has counted a message, otherwise 2 if the will has a grace period, otherwise 1 |
 //! | 2 | from version 2 on: the grace period, seconds |
-//! | ≥ 10 | in version 3: the [`DeliveryCounters`] |
+//! | ≥ 10 | from version 3 on: the [`DeliveryCounters`] |
+//! | 8 + 4 | in version 4: the position up to which messages may have been sent |
 //! | 1 | flags: bit 0 connected, bit 1 has a will, bit 2 the will has a due time, bit 3 connected, but only the end of the connection is still accepted, bit 4 has a credential, bit 5 may read a part only, bit 6 has another window than at first, bit 7 has a gap |
 //! | 4 | session expiry interval, seconds |
 //! | ≥ 11 | if bit 4: the credential, as in [`security`](super::security) |
@@ -39,6 +40,7 @@ const VERSION: u8 = 1;
 /// The flags have no bit left.
 const VERSION_WITH_GRACE: u8 = 2;
 const VERSION_WITH_COUNTERS: u8 = 3;
+const VERSION_WITH_UNRECORDED: u8 = 4;
 
 const CONNECTED: u8 = 0b001;
 const HAS_WILL: u8 = 0b010;
@@ -90,6 +92,8 @@ pub struct Session {
     pub waits: bool,
     /// Every message up to here is in flight, finished, or not for this session. Undefined unless `waits` is set.
     pub cursor: MessagePosition,
+    /// A former connection may have sent the messages after `cursor` and up to here, without recording them.
+    pub sent_through: Option<MessagePosition>,
     /// Messages with a packet identifier, in the order of their first sending. Each identifier occurs once.
     pub in_flight: Vec<InFlight>,
     /// Unreleased identifiers of QoS 2 messages from the client.
@@ -156,6 +160,7 @@ impl Session {
             subscriptions: Subscriptions::default(),
             waits: false,
             cursor,
+            sent_through: None,
             in_flight: Vec::new(),
             inbound: BTreeSet::new(),
             assigned: BTreeMap::new(),
@@ -242,10 +247,16 @@ impl Session {
             | flag(self.reads != 0, READS)
             | flag(self.window != GROUP_WINDOW_MIN, WINDOW)
             | flag(self.gap.is_some(), GAP);
-        if !self.counters.is_empty() {
-            out.push(VERSION_WITH_COUNTERS);
+        if !self.counters.is_empty() || self.sent_through.is_some() {
+            out.push(
+                self.sent_through
+                    .map_or(VERSION_WITH_COUNTERS, |_| VERSION_WITH_UNRECORDED),
+            );
             out.extend_from_slice(&self.will_grace_s.to_be_bytes());
             self.counters.encode(&mut out);
+            self.sent_through
+                .iter()
+                .for_each(|position| put_position(&mut out, *position));
         } else if self.will_grace_s == 0 {
             out.push(VERSION);
         } else {
@@ -306,25 +317,27 @@ impl Session {
         let (will_grace_s, start) = match bytes[..] {
             [VERSION, ..] => (0, 1),
             [VERSION_WITH_GRACE, high, low, ..] if [high, low] != [0, 0] => (u16::from_be_bytes([high, low]), 3),
-            [VERSION_WITH_COUNTERS, high, low, ..] => (u16::from_be_bytes([high, low]), 3),
+            [VERSION_WITH_COUNTERS | VERSION_WITH_UNRECORDED, high, low, ..] => (u16::from_be_bytes([high, low]), 3),
             _ => return Err(FormatError::new("session", "has an unknown version")),
         };
         let mut reader = FieldReader::new(bytes, start..bytes.len());
-        let has_counters = bytes[0] == VERSION_WITH_COUNTERS;
-        Self::read(client_id, will_grace_s, has_counters, &mut reader)
+        Self::read(client_id, will_grace_s, bytes[0], &mut reader)
             .map_err(|_| FormatError::new("session", "is malformed"))
     }
 
     fn read(
         client_id: Bytes,
         will_grace_s: u16,
-        has_counters: bool,
+        version: u8,
         reader: &mut FieldReader<'_>,
     ) -> Result<Self, DecodeError> {
-        let counters = has_counters
+        let counters = (version >= VERSION_WITH_COUNTERS)
             .then(|| DeliveryCounters::decode(reader))
             .transpose()?
             .unwrap_or_default();
+        let sent_through = (version == VERSION_WITH_UNRECORDED)
+            .then(|| reader.position())
+            .transpose()?;
         let flags = reader.flags(CONNECTED | HAS_WILL | WILL_DUE | LATE | CREDENTIAL | READS | WINDOW | GAP)?;
         let is_connected = flags & CONNECTED != 0;
         let has_will = flags & HAS_WILL != 0;
@@ -385,6 +398,7 @@ impl Session {
             has_will,
             will_due_us,
             will_grace_s,
+            sent_through,
             in_flight,
             inbound: inbound.into_iter().collect(),
             assigned,
@@ -516,6 +530,7 @@ mod tests {
                 claims: None,
             }),
             reads: 5,
+            sent_through: Some(at(9)),
             has_will: true,
             will_due_us: Some(6),
             ..idle.clone()

@@ -281,6 +281,7 @@ impl State {
             return match operation {
                 Operation::Connect(connect) => writer!(self).connect(&connect, batch, applied),
                 Operation::CaughtUp(caught_up) => self.consumers.caught_up(&mut self.rows, &caught_up),
+                Operation::Delivered(delivered) => writer!(self).delivered(delivered, applied),
                 Operation::Kick(kick) => writer!(self).kick(&kick, applied),
                 Operation::Shed(shed) => writer!(self).shed(&shed, applied),
                 Operation::Security(change) => {

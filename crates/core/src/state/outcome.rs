@@ -103,7 +103,8 @@ pub enum Outcome {
     },
     /// The cluster has no room for a further definition of this kind.
     TooMany(DefinitionKind),
-    /// The first messages of an [`Import`](crate::command::Import), or the first [`Transitions`](crate::command::Transitions), have taken effect.
+    /// The first messages of an [`Import`](crate::command::Import), the first [`Transitions`](crate::command::Transitions), or the
+    /// first sessions of [`Delivered`](crate::command::Delivered) have taken effect.
     Imported {
         /// Their number.
         count: usize,

@@ -144,6 +144,7 @@ impl Customers {
             expiry_s,
             publishes_will: true,
             cause: None,
+            sent_through: None,
         };
         assert_eq!(self.run(Command::of(fence, disconnect)).0, Outcome::SessionChanged);
     }

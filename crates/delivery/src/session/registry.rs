@@ -32,6 +32,7 @@ pub const LOST: Disconnect = Disconnect {
     expiry_s: None,
     publishes_will: true,
     cause: Some(Cause::Unavailable),
+    sent_through: None,
 };
 
 /// Returns a snapshot of the state that this node has applied.

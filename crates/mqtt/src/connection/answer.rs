@@ -121,6 +121,7 @@ impl Connection {
                 expiry_s: None,
                 publishes_will: true,
                 cause: None,
+                sent_through: None,
             },
             out,
         );

@@ -473,6 +473,7 @@ impl Connection {
             expiry_s: disconnect.session_expiry_s.map(|seconds| seconds.min(expiry_max_s)),
             publishes_will: disconnect.reason != ReasonCode::Success, // [MQTT-3.14.4-3]
             cause: None,
+            sent_through: None,
         };
         let detail = match disconnect.reason {
             ReasonCode::Success => String::new(),

@@ -36,7 +36,7 @@ fn commands() -> Vec<Command> {
         qos: 1,
         expiry_s: None,
     });
-    let operations: [Operation; 24] = [
+    let operations: [Operation; 25] = [
         SecurityChange::SetMode(Mode::Enforce).into(),
         Transaction {
             tests: Vec::new(),
@@ -122,6 +122,7 @@ fn commands() -> Vec<Command> {
         }
         .into(),
         banyan_core::command::CountUnstored::default().into(),
+        banyan_core::command::Delivered::default().into(),
         SetPresence(None).into(),
         Shed::Session("c".into()).into(),
         RetryLetters {

@@ -90,6 +90,7 @@ fn changes_many(operation: &Operation) -> bool {
         | Operation::Withdraw(_)
         | Operation::Sync(_)
         | Operation::Transitions(_)
+        | Operation::Delivered(_)
         | Operation::Import(_) => true,
         _ => false,
     }

@@ -93,6 +93,7 @@ fn a_will_is_delivered_from_its_level_on() {
             expiry_s: None,
             publishes_will: true,
             cause: None,
+            sent_through: None,
         };
         let (_, applied) = node.commands(&[Command::of(connection.fence, lost)]);
         assert_eq!(delivered(&applied), expected, "at level {level}");

@@ -46,6 +46,7 @@ fn a_session_without_expiry_ends_with_its_connection() {
             expiry_s: Some(5),
             publishes_will: false,
             cause: None,
+            sent_through: None,
         },
     );
     assert_eq!(node.session("a"), None);
@@ -61,6 +62,7 @@ fn disconnect_may_change_the_expiry() {
             expiry_s: Some(0),
             publishes_will: false,
             cause: None,
+            sent_through: None,
         },
     );
     assert_eq!(node.session("a"), None);
@@ -90,6 +92,7 @@ fn an_older_connection_is_taken_over_and_changes_nothing_more() {
             expiry_s: Some(0),
             publishes_will: true,
             cause: None,
+            sent_through: None,
         }
         .into(),
     ];
@@ -203,6 +206,7 @@ fn a_short_session_between_checkpoints_writes_no_rows() {
             expiry_s: Some(0),
             publishes_will: false,
             cause: None,
+            sent_through: None,
         },
     );
     let batch = node.state.freeze().to_batch();

@@ -7,6 +7,7 @@ fn leave(publishes_will: bool) -> Disconnect {
         expiry_s: None,
         publishes_will,
         cause: None,
+        sent_through: None,
     }
 }
 

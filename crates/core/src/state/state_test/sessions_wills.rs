@@ -32,6 +32,7 @@ fn lost(node: &mut Harness, connection: Connection, publishes_will: bool) -> usi
         expiry_s: None,
         publishes_will,
         cause: None,
+        sent_through: None,
     };
     published(&node.commands(&[Command::of(connection.fence, disconnect)]).1)
 }

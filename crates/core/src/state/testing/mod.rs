@@ -302,6 +302,7 @@ impl Harness {
             expiry_s: None,
             publishes_will: true,
             cause: None,
+            sent_through: None,
         };
         assert_eq!(self.send(connection, disconnect), Outcome::SessionChanged);
     }

@@ -327,6 +327,7 @@ fn lost() -> Effect {
         expiry_s: None,
         publishes_will: true,
         cause: None,
+        sent_through: None,
     })
 }
 
@@ -336,6 +337,7 @@ fn left() -> Effect {
         expiry_s: None,
         publishes_will: false,
         cause: None,
+        sent_through: None,
     })
 }
 

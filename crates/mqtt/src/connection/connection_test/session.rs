@@ -135,6 +135,7 @@ fn session_expiry_in_disconnect() {
             expiry_s: Some(expiry_s),
             publishes_will: false,
             cause: None,
+            sent_through: None,
         };
         assert_eq!(
             Harness::replicated(V5).packet(disconnect(seconds)),

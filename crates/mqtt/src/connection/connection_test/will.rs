@@ -105,6 +105,7 @@ fn a_will_is_published_unless_the_client_disconnects_normally() {
             expiry_s: None,
             publishes_will,
             cause: None,
+            sent_through: None,
         };
         assert_eq!(Harness::connected(V5).packet(disconnect), [Effect::Close(end)]);
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::dead_letter::{Failure, LetterCause};
-use crate::feature::HAS_GROUP_POLICIES;
+use crate::feature::{HAS_GROUP_POLICIES, SENDS_UNRECORDED};
 use crate::keyspace::group::{Retry, retry_key};
 use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_SUSPECT_DELIVERIES};
 use crate::position::MessagePosition;
@@ -95,11 +95,12 @@ impl Group {
 }
 
 impl Consumers {
-    /// The messages of groups whose delivery fails if `session` loses its connection now.
+    /// The messages of groups whose delivery fails if `session` loses its connection now, and becomes `new`.
     pub(in crate::state::consumers) fn failing(
         &self,
         rows: &Rows,
         session: &Session,
+        new: Option<&Session>,
     ) -> BTreeSet<(MessagePosition, Bytes)> {
         if rows.level() < HAS_GROUP_POLICIES {
             return BTreeSet::new();
@@ -111,8 +112,10 @@ impl Consumers {
         let in_flight = session.in_flight.iter();
         let mut failing =
             BTreeSet::from_iter(in_flight.filter_map(|message| Some((message.position, message.shared.clone()?))));
-        // A session that ends with its connection records only suspects as in flight. It may have received any other message.
-        if session.expiry_s == 0 && !failing.iter().any(is_alone) {
+        // A session that ends with its connection records only suspects as in flight. It may have received any other message. A
+        // persistent one records the others when its connection ends, which is too late if its client is back already.
+        let is_replaced = rows.level() >= SENDS_UNRECORDED && new.is_none_or(|new| new.connection.is_some());
+        if (session.expiry_s == 0 || is_replaced) && !failing.iter().any(is_alone) {
             failing.extend(session.assigned.keys().filter(|message| !is_alone(message)).cloned());
         }
         failing

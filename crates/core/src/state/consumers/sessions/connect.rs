@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::presence::Attendance;
 use super::will::{is_back_in_time, put_will, take_will};
 use crate::command::{BatchId, Connect, ReplayFrom, Will};
-use crate::feature::HAS_GROUP_POLICIES;
+use crate::feature::{HAS_GROUP_POLICIES, SENDS_UNRECORDED};
 use crate::keyspace::session::session_key;
 use crate::keyspace::{LiveConnection, Session};
 use crate::limits::GROUP_WINDOW_MIN;
@@ -90,6 +90,9 @@ impl Writer<'_> {
                 Session::new(client_id, MessagePosition::end_of(self.rows.revision()))
             }
         };
+        if session.connection.is_some() {
+            doubt_records(self.rows, &mut session);
+        }
         session.connection = Some(LiveConnection {
             fence,
             node_id: batch.node_id,
@@ -144,6 +147,13 @@ pub(super) fn closed(session: &Session, reason: CloseReason) -> Option<Closed> {
         client_id: Bytes::clone(&session.client_id),
         reason,
     })
+}
+
+/// Notes that the connection of `session` ends without recording the messages that it has sent.
+pub(super) fn doubt_records(rows: &Rows, session: &mut Session) {
+    if rows.level() >= SENDS_UNRECORDED && !planted(Bug::UnmarkedRepetition) {
+        session.sent_through = Some(MessagePosition::end_of(rows.revision()));
+    }
 }
 
 /// Sends the retained messages of all subscriptions again: by other rules their client may read what it could not.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::connect::closed;
+use super::connect::{closed, doubt_records};
 use super::presence::Attendance;
 use super::replace::returned;
 use super::will::{take_will, will};
@@ -84,6 +84,7 @@ impl Writer<'_> {
             return Ok(Outcome::Fenced);
         };
         let mut session = Session::clone(&old);
+        session.sent_through = session.sent_through.max(disconnect.sent_through);
         // A session that ends with its connection cannot be extended afterwards [MQTT-3.14.2-2].
         if let Some(expiry_s) = disconnect.expiry_s
             && session.expiry_s > 0
@@ -159,8 +160,7 @@ impl Writer<'_> {
             .get(client_id)
             .filter(|session| session.connection.is_some())
         {
-            applied.closed.extend(closed(&session, reason));
-            self.end_connection(&session, Session::clone(&session), applied)?;
+            self.close_connection(&session, reason, applied)?;
             let cause = if reason == CloseReason::Shed {
                 Cause::Limit
             } else {
@@ -175,9 +175,21 @@ impl Writer<'_> {
     pub(super) fn lose_connection(&mut self, session: &Session, applied: &mut Applied) -> Result<(), ApplyError> {
         let relieved = self.consumers.return_without_blame(self.rows, &session.client_id)?;
         let session = relieved.as_deref().unwrap_or(session);
-        applied.closed.extend(closed(session, CloseReason::NodeLost));
-        self.end_connection(session, session.clone(), applied)?;
+        self.close_connection(session, CloseReason::NodeLost, applied)?;
         self.announce(&session.client_id, Attendance::Lost(Some(Cause::NodeLost)), applied)
+    }
+
+    /// Ends the connection of `old` without its node.
+    fn close_connection(
+        &mut self,
+        old: &Session,
+        reason: CloseReason,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        applied.closed.extend(closed(old, reason));
+        let mut session = old.clone();
+        doubt_records(self.rows, &mut session);
+        self.end_connection(old, session, applied)
     }
 
     /// Ends the connection of `session`; `old` is the session before the change. The session ends too, or starts to

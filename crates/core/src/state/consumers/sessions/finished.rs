@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::command::{Progress, Undelivered, Verdict};
 use crate::delivery_outcome::{DeliveryCounters, DeliveryOutcome, DropCause};
 use crate::keyspace::Session;
+use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError};
@@ -27,6 +28,9 @@ impl Finished {
     /// its PUBREC.
     pub(super) fn of(session: &Session, progress: &Progress, is_answered: impl Fn(u16) -> bool) -> Self {
         let mut finished = Self::default();
+        let is_new = |position: &&MessagePosition| **position > session.cursor || planted(Bug::CountedTwice);
+        let delivered_count = progress.delivered.iter().filter(is_new).count();
+        finished.own.add(DeliveryOutcome::Delivered, delivered_count as u64);
         let (mut by_packet_id, mut by_position) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         for undelivered in &progress.undelivered {
             match undelivered {

@@ -138,7 +138,9 @@ impl Consumers {
             Undelivered::InFlight(..) | Undelivered::Assigned(..) => None,
         });
         let (mut count, mut read_count) = (0, 0);
-        for position in sent.chain(passed).take_while(|_| !ranges.is_empty()) {
+        for position in
+            (sent.chain(passed).chain(progress.delivered.iter().copied())).take_while(|_| !ranges.is_empty())
+        {
             read_count += ranges.len();
             if read_count > RESCUE_READS_MAX {
                 break;

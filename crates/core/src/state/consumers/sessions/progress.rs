@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::finished::Finished;
 use super::subscribe::copied;
-use crate::command::{CaughtUp, Progress, Sent};
+use crate::command::{CaughtUp, Delivered, Progress, Sent};
 use crate::delivery_outcome::{DeliveryCounters, DeliveryOutcome};
 use crate::feature::HAS_VERDICTS;
 use crate::gap::Gap;
@@ -45,7 +45,31 @@ impl Consumers {
 }
 
 impl Writer<'_> {
-    /// Records messages that a connection has finished, and those it is about to send.
+    /// Records the first sessions of `delivered`, as far as the entry has room.
+    pub(in crate::state) fn delivered(
+        &mut self,
+        delivered: Delivered,
+        applied: &mut Applied,
+    ) -> Result<Outcome, ApplyError> {
+        let mut count = 0;
+        for session in delivered.0 {
+            if let Some(client_id) = self.consumers.sessions.client_of(session.fence).cloned() {
+                let progress = Progress {
+                    cursor: Some(session.cursor),
+                    delivered: session.messages,
+                    ..Progress::default()
+                };
+                self.progress(&client_id, &progress, applied)?;
+            }
+            count += 1;
+            if self.rows.is_item_full() {
+                break;
+            }
+        }
+        Ok(Outcome::Imported { count })
+    }
+
+    /// Records messages that a connection has finished, and those it has sent or is about to send.
     ///
     /// A shared message that is not assigned to the session is not put in flight. Only the session's own commands, and
     /// the end of its connection, remove an assigned message, so its node knows.
@@ -64,7 +88,7 @@ impl Writer<'_> {
         let mut own = DeliveryCounters::default();
         let finishes =
             !(done.is_empty() && received.is_empty() && progress.settled.is_empty() && progress.undelivered.is_empty());
-        if finishes
+        if (finishes || !progress.delivered.is_empty())
             && self.rows.counts_messages()
             && let Some(session) = self.consumers.sessions.get(client_id)
         {
@@ -78,7 +102,7 @@ impl Writer<'_> {
             drop(session);
             self.finish_shared(finished, applied)?;
         }
-        if !(progress.sent.is_empty() && progress.undelivered.is_empty()) {
+        if !(progress.sent.is_empty() && progress.undelivered.is_empty() && progress.delivered.is_empty()) {
             own.add(
                 DeliveryOutcome::Rescued,
                 self.consumers.count_rescued(self.rows, client_id, progress)?,
@@ -89,6 +113,7 @@ impl Writer<'_> {
         } else {
             GROUP_WINDOW_MIN
         };
+        self.rows.add_work(size_of_val(&progress.delivered[..]));
         self.consumers
             .change_session(self.rows, client_id, Outcome::SessionChanged, |session| {
                 session.counters.add_all(&own);

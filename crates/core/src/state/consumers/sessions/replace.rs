@@ -32,6 +32,9 @@ impl Consumers {
             Some(old) => self.count_losses(rows, old, new.as_mut())?,
             None => Vec::new(),
         };
+        if let Some(new) = &mut new {
+            new.sent_through.take_if(|sent| *sent <= new.cursor || !new.waits);
+        }
         let new = new.map(Arc::new);
         let Some(client_id) = old.or(new.as_deref()).map(|session| session.client_id.clone()) else {
             return Ok(());
@@ -88,7 +91,9 @@ impl Consumers {
         returned: Vec<(MessagePosition, Bytes)>,
     ) -> Result<(), ApplyError> {
         let failing = match old {
-            Some(old) if !returned.is_empty() && continued(rows, Some(old), new).is_none() => self.failing(rows, old),
+            Some(old) if !returned.is_empty() && continued(rows, Some(old), new).is_none() => {
+                self.failing(rows, old, new)
+            }
             _ => BTreeSet::new(),
         };
         let mut unreturned = old.map(Session::shared_counts).unwrap_or_default();

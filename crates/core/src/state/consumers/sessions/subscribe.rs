@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::holders::waits_for;
 use crate::command::{SessionSubscription, Subscribe, Unsubscribe};
+use crate::feature::SENDS_UNRECORDED;
 use crate::keyspace::{Session, SubscriptionRow};
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
@@ -45,7 +46,9 @@ impl Consumers {
     ) -> Result<Outcome, ApplyError> {
         let filters = BTreeSet::from_iter(unsubscribe.filters.iter().map(|filter| &filter.as_bytes()[..]));
         let ordered = BTreeSet::from_iter(filters.iter().copied().filter(|text| self.is_ordered(text)));
+        let sends_unrecorded = rows.level() >= SENDS_UNRECORDED;
         self.change_session(rows, client_id, Outcome::SessionChanged, |session| {
+            let keeps_sent = sends_unrecorded && session.expiry_s > 0;
             for filter in &filters {
                 session.subscriptions.remove(filter);
             }
@@ -60,7 +63,7 @@ impl Consumers {
             session.assigned.retain(|(position, text), _| {
                 let is_sent = |count: &mut i32| std::mem::replace(count, *count - 1) > 0;
                 !filters.contains(&**text)
-                    || ordered.contains(&**text) && sending.get_mut(position).is_some_and(is_sent)
+                    || (keeps_sent || ordered.contains(&**text)) && sending.get_mut(position).is_some_and(is_sent)
             });
             session.waits = session.waits && has_waiting(session);
             Ok(())

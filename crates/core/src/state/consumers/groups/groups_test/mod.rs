@@ -160,6 +160,7 @@ impl World {
             expiry_s: None,
             publishes_will: true,
             cause: None,
+            sent_through: None,
         };
         self.send_command(client, disconnect);
     }

@@ -40,6 +40,7 @@ fn an_orderly_end_is_no_failure() {
                     expiry_s: None,
                     publishes_will: cause.is_some(),
                     cause,
+                    sent_through: None,
                 },
             );
             w.connect("a");

@@ -96,6 +96,7 @@ fn sent() -> impl Strategy<Value = Operation> {
             expiry_s,
             publishes_will,
             cause: None,
+            sent_through: None,
         })
     });
     let subscribe = (prop::collection::vec((filter(), 0_u8..3, any::<bool>()), 1..3)).prop_map(|all| {
