@@ -26,7 +26,7 @@ use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::files::private;
 use banyan_runtime::net::Tcp;
 use banyan_runtime::random::{Random, SystemRandom};
-use banyan_runtime::{blocking, log_queue, memory, processors, tasks};
+use banyan_runtime::{apply_thread, blocking, log_queue, memory, processors, tasks};
 use banyan_service::components::Components;
 use banyan_settings::{Settings, flags};
 use banyan_storage::data_dir::DataDir;
@@ -43,6 +43,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Environment variable that sets the number of tokio's worker threads.
 const WORKER_THREADS: &str = "TOKIO_WORKER_THREADS";
+/// The number of those from which apply has a thread of its own.
+const APPLY_THREAD_WORKERS: usize = 3;
 /// Time for tasks that are still running after the shutdown.
 const LAST_TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The indexes of views share a cache of half the size of that of the state, up to this.
@@ -201,6 +203,9 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     };
     let runtime = runtime.enable_all().build().map_err(no_threads)?;
     blocking::start_aside().map_err(no_threads)?;
+    if runtime.metrics().num_workers() >= APPLY_THREAD_WORKERS {
+        apply_thread::start().map_err(no_threads)?;
+    }
     // Before the data is opened.
     let _ = memory::Resident::at_start();
     // Now, because an upgrade may replace the file while the node runs.

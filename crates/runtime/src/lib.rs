@@ -10,6 +10,7 @@
 //! | [`simulation`] | simulator hooks where no component reaches |
 //! | [`tasks`] | tasks with a name and an owner |
 //! | [`blocking`] | work that must not run on the threads of clients and consensus |
+//! | [`apply_thread`] | the thread that applies log entries |
 //! | [`gather`] | lets other tasks contribute before a step that costs as much for one as for many |
 //! | [`backoff`] | waits that double after each failure |
 //! | [`swept_map`] | a map that removes its expired entries as it grows |
@@ -21,6 +22,7 @@
 //! | [`escape`] | clients' text in logs and terminals |
 //! | [`secrets`] | removes tokens from text for operators |
 
+pub mod apply_thread;
 pub mod backoff;
 pub mod blocking;
 pub mod clock;

@@ -98,7 +98,7 @@ impl Reader {
     /// Returns a snapshot of the applied state, once that contains an entry of this cluster.
     async fn snapshot_of_this_cluster(&self, deadline: Instant) -> Result<StateSnapshot, ReadError> {
         loop {
-            let snapshot = self.replica.snapshot();
+            let snapshot = self.replica.snapshot_soon().await;
             let reason = if snapshot.position().is_founding() {
                 // Revisions are still those of the former cluster, and cursors of its readers would seem valid.
                 "this cluster was restored and has committed no entry yet: start a majority of its members"

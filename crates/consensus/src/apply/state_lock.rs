@@ -1,33 +1,38 @@
-//! The lock around the replicated state. No entry holds it for long.
+//! The lock around the replicated state. Readers of clients do not wait for it.
 //!
-//! Most entries are applied under the lock: some microseconds per command. A delete by filter changes up to
-//! [`DELETE_FILTER_TOPICS_MAX`](banyan_core::limits::DELETE_FILTER_TOPICS_MAX) topics in one step, which takes longer
-//! than an election timeout. So may a transaction. Such an entry is applied *outside* the lock ([`StateLock::lend`]), on a thread that may
-//! block:
+//! Most entries are applied under the lock: some microseconds per command. Meanwhile readers get the state from *before* the entry.
+//! That snapshot makes the entry more expensive, so apply takes it only if a reader has found the previous entry in progress.
 //!
-//! - Readers get the state from before the entry until the entry is complete.
+//! A delete by filter changes up to [`DELETE_FILTER_TOPICS_MAX`](banyan_core::limits::DELETE_FILTER_TOPICS_MAX) topics in one step,
+//! which takes longer than an election timeout. So may a transaction. Such an entry is applied *outside* the lock ([`StateLock::lend`]),
+//! on a thread that may block:
+//!
+//! - Readers always get the state from before the entry until the entry is complete.
 //! - Checkpoints wait, so none contains half an entry. After a crash the node recovers from the last checkpoint and the
 //!   log, as at any other time.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use banyan_core::keyspace::OriginRow;
 use banyan_core::state::{Definitions, Session, State, StateMemory, StateSnapshot};
 use banyan_core::store::StoreError;
-use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard, RwLock};
 use tokio::sync::Notify;
 
 use crate::types::NodeId;
 
-/// The state, or a snapshot of it while it is lent.
+/// The state, and a snapshot of it while an entry is applied.
 pub(crate) struct StateLock {
-    slot: Mutex<StateSlot>,
-    returned: Notify,
-}
-
-enum StateSlot {
-    Present(Box<State>),
-    Lent(Box<Before>),
+    /// `None` while it is lent.
+    slot: Mutex<Option<Box<State>>>,
+    /// Removed before anybody can see the result of the entry.
+    before: RwLock<Option<Arc<Before>>>,
+    /// Whether an entry is being applied.
+    is_applying: AtomicBool,
+    /// Whether a reader has come during that entry, or during the last one.
+    is_wanted: AtomicBool,
+    applied: Notify,
 }
 
 /// The state before the entry that is being applied.
@@ -41,29 +46,37 @@ struct Before {
 impl StateLock {
     pub(crate) fn new(state: State) -> Self {
         Self {
-            slot: Mutex::new(StateSlot::Present(Box::new(state))),
-            returned: Notify::new(),
+            slot: Mutex::new(Some(Box::new(state))),
+            before: RwLock::new(None),
+            is_applying: AtomicBool::new(false),
+            is_wanted: AtomicBool::new(false),
+            applied: Notify::new(),
         }
     }
 
     /// The state, unless it is lent.
     pub(crate) fn try_lock(&self) -> Option<MappedMutexGuard<'_, State>> {
-        let present = MutexGuard::try_map(self.slot.lock(), |slot| match slot {
-            StateSlot::Present(state) => Some(&mut **state),
-            StateSlot::Lent(_) => None,
-        });
-        present.ok()
+        MutexGuard::try_map(self.slot.lock(), Option::as_deref_mut).ok()
     }
 
     /// Waits until the state is not lent, and locks it.
     pub(crate) async fn lock(&self) -> MappedMutexGuard<'_, State> {
         loop {
-            let returned = self.returned.notified();
+            let applied = self.applied.notified();
             if let Some(state) = self.try_lock() {
                 return state;
             }
-            returned.await;
+            applied.await;
         }
+    }
+
+    /// Runs `work`, which applies an entry, under the lock.
+    pub(crate) async fn apply<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.lock().await;
+        self.begin_entry(&mut state, self.is_wanted.swap(false, Ordering::Relaxed));
+        let result = work(&mut state);
+        self.end_entry(state);
+        result
     }
 
     /// Runs `work` on the state without holding the lock, on a thread that may block. The state is returned to the lock
@@ -75,40 +88,77 @@ impl StateLock {
         self: &Arc<Self>,
         work: impl FnOnce(&mut State) -> T + Send + 'static,
     ) -> T {
-        let mut state = self.take();
+        let mut state = {
+            let mut slot = self.slot.lock();
+            let mut state = slot.take().expect("the state is lent to another entry");
+            self.begin_entry(&mut state, true);
+            state
+        };
         let lock = Arc::clone(self);
         let done = banyan_runtime::blocking::run(move || {
             let result = work(&mut state);
-            *lock.slot.lock() = StateSlot::Present(state);
-            lock.returned.notify_waiters();
+            let mut slot = lock.slot.lock();
+            *slot = Some(state);
+            lock.end_entry(slot);
             result
         });
         done.await
     }
 
-    fn take(&self) -> Box<State> {
-        let mut slot = self.slot.lock();
-        let before = match &mut *slot {
-            StateSlot::Present(state) => Before {
+    fn begin_entry(&self, state: &mut State, has_readers: bool) {
+        if has_readers {
+            let before = Arc::new(Before {
                 snapshot: state.snapshot(),
                 holders: state.holders(),
                 active_bytes: state.active_bytes(),
                 memory: state.memory(),
-            },
-            StateSlot::Lent(_) => panic!("the state is lent to another entry"),
-        };
-        match std::mem::replace(&mut *slot, StateSlot::Lent(Box::new(before))) {
-            StateSlot::Present(state) => state,
-            StateSlot::Lent(_) => unreachable!("present when checked under the same lock"),
+            });
+            *self.before.write() = Some(before);
+        }
+        self.is_applying.store(true, Ordering::SeqCst);
+    }
+
+    fn end_entry(&self, guard: impl Sized) {
+        let _before = self.before.write().take();
+        self.is_applying.store(false, Ordering::SeqCst);
+        drop(guard);
+        self.applied.notify_waiters();
+    }
+
+    /// The state before the entry that is being applied, if that is at hand. Otherwise it will be for the next entry.
+    fn before(&self) -> Option<Arc<Before>> {
+        self.is_applying.load(Ordering::SeqCst).then(|| {
+            self.is_wanted.store(true, Ordering::Relaxed);
+            self.before.read().clone()
+        })?
+    }
+
+    /// Reads the state after the last complete entry.
+    fn read<T>(&self, of_state: impl FnOnce(&mut State) -> T, of_before: impl FnOnce(&Before) -> T) -> T {
+        loop {
+            if let Some(before) = self.before() {
+                return of_before(&before);
+            }
+            if let Some(mut state) = self.try_lock() {
+                return of_state(&mut state);
+            }
         }
     }
 
     /// A snapshot of the state after the last complete entry.
     pub(crate) fn snapshot(&self) -> StateSnapshot {
-        match &mut *self.slot.lock() {
-            StateSlot::Present(state) => state.snapshot(),
-            StateSlot::Lent(before) => before.snapshot.clone(),
+        self.read(State::snapshot, |before| before.snapshot.clone())
+    }
+
+    /// As [`snapshot`](Self::snapshot). If that would block the thread for the rest of an entry, only the task waits.
+    pub(crate) async fn snapshot_soon(&self) -> StateSnapshot {
+        if self.is_applying.load(Ordering::SeqCst) {
+            let applied = self.applied.notified();
+            if self.before().is_none() && self.is_applying.load(Ordering::SeqCst) {
+                applied.await;
+            }
         }
+        self.snapshot()
     }
 
     /// Position of the origin `node_id`.
@@ -116,49 +166,40 @@ impl StateLock {
     /// # Errors
     /// As [`State::origin`].
     pub(crate) fn origin(&self, node_id: NodeId) -> Result<Option<OriginRow>, StoreError> {
-        match &*self.slot.lock() {
-            StateSlot::Present(state) => state.origin(node_id),
-            StateSlot::Lent(before) => Ok(before.snapshot.origin(node_id).copied()),
-        }
+        self.read(
+            |state| state.origin(node_id),
+            |before| Ok(before.snapshot.origin(node_id).copied()),
+        )
     }
 
     /// The session of a client after the last complete entry.
     pub(crate) fn session(&self, client_id: &[u8]) -> Option<Arc<Session>> {
-        match &*self.slot.lock() {
-            StateSlot::Present(state) => state.session(client_id),
-            StateSlot::Lent(before) => before.snapshot.session(client_id),
-        }
+        self.read(
+            |state| state.session(client_id),
+            |before| before.snapshot.session(client_id),
+        )
     }
 
     /// The definitions after the last complete entry.
     pub(crate) fn definitions(&self) -> Definitions {
-        match &*self.slot.lock() {
-            StateSlot::Present(state) => state.definitions(),
-            StateSlot::Lent(before) => before.snapshot.definitions().clone(),
-        }
+        self.read(
+            |state| state.definitions(),
+            |before| before.snapshot.definitions().clone(),
+        )
     }
 
     /// Nodes that hold connections, with the highest fence of each.
     pub(crate) fn holders(&self) -> Vec<(NodeId, u64)> {
-        match &*self.slot.lock() {
-            StateSlot::Present(state) => state.holders(),
-            StateSlot::Lent(before) => before.holders.clone(),
-        }
+        self.read(|state| state.holders(), |before| before.holders.clone())
     }
 
     /// The memory of the state after the last complete entry.
     pub(crate) fn memory(&self) -> StateMemory {
-        match &mut *self.slot.lock() {
-            StateSlot::Present(state) => state.memory(),
-            StateSlot::Lent(before) => before.memory,
-        }
+        self.read(State::memory, |before| before.memory)
     }
 
     /// Approximate memory of changes since the last checkpoint began, bytes.
     pub(crate) fn active_bytes(&self) -> usize {
-        match &*self.slot.lock() {
-            StateSlot::Present(state) => state.active_bytes(),
-            StateSlot::Lent(before) => before.active_bytes,
-        }
+        self.read(|state| state.active_bytes(), |before| before.active_bytes)
     }
 }

@@ -16,13 +16,13 @@ use banyan_core::keep::KeepRules;
 use banyan_core::keyspace::catalog::Catalog;
 use banyan_core::security::Directory;
 use banyan_core::state::{
-    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, LargeValues, OpenError, OriginOpened, State,
+    self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, LargeValues, Members, OpenError, OriginOpened, State,
     StateSnapshot,
 };
 use banyan_core::store::Store;
 use banyan_core::topic::TopicName;
-use banyan_runtime::simulation;
 use banyan_runtime::simulation::FaultPoint;
+use banyan_runtime::{apply_thread, simulation};
 use banyan_storage::fatal::{Fatal, FatalError};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
@@ -56,6 +56,8 @@ use crate::unfinished::Unfinished;
 
 /// Reads are noticeably slower until the store has dropped this many deleted topics.
 const MANY_DELETED_TOPICS: u64 = 200;
+/// The most entries that are passed to the thread of apply at once.
+const CHUNK_ENTRIES: usize = 8;
 /// The fraction of `checkpoint_bytes` at which a small layer is written.
 const SMALL_LAYER_SHARE: usize = 4;
 
@@ -90,7 +92,9 @@ pub trait ApplyObserver: Send + Sync {
     fn on_batch(&self, outcome: BatchOutcome);
     /// An origin was opened.
     fn on_origin_opened(&self, opened: OriginOpened);
-    /// A connection was ended.
+    /// The entry that is being applied has ended a connection. The state may be locked.
+    fn on_closing(&self, _closed: &Closed) {}
+    /// The same, once all readers see the state after that entry.
     fn on_closed(&self, closed: &Closed);
     /// The entry at `log_index`, with log time `log_time_us`, assigned a message of a shared subscription to a
     /// connection.
@@ -144,6 +148,8 @@ pub struct SharedState {
     pub(crate) directory: watch::Sender<Arc<Directory>>,
     /// Its [`Directory::enforced_revision`], readable without a lock by every delivery.
     pub(crate) enforced_revision: Arc<AtomicU64>,
+    /// The desired members in the state. Every CONNECT reads them.
+    pub(crate) member_goals: watch::Sender<Arc<Members>>,
     /// The definitions of views in the state.
     pub(crate) catalog: watch::Sender<Arc<Catalog>>,
     /// The highest feature level that this node supports.
@@ -195,6 +201,7 @@ impl SharedState {
         let shared = Self {
             feature_level: watch::Sender::new(state.feature_level()),
             directory: watch::Sender::new(Arc::clone(directory)),
+            member_goals: watch::Sender::new(Arc::clone(state.members())),
             catalog: watch::Sender::new(Arc::clone(catalog)),
             keep_rules: watch::Sender::new(Arc::clone(keep_rules)),
             has_keep_rules: AtomicBool::new(!keep_rules.0.is_empty()),
@@ -270,9 +277,10 @@ impl SharedState {
             .store(state.has_defined_consumers(), Ordering::Relaxed);
     }
 
-    /// Publishes users, roles, tokens, views and keep rules, before anything that follows them in the log.
+    /// Publishes members, users, roles, tokens, views and keep rules, before anything that follows them in the log.
     fn publish_definitions(&self, state: &State) {
         let (directory, catalog, keep_rules) = (state.directory(), state.catalog(), state.keep_rules());
+        publish_if_replaced(&self.member_goals, state.members());
         publish_if_replaced(&self.catalog, catalog);
         publish_if_replaced(&self.keep_rules, keep_rules);
         self.has_keep_rules.store(!keep_rules.0.is_empty(), Ordering::Release);
@@ -383,6 +391,10 @@ impl SharedState {
             self.feedback
                 .lock()
                 .record(applied, state.active_bytes().saturating_sub(bytes_before));
+            // Before anybody can read the new state: a connection must send nothing that follows its end in the log.
+            if let Some(observer) = self.observer.get() {
+                applied.closed.iter().for_each(|closed| observer.on_closing(closed));
+            }
         }
         self.publish_definitions(state);
         self.record_digest(state, id);
@@ -415,8 +427,7 @@ impl SharedState {
             let work = move |state: &mut State| shared.apply_to(state, id, &entry);
             self.state.lend(work).await
         } else {
-            let mut state = self.state.lock().await;
-            self.apply_to(&mut state, id, &entry)
+            self.state.apply(|state| self.apply_to(state, id, &entry)).await
         };
         let AppliedCommands {
             result,
@@ -433,6 +444,10 @@ impl SharedState {
                 .record(id.index, entry, applied.changes.len(), begun.elapsed());
         }
         self.follow_level(level)?;
+        if let Some(observer) = self.observer.get() {
+            // Before the outcomes: a client that gets its CONNACK may rely on the previous connection being closed.
+            applied.closed.iter().for_each(|closed| observer.on_closed(closed));
+        }
         // Update readers first: a client that gets the outcome may read, subscribe or request changes at once.
         let former = self.publish_position(position);
         // Also without changes: the first entry of a restored cluster moves the revision, and replays wait for the dispatcher to
@@ -449,8 +464,6 @@ impl SharedState {
                 .origins
                 .into_iter()
                 .for_each(|opened| observer.on_origin_opened(opened));
-            // Before the outcomes: a client that gets its CONNACK may rely on the previous connection being closed.
-            applied.closed.iter().for_each(|closed| observer.on_closed(closed));
             for assigned in &applied.assigned {
                 observer.on_assigned(assigned, position.index, position.log_time_us);
             }
@@ -554,17 +567,25 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok((applied.map(log_id_of), self.membership()?))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    async fn apply<S>(&mut self, entries: S) -> Result<(), io::Error>
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        while let Some(item) = entries.next().await {
-            let (entry, responder) = item?;
-            self.shared.wait_for_room(&mut self.brake).await;
-            self.shared.apply_entry(&entry.log_id, entry.payload).await?;
-            if let Some(responder) = responder {
-                responder.send(());
-            }
+        let mut chunks = entries.ready_chunks(CHUNK_ENTRIES);
+        while let Some(chunk) = chunks.next().await {
+            let (shared, mut brake) = (Arc::clone(&self.shared), self.brake.clone());
+            let work = async move {
+                for item in chunk {
+                    let (entry, responder) = item?;
+                    shared.wait_for_room(&mut brake).await;
+                    shared.apply_entry(&entry.log_id, entry.payload).await?;
+                    if let Some(responder) = responder {
+                        responder.send(());
+                    }
+                }
+                io::Result::Ok(brake)
+            };
+            self.brake = apply_thread::run(work).await?;
         }
         Ok(())
     }

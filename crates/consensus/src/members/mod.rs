@@ -53,7 +53,7 @@ impl Replica {
     /// The desired membership, as applied here.
     #[must_use]
     pub fn member_goals(&self) -> Arc<Members> {
-        self.definitions().members
+        Arc::clone(&self.shared.member_goals.borrow())
     }
 
     /// The members as this node sees them while it leads.

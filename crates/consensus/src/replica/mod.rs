@@ -113,6 +113,11 @@ impl Replica {
         self.shared.snapshot()
     }
 
+    /// As [`snapshot`](Self::snapshot), but does not block the thread while an entry is applied.
+    pub async fn snapshot_soon(&self) -> StateSnapshot {
+        self.shared.state.snapshot_soon().await
+    }
+
     /// Why this node lacks the snapshot that a leader offers, if one does.
     #[must_use]
     pub fn snapshot_need(&self) -> Option<SnapshotNeed> {

@@ -67,6 +67,12 @@ impl State {
         }
     }
 
+    /// [`Definitions::members`] alone.
+    #[must_use]
+    pub const fn members(&self) -> &Arc<Members> {
+        self.cluster.members()
+    }
+
     /// [`Definitions::directory`] alone.
     #[must_use]
     pub const fn directory(&self) -> &Arc<Directory> {

@@ -24,6 +24,10 @@ impl ApplyObserver for Observer {
         self.origin.on_origin_opened(opened);
     }
 
+    fn on_closing(&self, closed: &Closed) {
+        self.registry.close_local(closed);
+    }
+
     fn on_closed(&self, closed: &Closed) {
         self.registry.on_closed(closed);
     }

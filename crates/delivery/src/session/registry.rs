@@ -5,7 +5,7 @@
 //! has ended, and reports every connection that ended here to the state: it proposes a `Disconnect` until the outcome
 //! is known.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ struct Inner {
     /// Number of ended connections that are not yet recorded in the state.
     owed: watch::Sender<usize>,
     report_lost: OnceLock<ReportLost>,
+    /// The connections of the current entry that were open here although their node counts as lost. They report their own end.
+    closed_here: Mutex<BTreeSet<u64>>,
     outcome_log: OutcomeLog,
 }
 
@@ -117,6 +119,7 @@ impl Registry {
             arrived: Notify::new(),
             owed: watch::Sender::new(0),
             report_lost: OnceLock::new(),
+            closed_here: Mutex::default(),
             outcome_log: OutcomeLog::default(),
         }))
     }
@@ -177,13 +180,27 @@ impl Registry {
         let _ = self.0.report_lost.set(report);
     }
 
-    /// Closes the connection that an entry has ended.
-    pub fn on_closed(&self, closed: &Closed) {
-        if closed.node_id == self.0.node_id
-            && let Some(outbox) = self.0.broker.connection(closed.fence)
+    /// Closes the connection that an entry has ended, if it is open here. Takes no lock of the state.
+    pub fn close_local(&self, closed: &Closed) {
+        if let Some(outbox) = self
+            .0
+            .broker
+            .connection(closed.fence)
+            .filter(|_| closed.node_id == self.0.node_id)
         {
+            if closed.reason == CloseReason::NodeLost {
+                self.0.closed_here.lock().insert(closed.fence);
+            }
             close(&outbox, closed.reason);
-        } else if let (CloseReason::NodeLost, Some(report)) = (closed.reason, self.0.report_lost.get()) {
+        }
+    }
+
+    /// As [`close_local`](Self::close_local), for a connection that may have registered since. Reports one of a lost node.
+    pub fn on_closed(&self, closed: &Closed) {
+        self.close_local(closed);
+        if let (CloseReason::NodeLost, Some(report)) = (closed.reason, self.0.report_lost.get())
+            && !self.0.closed_here.lock().remove(&closed.fence)
+        {
             report(closed);
         }
     }
