@@ -5,6 +5,7 @@ use std::sync::Arc;
 use banyan_broker::Outbox;
 use banyan_core::store::StoreError;
 use banyan_mqtt::connection::effect::{Authenticated, Registered};
+use banyan_mqtt::connection::packet_ids;
 use banyan_security::Access;
 
 use crate::session::{LOST, Registry};
@@ -66,6 +67,7 @@ pub fn attach(
     let registered = Registered {
         fence,
         replicated,
+        last_packet_id: packet_ids::before_first(fence),
         resumed: session_present.then(|| resume::resumed(&session)),
         ..Registered::default()
     };

@@ -2,6 +2,7 @@
 //! published.
 
 use banyan_core::command::{Operation, Release};
+use banyan_core::limits::GROUP_WINDOW_MAX;
 
 use super::Connection;
 use super::acks::Answer;
@@ -11,8 +12,9 @@ use super::inflight::{AckError, PubRec};
 use crate::packet::{Ack, Packet};
 use crate::reason::ReasonCode;
 
-/// Number of acknowledgements with unknown packet identifiers that are ignored; the next one closes the connection.
-const UNKNOWN_ACKS_MAX: u64 = 100;
+/// Number of acknowledgements with unknown packet identifiers that are ignored; the next one closes the connection. A
+/// worker may still acknowledge the whole window of its former connection.
+pub(super) const UNKNOWN_ACKS_MAX: u64 = 2 * GROUP_WINDOW_MAX as u64;
 
 impl Connection {
     /// PUBACK: frees a slot in the window, also with a failure code. The message is not sent again under its identifier [MQTT-4.4.0-2].

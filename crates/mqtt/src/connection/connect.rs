@@ -229,6 +229,7 @@ impl Connection {
         let Registered {
             fence,
             replicated,
+            last_packet_id,
             resumed,
             cluster_id,
             time_us,
@@ -249,6 +250,7 @@ impl Connection {
         connack.user_properties.extend(self.expiry_annotation(expires_at_us));
         self.session.fence = fence;
         self.session.replicated = replicated;
+        self.inflight.count_after(last_packet_id);
         connack.session_present = resumed.is_some(); // [MQTT-3.2.2-2], [MQTT-3.2.2-3]
         self.send(Packet::ConnAck(Box::new(connack)), out); // [MQTT-3.1.4-5], [MQTT-3.2.0-1]
         let Some(Resumed {

@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use banyan_core::control::{ATTEMPT_PROPERTIES, CURSOR_PROPERTIES, USER_PROPERTY};
 use banyan_core::metadata::Metadata;
+use banyan_core::planted::{Bug, planted};
 use banyan_core::position::MessagePosition;
 use banyan_core::publisher;
 use banyan_core::state::Assignment;
@@ -14,6 +15,7 @@ use bytes::{Bytes, BytesMut};
 use super::aliases::AliasUse;
 use super::effect::AckKind;
 use super::inflight::{Due, NotDue};
+use super::packet_ids::LOW_MAX;
 use super::{Connection, properties};
 use crate::codec::{PublishTemplate, TopicAlias};
 use crate::packet::{ProtocolVersion, QoS};
@@ -205,6 +207,19 @@ impl Connection {
         }
     }
 
+    /// As [`Self::reserve`], for a message of QoS 1 whose identifier is [`derived`](super::packet_ids). It gets another if that is taken.
+    pub fn reserve_derived(&mut self, derived: u16) -> Option<u16> {
+        match planted(Bug::RestartedIdentifiers) && derived <= LOW_MAX {
+            true => self.reserve(QoS::AtLeastOnce),
+            false => self.is_connected().then(|| self.inflight.reserve_derived(derived))?,
+        }
+    }
+
+    /// Sets DUP for the reserved `packet_id`, because a former connection may have sent its message.
+    pub fn repeat(&mut self, packet_id: u16) {
+        self.inflight.repeat(packet_id);
+    }
+
     /// Releases a reserved packet identifier whose message will not be sent. No effect if it is already sent.
     pub fn cancel(&mut self, packet_id: u16) {
         self.inflight.cancel(packet_id);
@@ -258,8 +273,7 @@ impl Connection {
         let result = self.publish(message, qos, Some(packet_id), dup, out);
         match result {
             DeliverResult::Sent { .. } => self.inflight.published(packet_id),
-            _ if dup => {}
-            _ => self.inflight.cancel(packet_id),
+            _ => self.inflight.cancel_new(packet_id),
         }
         result
     }

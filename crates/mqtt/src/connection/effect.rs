@@ -162,8 +162,10 @@ pub struct Registered {
     /// The fence of the connection, which every command of the client contains.
     pub fence: u64,
     /// Whether the cluster stores the session's packet identifiers: those of inbound QoS 2 messages are replicated and
-    /// released, and messages are sent only under reserved identifiers.
+    /// released, and the receipt of an outgoing one is replicated before its PUBREL.
     pub replicated: bool,
+    /// The packet identifier [after which](super::packet_ids::before_first) it counts its messages to the client.
+    pub last_packet_id: u16,
     /// State of the existing session; `None` if the session is new [MQTT-3.2.2-2], [MQTT-3.2.2-3].
     pub resumed: Option<Resumed>,
     /// For the annotation `cluster`: a restored cluster has another id, and its revisions mean another state.

@@ -10,9 +10,10 @@
 //!
 //! A PUBREC with a failure frees the identifier from `Received` and `Released` too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::effect::InFlight;
+use super::packet_ids::LOW_MAX;
 use crate::packet::QoS;
 
 /// The stage of a message (§4.3).
@@ -35,6 +36,8 @@ struct Outgoing {
     /// 1 or 2.
     qos: QoS,
     stage: Stage,
+    /// It was sent on a former connection, or may have been.
+    is_repeated: bool,
 }
 
 /// A message that can be sent with its reserved packet identifier.
@@ -91,8 +94,10 @@ pub(super) struct Inflight {
     receive_maximum: u16,
     /// The part of the quota that is in use; grows with acknowledgements.
     window: u16,
-    /// The last packet identifier reserved.
+    /// The last packet identifier that was counted.
     last_packet_id: u16,
+    /// The high identifiers of repeated messages that have one acknowledgement. A second one may follow, so each is skipped once.
+    resting: BTreeSet<u16>,
 }
 
 impl Inflight {
@@ -106,7 +111,13 @@ impl Inflight {
             receive_maximum,
             window: count_max.min(WINDOW_AT_FIRST),
             last_packet_id: 0,
+            resting: BTreeSet::new(),
         }
+    }
+
+    /// Continues the counted identifiers after `packet_id`.
+    pub(super) const fn count_after(&mut self, packet_id: u16) {
+        self.last_packet_id = packet_id;
     }
 
     /// Makes room for `count` messages at once, beyond our own limit but within the client's.
@@ -127,10 +138,19 @@ impl Inflight {
                 true => Stage::Released,
                 false => Stage::Restored,
             };
-            let qos = message.qos;
-            self.messages.insert(message.packet_id, Outgoing { qos, stage });
+            let (qos, is_repeated) = (message.qos, true);
+            self.messages.insert(
+                message.packet_id,
+                Outgoing {
+                    qos,
+                    stage,
+                    is_repeated,
+                },
+            );
             self.sent_count += usize::from(stage == Stage::Released);
-            self.last_packet_id = message.packet_id;
+            if message.packet_id <= LOW_MAX {
+                self.last_packet_id = message.packet_id;
+            }
         }
     }
 
@@ -139,28 +159,59 @@ impl Inflight {
         self.messages.len() < usize::from(self.window)
     }
 
-    /// Reserves a packet identifier for a message of QoS 1 or 2: ascending, 1 after 65,535, skipping those in flight
-    /// [MQTT-2.2.1-4]. `None` if the window is full.
+    /// Reserves the next counted packet identifier for a message of QoS 1 or 2. `None` if the window is full.
     pub(super) fn reserve(&mut self, qos: QoS) -> Option<u16> {
+        self.last_packet_id = self.reserve_from(self.last_packet_id % self.counted_max() + 1, qos)?;
+        Some(self.last_packet_id)
+    }
+
+    /// As [`reserve`](Self::reserve), for a message of QoS 1 that should have the identifier `derived`.
+    pub(super) fn reserve_derived(&mut self, derived: u16) -> Option<u16> {
+        match derived > LOW_MAX && (self.messages.contains_key(&derived) || self.resting.remove(&derived)) {
+            true => self.reserve(QoS::AtLeastOnce),
+            false => self.reserve_from(derived, QoS::AtLeastOnce),
+        }
+    }
+
+    /// Identifiers are counted up to here. The high ones join only when so many are in flight that the low ones may run out.
+    fn counted_max(&self) -> u16 {
+        match self.messages.len() < usize::from(LOW_MAX / 2) {
+            true => LOW_MAX,
+            false => u16::MAX,
+        }
+    }
+
+    /// Reserves the first identifier from `first` on that is not in flight [MQTT-2.2.1-4].
+    fn reserve_from(&mut self, first: u16, qos: QoS) -> Option<u16> {
         if !self.has_room() {
             return None;
         }
-        let next = self.last_packet_id.checked_add(1).unwrap_or(1);
-        let packet_id = (next..=u16::MAX)
-            .chain(1..next)
-            .find(|packet_id| !self.messages.contains_key(packet_id))?;
-        self.last_packet_id = packet_id;
-        let stage = Stage::Reserved;
-        self.messages.insert(packet_id, Outgoing { qos, stage });
+        let mut candidates = (first..=first.max(self.counted_max())).chain(1..first);
+        let packet_id = candidates.find(|packet_id| !self.messages.contains_key(packet_id))?;
+        let (stage, is_repeated) = (Stage::Reserved, false);
+        self.messages.insert(
+            packet_id,
+            Outgoing {
+                qos,
+                stage,
+                is_repeated,
+            },
+        );
         Some(packet_id)
+    }
+
+    /// Marks a reserved message as one that a former connection may have sent.
+    pub(super) fn repeat(&mut self, packet_id: u16) {
+        self.messages
+            .entry(packet_id)
+            .and_modify(|message| message.is_repeated = true);
     }
 
     /// Checks whether the message with this packet identifier can be sent now.
     pub(super) fn due(&self, packet_id: u16) -> Result<Due, NotDue> {
         let message = self.messages.get(&packet_id).ok_or(NotDue::Unknown)?;
         let dup = match message.stage {
-            Stage::Reserved => false,
-            Stage::Restored => true,
+            Stage::Reserved | Stage::Restored => message.is_repeated,
             Stage::Published | Stage::Received | Stage::Released => return Err(NotDue::Unknown),
         };
         if self.sent_count >= usize::from(self.window) {
@@ -180,6 +231,17 @@ impl Inflight {
     /// Releases a packet identifier whose message will not be sent on this connection. No effect if it is already sent.
     pub(super) fn cancel(&mut self, packet_id: u16) {
         if self.due(packet_id) != Err(NotDue::Unknown) {
+            self.messages.remove(&packet_id);
+        }
+    }
+
+    /// As [`cancel`](Self::cancel), but keeps a message that was restored.
+    pub(super) fn cancel_new(&mut self, packet_id: u16) {
+        if self
+            .messages
+            .get(&packet_id)
+            .is_some_and(|message| message.stage == Stage::Reserved)
+        {
             self.messages.remove(&packet_id);
         }
     }
@@ -247,6 +309,8 @@ impl Inflight {
         if let Some(message) = self.messages.remove(&packet_id) {
             let was_sent = matches!(message.stage, Stage::Published | Stage::Received | Stage::Released);
             self.sent_count -= usize::from(was_sent);
+            self.resting
+                .extend((message.is_repeated && packet_id > LOW_MAX).then_some(packet_id));
         }
     }
 

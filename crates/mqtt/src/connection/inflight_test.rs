@@ -33,19 +33,34 @@ fn never_more_than_the_window() {
     assert_eq!(inflight.len(), 1);
 }
 
-/// [MQTT-2.2.1-4]: an identifier is never 0 and never one in flight, also after 65,535.
+/// [MQTT-2.2.1-4]: an identifier is never 0 and never one in flight, also after the last low one.
 /// Shows [MQTT-4.3.2-1]; 3.1.1 [MQTT-2.3.1-4].
 #[test]
 fn identifiers_wrap_and_skip() {
     let mut inflight = Inflight::new(3, u16::MAX);
     assert_eq!(send(&mut inflight, AtLeastOnce), Some(1));
-    for expected in 2..=u16::MAX {
+    for expected in 2..=LOW_MAX {
         assert_eq!(send(&mut inflight, AtLeastOnce), Some(expected));
         assert_eq!(inflight.puback(expected), Ok(()));
     }
     assert_eq!(send(&mut inflight, AtLeastOnce), Some(2));
     assert_eq!(send(&mut inflight, AtLeastOnce), Some(3));
     assert_eq!(send(&mut inflight, AtLeastOnce), None);
+}
+
+#[test]
+fn a_derived_identifier_is_replaced_while_it_is_in_flight_and_once_after_a_repetition() {
+    let mut inflight = Inflight::new(9, u16::MAX);
+    let reserved = [40_000, 40_000, LOW_MAX, LOW_MAX].map(|derived| inflight.reserve_derived(derived));
+    assert_eq!(reserved, [40_000, 1, LOW_MAX, 2].map(Some));
+    inflight.repeat(40_000);
+    assert!(inflight.due(40_000).unwrap().dup);
+    inflight.published(40_000);
+    assert_eq!(inflight.puback(40_000), Ok(()));
+    assert_eq!(
+        [40_000; 2].map(|derived| inflight.reserve_derived(derived)),
+        [3, 40_000].map(Some)
+    );
 }
 
 /// Sends as many messages as the window allows; returns their identifiers.

@@ -38,7 +38,7 @@
 //! | `outcome`, `acks`, `inbound` | outcomes as reason codes, PUBACK, PUBREC and PUBCOMP in order, QoS 2 identifiers |
 //! | [`subscribe`], `pending` | SUBSCRIBE, UNSUBSCRIBE and the current subscriptions |
 //! | `order` | keeps packets from overtaking earlier ones |
-//! | [`deliver`], `inflight`, `aliases` | messages to the client |
+//! | [`deliver`], `inflight`, [`packet_ids`], `aliases` | messages to the client |
 //! | `acknowledge` | acknowledgements and PUBREL from the client |
 //! | [`refused`] | refused requests, for the log |
 //! | `answer` | outgoing packets, and the ways a connection ends |
@@ -62,6 +62,7 @@ mod inflight;
 mod order;
 mod outcome;
 mod pace;
+pub mod packet_ids;
 mod pending;
 mod properties;
 mod publish;

@@ -3,6 +3,7 @@
 use ProtocolVersion::{V3, V5};
 
 use super::*;
+use crate::connection::acknowledge::UNKNOWN_ACKS_MAX;
 
 /// The owned fields that an outgoing message borrows.
 struct Message {
@@ -204,15 +205,15 @@ fn a_refused_delivery_is_finished() {
     assert_eq!(harness.connection.counters().deliveries_refused, 1);
 }
 
-/// A PUBACK for a message that is not in flight is ignored and counted, a hundred times.
+/// A PUBACK for a message that is not in flight is ignored and counted, a limited number of times.
 #[test]
 fn unknown_acknowledgements() {
     let mut harness = Harness::connected(V5);
-    for _ in 0..100 {
+    for _ in 0..UNKNOWN_ACKS_MAX {
         assert_eq!(acknowledge(&mut harness, 9), []);
     }
     assert_disconnects(&acknowledge(&mut harness, 9), ReasonCode::ProtocolError);
-    assert_eq!(harness.connection.take_counters().unknown_acks, 101);
+    assert_eq!(harness.connection.take_counters().unknown_acks, UNKNOWN_ACKS_MAX + 1);
     assert_eq!(harness.connection.counters().unknown_acks, 0);
 }
 

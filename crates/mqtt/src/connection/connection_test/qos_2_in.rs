@@ -4,6 +4,7 @@ use ProtocolVersion::{V3, V5};
 use ReasonCode::{PacketIdentifierNotFound, Success};
 
 use super::*;
+use crate::connection::acknowledge::UNKNOWN_ACKS_MAX;
 
 fn pubrec(packet_id: u16) -> Effect {
     send(Packet::PubRec(ack(packet_id, Success)))
@@ -176,13 +177,13 @@ fn a_duplicate_in_the_cluster_is_received() {
 fn pubrel_of_a_former_session() {
     for (version, reason) in [(V5, PacketIdentifierNotFound), (V3, Success)] {
         let mut harness = Harness::connected(version);
-        for _ in 0..100 {
+        for _ in 0..UNKNOWN_ACKS_MAX {
             assert_eq!(harness.pubrel(9), [pubcomp(9, reason)]);
         }
         let effects = harness.pubrel(9);
         assert_eq!(effects[0], pubcomp(9, reason));
         assert_eq!(*effects.last().unwrap(), lost());
-        assert_eq!(harness.connection.counters().unknown_acks, 101);
+        assert_eq!(harness.connection.counters().unknown_acks, UNKNOWN_ACKS_MAX + 1);
     }
 }
 

@@ -5,6 +5,7 @@ use QoS::{AtLeastOnce, AtMostOnce, ExactlyOnce};
 use ReasonCode::{PacketIdentifierNotFound, Success};
 
 use super::*;
+use crate::connection::acknowledge::UNKNOWN_ACKS_MAX;
 
 fn pubrel(packet_id: u16) -> Effect {
     send(Packet::PubRel(ack(packet_id, Success)))
@@ -177,13 +178,13 @@ fn unknown_acknowledgements() {
     for (version, reason) in [(V5, PacketIdentifierNotFound), (V3, Success)] {
         let mut harness = Harness::connected(version);
         let answer = send(Packet::PubRel(ack(9, reason)));
-        for _ in 0..50 {
+        for _ in 0..UNKNOWN_ACKS_MAX / 2 {
             assert_eq!(harness.pubrec(9), std::slice::from_ref(&answer));
             assert_eq!(harness.pubcomp(9), []);
         }
         let effects = harness.pubcomp(9);
         assert_eq!(*effects.last().unwrap(), lost());
-        assert_eq!(harness.connection.counters().unknown_acks, 101);
+        assert_eq!(harness.connection.counters().unknown_acks, UNKNOWN_ACKS_MAX + 1);
     }
 }
 
