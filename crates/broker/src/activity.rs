@@ -40,7 +40,9 @@ pub struct Activity {
     /// Its messages and topic filters that were refused.
     pub refusals: u64,
     /// Changes with each message of a group that it answers.
-    pub group_acknowledgements: u32,
+    pub group_acknowledgements: u16,
+    /// Messages to the client without an acknowledgement.
+    pub in_flight: u16,
     /// Its subscriptions to views, which are not in the index of subscriptions.
     pub views: Vec<(TopicFilter, DeliveryOptions)>,
     /// `None` before its first message.

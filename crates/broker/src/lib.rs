@@ -43,8 +43,8 @@ mod traffic;
 mod watches;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use banyan_budget::Budgets;
 use banyan_consensus::changes::{ChangeBatch, ChangeRing, Read};
@@ -83,6 +83,10 @@ pub struct Broker {
     connections: Mutex<Connections>,
     /// Wakes the scan for lagging connections.
     backlog: Arc<Notify>,
+    /// The outboxes with delivered messages that wait for a command of the node.
+    with_delivered: Mutex<Vec<Weak<Outbox>>>,
+    /// Wakes the task that proposes it.
+    has_delivered: Notify,
     delivered: AtomicU64,
     dropped: AtomicU64,
     fallen_behind: AtomicU64,
@@ -109,6 +113,8 @@ impl Broker {
             index: Mutex::new(Index::new()),
             connections: Mutex::default(),
             backlog: Arc::default(),
+            with_delivered: Mutex::default(),
+            has_delivered: Notify::new(),
             delivered: AtomicU64::new(0),
             dropped: AtomicU64::new(0),
             fallen_behind: AtomicU64::new(0),

@@ -18,7 +18,8 @@ const MESSAGE_BYTES: usize = 256;
 /// The messages that the state records before they are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Recording {
-    /// A persistent session: every message that went through the log, so that the session can continue on any node.
+    /// A persistent session: every message that went through the log, so that the session can continue on any node. Most messages of
+    /// QoS 1 are exempt: its own are [recorded later](crate::unrecorded), and those of groups are sent as to any other session.
     All,
     /// A session that ends with its connection: those of QoS 2 that a shared subscription has assigned to it, so that no
     /// other member ever receives them as well [MQTT-4.8.2-5]. Those of QoS 1 are recorded when they are acknowledged, so
@@ -127,6 +128,10 @@ impl Batch {
         replayed >= MESSAGES_MAX || self.messages.len() >= messages_max || self.bytes >= messages_max * MESSAGE_BYTES
     }
 
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.bytes == 0 && self.messages.is_empty() && self.progress.is_empty()
+    }
+
     /// Counts `bytes` towards the size of the batch.
     pub(crate) fn grow(&mut self, bytes: usize) {
         self.bytes += bytes;
@@ -147,19 +152,18 @@ impl Batch {
         }
     }
 
-    /// Reserves a packet identifier for a message of QoS 1 or 2 that went through the log, and records it as in flight.
-    pub(crate) fn reserve(&mut self, connection: &mut Connection, delivery: &Delivery) -> Option<u16> {
-        let position = delivery.message.position()?;
-        if delivery.qos == QoS::AtMostOnce {
-            return None;
-        }
-        let packet_id = connection.reserve(delivery.qos)?;
-        self.progress.sent.push(Sent {
-            position,
-            packet_id,
-            qos: delivery.qos as u8,
-            shared: delivery.shared,
-        });
-        Some(packet_id)
+    /// Records a message that went through the log as in flight, if it has a `packet_id`.
+    pub(crate) fn put_in_flight(&mut self, delivery: &Delivery, packet_id: Option<u16>) {
+        let sent = delivery
+            .message
+            .position()
+            .zip(packet_id)
+            .map(|(position, packet_id)| Sent {
+                position,
+                packet_id,
+                qos: delivery.qos as u8,
+                shared: delivery.shared,
+            });
+        self.progress.sent.extend(sent);
     }
 }

@@ -7,7 +7,7 @@
 //! PUBREC ──► Progress{received} at once ──► committed ──► PUBREL
 //! ```
 //!
-//! [`Recording`] decides which messages are recorded before they are sent, and [`crate::progress`] builds the commands.
+//! [`Recording`] and [`crate::unrecorded`] decide which messages are recorded before they are sent, and [`crate::progress`] builds the commands.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -16,12 +16,16 @@ use std::time::Duration;
 use banyan_broker::{Delivery, Item, Message, Outbox, Workload};
 use banyan_core::command::{Progress, ReplayFrom, Verdict};
 use banyan_core::delivery_outcome::DropCause;
+use banyan_core::feature::SENDS_UNRECORDED;
 use banyan_core::gap::Gap;
+use banyan_core::planted::{Bug, planted};
+use banyan_core::position::MessagePosition;
+use banyan_core::state::Session;
 use banyan_core::store::StoreError;
 use banyan_core::topic::SubscriptionFilter;
 use banyan_mqtt::connection::deliver::DeliverResult;
 use banyan_mqtt::connection::effect::AckKind;
-use banyan_mqtt::connection::{Connection, NewSubscription};
+use banyan_mqtt::connection::{Connection, NewSubscription, packet_ids};
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::blocking;
@@ -39,6 +43,7 @@ use crate::replays::Replays;
 use crate::resume::Resend;
 use crate::room::Room;
 use crate::rules::Authorization;
+use crate::unrecorded::Unrecorded;
 use crate::views::ViewSubscription;
 use crate::{Context, DeliverySettings};
 
@@ -74,6 +79,11 @@ pub struct Driver {
     pub(crate) context: Arc<Context>,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) recording: Recording,
+    /// Whether its session outlives the connection.
+    outlives: bool,
+    /// Whether it does so in a cluster that permits unrecorded messages.
+    pub(crate) sends_unrecorded: bool,
+    pub(crate) unrecorded: Unrecorded,
     pub(crate) snapshot_lease: Duration,
     /// Messages in flight on the previous connection, to be sent again before anything else.
     resends: VecDeque<Resend>,
@@ -108,6 +118,9 @@ impl Driver {
             context: Arc::clone(context),
             outbox,
             recording,
+            outlives: false,
+            sends_unrecorded: false,
+            unrecorded: Unrecorded::default(),
             snapshot_lease: settings.snapshot_lease,
             resends: VecDeque::new(),
             replays: Replays::new(settings.replay_rate_max),
@@ -125,10 +138,24 @@ impl Driver {
         }
     }
 
-    /// As [`new`](Self::new), for a stored session: first sends `resends` again. `replays` have positions in the outbox.
-    pub(crate) fn resume(mut self, resends: VecDeque<Resend>, replays: BTreeMap<u64, Replay>) -> Self {
+    /// As [`new`](Self::new), for a stored `session`: first sends `resends` again. `replays` have positions in the outbox.
+    pub(crate) fn resume(
+        mut self,
+        session: &Session,
+        resends: VecDeque<Resend>,
+        replays: BTreeMap<u64, Replay>,
+    ) -> Self {
         self.replays.resume(replays);
+        (self.outlives, self.unrecorded) = (session.expiry_s > 0, Unrecorded::after(session.sent_through));
+        self.follow_level();
         Self { resends, ..self }
+    }
+
+    /// Begins to send unrecorded messages once the cluster permits that.
+    pub(crate) fn follow_level(&mut self) {
+        if self.outlives && !self.sends_unrecorded {
+            self.sends_unrecorded = self.context.state.feature_level() >= SENDS_UNRECORDED;
+        }
     }
 
     /// The messages to send.
@@ -226,6 +253,8 @@ impl Driver {
                 self.send_views(connection, out, bytes_target);
             }
             self.views_go_first ^= before != (out.len(), connection.inflight_count());
+        } else if is_sent_again && self.member.is_some() {
+            self.send_assigned(connection, out, bytes_target);
         }
         self.check_invariants();
         if self.pending.is_some() {
@@ -234,7 +263,7 @@ impl Driver {
         self.return_unsent(connection);
         let mut positions = self.take_view_positions(false);
         self.next.progress.replayed.append(&mut positions);
-        if self.next.progress.is_empty() && !self.has_urgent_acknowledgements(out.len() >= bytes_target) {
+        if self.next.progress.is_empty() && !self.has_urgent_acknowledgements() {
             // Without a `Progress`, the batch contains only messages that are not in the log.
             let messages = std::mem::take(&mut self.next.messages);
             self.next.bytes = 0;
@@ -243,6 +272,7 @@ impl Driver {
                 && self.resends.is_empty()
                 && self.replay_count() == 0
                 && !self.owes_gap_notice()
+                && (!self.unrecorded.is_open() || planted(Bug::IdleInFlight))
             {
                 self.outbox.settle();
             }
@@ -345,6 +375,32 @@ impl Driver {
         Ok(matches!(collected?, Collected::Yield))
     }
 
+    /// Sends the next messages of a persistent session as long as groups have assigned them, and they need no record.
+    fn send_assigned(&mut self, connection: &mut Connection, out: &mut BytesMut, bytes_target: usize) {
+        while out.len() < bytes_target
+            && self.may_skip_batch()
+            && self.is_up_to_date()
+            && !self.room.is_waiting()
+            && !self.owes_gap_notice()
+        {
+            let may_send = |delivery: &Delivery| {
+                needs_no_record(delivery)
+                    && connection.can_deliver(delivery.qos)
+                    && self.room.admit(delivery.message.bytes(), None)
+            };
+            let workload = self.member.as_deref().map_or(Workload::Idle, Member::workload);
+            let Some(Item::Message(delivery)) = self.outbox.pop_message(workload, may_send) else {
+                return;
+            };
+            self.take(delivery, connection, out);
+        }
+    }
+
+    /// Whether a persistent session may get a message of a group at once, because that overtakes no other.
+    fn may_skip_batch(&self) -> bool {
+        self.sends_unrecorded && self.next.messages.is_empty() && !self.has_pending_messages()
+    }
+
     /// Takes the next item of the outbox.
     fn take_next(&mut self, connection: &mut Connection, out: &mut BytesMut) -> Collected {
         if let Some(collected) = self.take_gap_notice(connection) {
@@ -398,11 +454,7 @@ impl Driver {
         if assigned.is_some() {
             self.member.get_or_insert_with(Member::new);
         }
-        if self.recording == Recording::All
-            && let Some(position) = position.filter(|_| !shared)
-        {
-            self.next.pass(position);
-        }
+        let own = position.filter(|_| self.recording == Recording::All && !shared);
         let log_time_us = || self.context.state.log_time_us();
         let outgoing = message.outgoing(*qos, *retain, subscription_ids, log_time_us);
         let Some(outgoing) = outgoing.filter(|_| message.is_for(connection)) else {
@@ -411,6 +463,7 @@ impl Driver {
                 Some(position) => self.drop_assigned(position, DropCause::Expired),
                 None if *shared => {}
                 None if self.recording == Recording::All => {
+                    own.into_iter().for_each(|position| self.next.pass(position));
                     if let Some(position) = position.filter(|_| *qos > QoS::AtMostOnce) {
                         self.drop_passed(position, DropCause::Expired);
                     }
@@ -420,37 +473,58 @@ impl Driver {
             }
             return;
         };
-        match (self.recording, assigned) {
-            (Recording::SharedExactlyOnce, Some(position)) if *qos == QoS::ExactlyOnce => {
-                let packet_id = connection.reserve(*qos);
-                self.next.progress.settled.push(position);
-                self.next.messages.push(Outgoing::Message(delivery, packet_id));
+        let packet_id = match (*qos, assigned, own) {
+            (QoS::AtLeastOnce, Some(position), _) => connection.reserve_derived(packet_ids::of_shared(position)),
+            (QoS::AtLeastOnce, _, Some(position)) => self.unrecorded.reserve(position, connection),
+            _ => position.and_then(|_| connection.reserve(*qos)),
+        };
+        let is_sent_now = match self.recording {
+            Recording::SharedExactlyOnce => assigned.is_none() || needs_no_record(&delivery),
+            Recording::All if needs_no_record(&delivery) => self.may_skip_batch(),
+            Recording::All => (own.filter(|_| *qos == QoS::AtLeastOnce).zip(packet_id))
+                .is_some_and(|(position, packet_id)| self.leave_unrecorded(position, packet_id)),
+        };
+        if !is_sent_now {
+            own.into_iter().for_each(|position| self.next.pass(position));
+            return self.record_first(delivery, assigned, packet_id);
+        }
+        let result = match packet_id {
+            Some(packet_id) => connection.deliver_reserved(packet_id, &outgoing, out),
+            None => connection.deliver(&outgoing, out),
+        };
+        assert_ne!(
+            result,
+            DeliverResult::WindowFull,
+            "messages are taken only if they can be delivered"
+        );
+        match (result, assigned, packet_id, &mut self.member) {
+            (DeliverResult::Sent { .. }, Some(position), Some(packet_id), Some(member)) => {
+                member.begin(packet_id, Recorded::Assigned(position), &delivery);
             }
-            (recording, _) if recording == Recording::All || delivery.is_alone() => {
-                let packet_id = self.next.reserve(connection, &delivery);
+            (DeliverResult::TooLarge, Some(position), ..) => self.drop_assigned(position, DropCause::TooLarge),
+            (DeliverResult::TooLarge, None, Some(packet_id), _) => {
+                self.finish_unrecorded(packet_id, Some(&Verdict::Dropped(DropCause::TooLarge)));
+            }
+            // It is sent, or the connection has ended.
+            _ => {}
+        }
+    }
+
+    /// Adds a message to the next `Progress`. `assigned` is its position if a group waits for its acknowledgement.
+    fn record_first(&mut self, delivery: Delivery, assigned: Option<MessagePosition>, packet_id: Option<u16>) {
+        match assigned {
+            Some(position) if self.recording == Recording::SharedExactlyOnce && delivery.qos == QoS::ExactlyOnce => {
+                self.next.progress.settled.push(position);
+            }
+            _ => {
+                self.next.put_in_flight(&delivery, packet_id);
                 if let (Some(member), Some(packet_id), Some(_)) = (&mut self.member, packet_id, assigned) {
                     member.begin(packet_id, Recorded::InFlight, &delivery);
                 }
-                self.next.grow(message.bytes());
-                self.next.messages.push(Outgoing::Message(delivery, packet_id));
-            }
-            (_, assigned) => {
-                let result = connection.deliver(&outgoing, out);
-                assert_ne!(
-                    result,
-                    DeliverResult::WindowFull,
-                    "messages are taken only if they can be delivered"
-                );
-                match (result, assigned, &mut self.member) {
-                    (DeliverResult::Sent { packet_id: Some(id) }, Some(position), Some(member)) => {
-                        member.begin(id, Recorded::Assigned(position), &delivery);
-                    }
-                    (DeliverResult::TooLarge, Some(position), _) => self.drop_assigned(position, DropCause::TooLarge),
-                    // The connection has ended, and the message returns to its group.
-                    _ => {}
-                }
+                self.next.grow(delivery.message.bytes());
             }
         }
+        self.next.messages.push(Outgoing::Message(delivery, packet_id));
     }
 
     pub(crate) fn send(&mut self, messages: Vec<Outgoing>, connection: &mut Connection, out: &mut BytesMut) {
@@ -475,4 +549,9 @@ impl Driver {
             }
         }
     }
+}
+
+/// Whether a group has assigned `delivery`, and takes it back if the connection ends without its acknowledgement.
+fn needs_no_record(delivery: &Delivery) -> bool {
+    delivery.shared && delivery.qos == QoS::AtLeastOnce && delivery.message.position().is_some() && !delivery.is_alone()
 }

@@ -18,6 +18,7 @@
 //! | `driver` | the next messages to send |
 //! | `progress` | the commands that record them, and their acknowledgements |
 //! | `undelivered` | the messages that those commands name as dropped, failed or unsent |
+//! | `unrecorded` | the messages that a persistent session gets before they are recorded |
 //! | `subscriptions` | SUBSCRIBE and UNSUBSCRIBE |
 //! | `rules` | other rules for a connected client |
 //! | `copies` | resets of subscriptions with markers after other rules |
@@ -55,6 +56,7 @@ mod rules;
 pub mod session;
 mod subscriptions;
 mod undelivered;
+mod unrecorded;
 mod views;
 mod window;
 
@@ -64,6 +66,7 @@ use std::time::Duration;
 use banyan_broker::Broker;
 use banyan_budget::Budget;
 use banyan_consensus::Replica;
+use banyan_core::feature::FeatureLevel;
 use banyan_core::state::StateSnapshot;
 use banyan_views::Views;
 
@@ -78,6 +81,10 @@ pub trait AppliedState: Send + Sync {
     fn snapshot(&self) -> StateSnapshot;
     /// Current log time, microseconds since the epoch.
     fn log_time_us(&self) -> u64;
+    /// Its feature level.
+    fn feature_level(&self) -> FeatureLevel {
+        self.snapshot().feature_level
+    }
 }
 
 impl AppliedState for Replica {
@@ -87,6 +94,10 @@ impl AppliedState for Replica {
 
     fn log_time_us(&self) -> u64 {
         Self::log_time_us(self)
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        Self::feature_level(self)
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use banyan_broker::{Delivery, Workload};
+use banyan_core::command::Sent;
 use banyan_core::position::MessagePosition;
 use banyan_mqtt::packet::QoS;
 use tokio::time::Instant;
@@ -109,10 +110,17 @@ impl Member {
     }
 
     /// The unacknowledged messages that are only assigned.
-    pub(crate) fn assigned(&self) -> impl Iterator<Item = MessagePosition> {
-        self.unacknowledged.values().filter_map(|(recorded, _)| match recorded {
-            Recorded::InFlight => None,
-            Recorded::Assigned(position) => Some(*position),
-        })
+    pub(crate) fn unrecorded(&self) -> impl Iterator<Item = Sent> {
+        self.unacknowledged
+            .iter()
+            .filter_map(|(&packet_id, (recorded, _))| match *recorded {
+                Recorded::InFlight => None,
+                Recorded::Assigned(position) => Some(Sent {
+                    position,
+                    packet_id,
+                    qos: 1,
+                    shared: true,
+                }),
+            })
     }
 }

@@ -20,7 +20,7 @@ use crate::member::Recorded;
 
 /// Longest delay of an acknowledgement, to record it with others or with the next message. What a client has acknowledged this
 /// shortly before its node dies is sent again.
-const ACK_DELAY: Duration = Duration::from_secs(1);
+pub(crate) const ACK_DELAY: Duration = Duration::from_secs(1);
 /// Longest delay of an acknowledgement from a member of a group, whose window opens only when its acknowledgements are recorded.
 const MEMBER_ACK_DELAY: Duration = Duration::from_millis(100);
 
@@ -55,7 +55,7 @@ impl Driver {
 
     /// As [`acknowledge`](Self::acknowledge). `verdict` is present if the message was not delivered.
     pub(crate) fn finish(&mut self, packet_id: u16, kind: AckKind, verdict: Option<Verdict>) {
-        if self.acknowledge_view(packet_id) {
+        if self.finish_unrecorded(packet_id, verdict.as_ref()) || self.acknowledge_view(packet_id) {
             return;
         }
         let of_group = self.member.as_mut().and_then(|member| member.finish(packet_id));
@@ -95,33 +95,39 @@ impl Driver {
         &mut self.acknowledged.get_or_insert_with(first).progress
     }
 
+    /// Whether the state has a message in flight under `packet_id` that the client has acknowledged.
+    pub(crate) fn has_finished(&self, packet_id: u16) -> bool {
+        (self.acknowledged.as_ref()).is_some_and(|acknowledged| acknowledged.progress.done.contains(&packet_id))
+    }
+
+    /// Whether messages wait for the commit of the pending `Progress`.
+    pub(crate) fn has_pending_messages(&self) -> bool {
+        self.pending
+            .as_ref()
+            .is_some_and(|pending| !pending.messages.is_empty())
+    }
+
     fn take_acknowledged(&mut self) -> Option<Progress> {
         self.acknowledged.take().map(|acknowledged| acknowledged.progress)
     }
 
-    /// The time at which the acknowledgements are proposed even without a message.
+    /// The time at which the acknowledgements and the unrecorded messages are proposed even without a further message.
     pub(crate) fn acknowledgements_due(&self) -> Option<Instant> {
         let delay = self.member.as_ref().map_or(ACK_DELAY, |_| MEMBER_ACK_DELAY);
-        self.acknowledged
+        let due = self
+            .acknowledged
             .as_ref()
-            .map(|acknowledged| acknowledged.since + delay)
+            .map(|acknowledged| acknowledged.since + delay);
+        due.into_iter().chain(self.unrecorded.deadline()).min()
     }
 
-    /// Whether the acknowledgements need a `Progress` of their own now. `is_buffer_full`: the socket must take bytes before further
-    /// messages are collected.
-    pub(crate) fn has_urgent_acknowledgements(&self, is_buffer_full: bool) -> bool {
-        let Some(Acknowledged { progress, .. }) = &self.acknowledged else {
-            return false;
+    /// Whether the acknowledgements need a `Progress` of their own now.
+    pub(crate) fn has_urgent_acknowledgements(&self) -> bool {
+        let is_urgent = |Acknowledged { progress, .. }: &Acknowledged| {
+            !progress.received.is_empty()
+                || (self.member.as_ref()).is_some_and(|member| finished_count(progress) >= member.window.urgent_count())
         };
-        // A `Progress` of acknowledgements alone would keep the next messages waiting for its commit. They can be collected as soon
-        // as the socket has taken the last ones.
-        let awaits_socket = self.recording == Recording::All && is_buffer_full;
-        !progress.received.is_empty()
-            || self
-                .member
-                .as_ref()
-                .is_some_and(|member| finished_count(progress) >= member.window.urgent_count())
-                && !awaits_socket
+        self.acknowledged.as_ref().is_some_and(is_urgent)
             || self.acknowledgements_due().is_some_and(|due| Instant::now() >= due)
     }
 
@@ -149,8 +155,9 @@ impl Driver {
             progress.gap = gap.map(|gap| gap.with(progress.gap)).or(progress.gap);
             progress.noticed = progress.noticed.or(noticed);
         }
+        self.record_unrecorded(&mut progress);
         if let Some(member) = &self.member {
-            self.outbox.activity().group_acknowledgements = member.answered_count as u32;
+            self.outbox.activity().group_acknowledgements = member.answered_count as u16;
         }
         progress.window = self
             .member
@@ -173,6 +180,7 @@ impl Driver {
         let Some(Pending { messages, received, .. }) = self.pending.take().map(|pending| *pending) else {
             return;
         };
+        self.follow_level();
         self.send(messages, connection, out);
         for packet_id in received {
             connection.release(packet_id, effects);
@@ -189,7 +197,11 @@ impl Driver {
     #[must_use]
     pub fn sending(&self) -> Vec<MessagePosition> {
         let pending = self.pending.iter().flat_map(|pending| &pending.unassigned);
-        let sent = self.member.iter().flat_map(|member| member.assigned());
+        let sent = self
+            .member
+            .iter()
+            .flat_map(|member| member.unrecorded())
+            .map(|sent| sent.position);
         let settled = self
             .acknowledged
             .iter()
@@ -202,7 +214,7 @@ impl Driver {
 
     /// The messages that `progress` takes from the assigned ones, and that may still be there when those are read again.
     fn unassigned_by<'a>(&self, progress: &'a Progress) -> impl Iterator<Item = MessagePosition> + use<'a> {
-        // A persistent session takes no further messages while a command is pending.
+        // A persistent session does not read them while a command with messages is pending.
         let sent = if self.recording == Recording::All {
             &[][..]
         } else {
@@ -215,7 +227,7 @@ impl Driver {
             .chain(sent.iter().map(|sent| sent.position))
     }
 
-    /// Returns the acknowledgements and the cursor that are not in the state yet, after the connection has ended.
+    /// Returns the messages, the acknowledgements and the cursor that are not in the state yet, after the connection has ended.
     pub fn final_progress(&mut self) -> Option<Progress> {
         // A cursor before a gap would repeat its notice.
         let lag = if self.outbox.has_had_gap() { 0 } else { CURSOR_LAG_MAX };
@@ -223,11 +235,17 @@ impl Driver {
             .outbox
             .is_persistent()
             .then(|| self.context.broker.idle_revision(&self.outbox, lag));
-        let progress = Progress {
+        let mut progress = Progress {
             cursor: idle.flatten().map(MessagePosition::end_of),
             replayed: self.take_view_positions(true),
             ..self.take_acknowledged().unwrap_or_default()
         };
+        self.record_unrecorded(&mut progress);
+        // So that only these are blamed for the end of the connection.
+        let member = self.member.as_ref().filter(|_| self.sends_unrecorded);
+        progress
+            .sent
+            .extend(member.iter().flat_map(|member| member.unrecorded()));
         (!progress.is_empty()).then_some(progress)
     }
 }

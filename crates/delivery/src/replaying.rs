@@ -117,7 +117,8 @@ impl Driver {
         }
         self.next.grow(delivery.message.bytes());
         self.replays.sent(delivery.message.bytes());
-        let packet_id = self.next.reserve(connection, &delivery);
+        let packet_id = delivery.message.position().and_then(|_| connection.reserve(qos));
+        self.next.put_in_flight(&delivery, packet_id);
         self.next.messages.push(Outgoing::Retained {
             delivery,
             packet_id,

@@ -184,7 +184,7 @@ pub fn resume(context: &Arc<Context>, session: &Session, outbox: &Arc<Outbox>, s
         .map(|(number, replay)| (*number, replay.moment()))
         .collect();
     context.broker.attach(outbox, plain, places);
-    Driver::new(context, Arc::clone(outbox), Recording::All, settings).resume(resends(session), replays)
+    Driver::new(context, Arc::clone(outbox), Recording::All, settings).resume(session, resends(session), replays)
 }
 
 /// The position whose retained messages a replay sends: not before the subscription. Everything later follows the

@@ -57,6 +57,8 @@ pub struct Found {
     pub client_id: String,
     /// Its client and traffic.
     pub connection: Connection,
+    /// The number of its messages without an acknowledgement; `None` from a node of an earlier version.
+    pub in_flight: Option<u16>,
     /// The number of its subscriptions that the replicated state lacks.
     pub unstored_count: usize,
     /// Those subscriptions, if only this connection was requested.
@@ -181,12 +183,13 @@ fn describe(broker: &Broker, outbox: &Outbox, with_subscriptions: bool, now: Ins
         bytes_sent: activity.bytes_sent,
         refusals: activity.refusals,
     };
-    let views = activity.views.clone();
+    let (views, in_flight) = (activity.views.clone(), Some(activity.in_flight));
     drop(activity);
     let mut found = Found {
         fence: outbox.id(),
         client_id: String::from_utf8_lossy(outbox.client_id()).into_owned(),
         connection,
+        in_flight,
         unstored_count: 0,
         unstored: Vec::new(),
     };

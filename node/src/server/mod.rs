@@ -45,7 +45,7 @@ use banyan_consensus::Replica;
 use banyan_consensus::peer_requests::ReplicaRequests;
 use banyan_core::store::Scrub;
 use banyan_delivery::session::observer::Observer;
-use banyan_delivery::session::{Registry, TakeSnapshot, backlog, housekeeping};
+use banyan_delivery::session::{Registry, TakeSnapshot, backlog, delivered, housekeeping};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::Origin;
 use banyan_peer::{ClusterIdentity, Peers};
@@ -182,6 +182,10 @@ impl Opened {
         tasks.spawn(
             "lagging connections",
             backlog::run(Arc::clone(&broker), take_snapshot, fatal.clone()),
+        );
+        tasks.spawn(
+            "delivered messages",
+            delivered::run(Arc::clone(&broker), origin.clone()),
         );
         tasks.spawn("idle cursors", housekeeping::run(Arc::clone(&broker), origin.clone()));
         let layers = Layers {

@@ -12,11 +12,13 @@
 //! | `closing` | requests to end the connection |
 //! | `assigned` | the messages that shared subscriptions assign |
 //! | `lag` | falling behind, filling from storage, and the positions of replays |
+//! | `delivered` | acknowledged messages that the state lacks |
 //! | `gaps` | notices of dropped messages |
 //! | this one | the queue: the dispatcher adds to it, and the connection takes from it |
 
 mod assigned;
 mod closing;
+mod delivered;
 mod gaps;
 mod item;
 mod lag;
@@ -35,6 +37,7 @@ use tokio::sync::Notify;
 use self::assigned::Assigned;
 pub use self::closing::Closing;
 use self::closing::EndRequests;
+use self::delivered::Delivered;
 use self::gaps::Gaps;
 pub use self::item::{Delivery, Item, Workload};
 pub use self::lag::Filled;
@@ -93,6 +96,7 @@ struct Queue {
     lag: Lag,
     gaps: Gaps,
     assigned: Assigned,
+    delivered: Delivered,
     end: EndRequests,
     /// Whether the connection has taken messages that are not settled yet.
     has_unsettled: bool,
@@ -114,6 +118,11 @@ impl Queue {
 
     fn is_empty(&self) -> bool {
         self.items.is_empty() && self.assigned.aside.is_empty()
+    }
+
+    /// Whether the session has received and settled all that was dispatched.
+    fn is_idle(&self) -> bool {
+        !self.lag.is_behind() && !self.has_unsettled && self.items.is_empty() && !self.end.must_close()
     }
 
     fn push(&mut self, delivery: Delivery) {
@@ -160,8 +169,14 @@ impl Queue {
         });
     }
 
-    /// Removes the next item for a client with `workload`, unless it is a message that `may_send` rejects.
-    fn pop(&mut self, workload: Workload, may_send: impl FnOnce(&Delivery) -> bool) -> Option<Item> {
+    /// Removes the next item for a client with `workload`, unless it is a message that `may_send` rejects. Other items are
+    /// removed if it `takes_others`.
+    fn pop(
+        &mut self,
+        workload: Workload,
+        may_send: impl FnOnce(&Delivery) -> bool,
+        takes_others: bool,
+    ) -> Option<Item> {
         let aside = &mut self.assigned.aside;
         if aside.front().is_some_and(|first| workload.admits(first)) {
             return aside.pop_front_if(|first| may_send(first)).map(Item::Message);
@@ -169,7 +184,7 @@ impl Queue {
         self.set_aside(workload);
         self.items.pop_front_if(|item| match item {
             Item::Message(delivery) => may_send(delivery),
-            Item::Replay(_) | Item::Gap(_) => true,
+            Item::Replay(_) | Item::Gap(_) => takes_others,
         })
     }
 }
@@ -343,11 +358,11 @@ impl Outbox {
         pushed
     }
 
-    /// Whether the session has received and settled everything, and the persisted cursor is older than `revision`.
+    /// Whether the session has received, settled and recorded everything, and the persisted cursor is older than `revision`.
     #[must_use]
     pub fn cursor_is_stale(&self, revision: u64) -> bool {
         let queue = self.queue.lock();
-        !queue.lag.is_behind() && !queue.has_unsettled && queue.items.is_empty() && queue.persisted_cursor < revision
+        queue.is_idle() && queue.delivered.messages.is_empty() && queue.persisted_cursor < revision
     }
 
     /// Records that the persisted cursor of the session is `revision`.
@@ -358,9 +373,18 @@ impl Outbox {
     /// Removes and returns the oldest item that a client with `workload` may get. Returns `None` if it is a message that `may_send`
     /// rejects.
     pub fn pop(&self, workload: Workload, may_send: impl FnOnce(&Delivery) -> bool) -> Option<Item> {
+        self.pop_with(|queue| queue.pop(workload, may_send, true))
+    }
+
+    /// As [`pop`](Self::pop), if that item is a message.
+    pub fn pop_message(&self, workload: Workload, may_send: impl FnOnce(&Delivery) -> bool) -> Option<Item> {
+        self.pop_with(|queue| queue.pop(workload, may_send, false))
+    }
+
+    fn pop_with(&self, pop: impl FnOnce(&mut Queue) -> Option<Item>) -> Option<Item> {
         let mut queue = self.queue.lock();
         queue.check_invariants();
-        let item = queue.pop(workload, may_send)?;
+        let item = pop(&mut queue)?;
         queue.release_slots();
         let needed_refill = queue.needs_refill();
         queue.has_unsettled = true;

@@ -7,11 +7,13 @@
 //! |---|---|
 //! | [`registry`] | connections by fence: closes those ended by the state, reports those that ended here |
 //! | [`backlog`] | fills the outboxes of lagging connections |
+//! | [`delivered`] | records the acknowledgements of many sessions at once |
 //! | [`housekeeping`] | advances the cursors of idle sessions |
 //! | [`outcome_log`] | counts and logs dropped messages and dead letters |
 //! | [`observer`] | effects of applied entries on this node |
 
 pub mod backlog;
+pub mod delivered;
 pub mod housekeeping;
 pub mod observer;
 pub mod outcome_log;

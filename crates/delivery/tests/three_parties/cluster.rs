@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use banyan_broker::{Broker, CatchUpOrder};
 use banyan_consensus::changes::{ChangeBatch, ChangeRing};
-use banyan_core::command::{BatchBuilder, BatchId, Command, Connect, EntryBuilder, Event, Item};
+use banyan_core::command::{BatchBuilder, BatchId, Command, Connect, EntryBuilder, Event, Item, Operation};
 use banyan_core::feature::FeatureLevel;
 use banyan_core::state::{AppliedId, Disposition, Outcome, Session, State, StateSnapshot};
 use banyan_core::store::MemoryStore;
 use banyan_delivery::session::Registry;
+use banyan_delivery::session::delivered::Recorded;
 use banyan_delivery::{AppliedState, Context};
 use bytes::Bytes;
 
@@ -25,6 +26,12 @@ pub struct Question {
     /// Identifies the request within the connection.
     pub token: Token,
 }
+
+/// The recipient of the result of `Delivered`.
+const OF_NODE: Question = Question {
+    link: usize::MAX,
+    token: Token::Answer(0),
+};
 
 /// Identifies a request of a connection.
 #[derive(Debug, Clone, Copy)]
@@ -71,6 +78,8 @@ pub struct Node {
     /// Applied changes not yet passed to the dispatcher.
     changes: Vec<ChangeBatch>,
     ring: Arc<ChangeRing>,
+    /// The sessions of the pending `Delivered`.
+    recorded: Option<Recorded>,
 }
 
 impl Node {
@@ -96,6 +105,7 @@ impl Node {
             asked: BTreeMap::new(),
             changes: Vec::new(),
             ring,
+            recorded: None,
         }
     }
 
@@ -105,6 +115,17 @@ impl Node {
 
     pub fn propose(&mut self, question: Option<Question>, command: Command) {
         self.waiting.push((question, command));
+    }
+
+    /// Proposes the delivered messages of its sessions, unless such a command is pending.
+    pub fn record_delivered(&mut self) {
+        if self.recorded.is_none() {
+            let (recorded, command) = Recorded::begin(&self.broker, &mut self.broker.take_delivered().into_iter());
+            if !command.0.is_empty() {
+                self.recorded = Some(recorded);
+                self.propose(Some(OF_NODE), Operation::from(command).into());
+            }
+        }
     }
 }
 
@@ -192,7 +213,7 @@ impl Cluster {
             });
         }
         applied.closed.iter().for_each(|closed| node.registry.on_closed(closed));
-        let mut answers = Vec::new();
+        let mut answers = Vec::<(Question, _)>::new();
         for batch in applied.batches.into_iter().filter(|batch| batch.id.node_id == node_id) {
             let Disposition::Taken(outcomes) = batch.disposition else {
                 panic!("{batch:?}")
@@ -200,6 +221,9 @@ impl Cluster {
             let asked = node.asked.remove(&batch.id.sequence).expect("sent once");
             let answered = asked.into_iter().zip(outcomes);
             answers.extend(answered.filter_map(|(question, outcome)| Some((question?, outcome))));
+        }
+        for (_, outcome) in answers.extract_if(.., |(question, _)| question.link == OF_NODE.link) {
+            node.recorded.take().expect("pending").end(&node.broker, Some(&outcome));
         }
         answers
     }

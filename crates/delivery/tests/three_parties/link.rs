@@ -287,6 +287,11 @@ impl Link {
             let fence = driver.outbox().id();
             let node = &mut cluster.nodes[self.node];
             node.broker.disconnect(fence);
+            let sent_through = driver.sent_through();
+            let disconnect = Disconnect {
+                sent_through,
+                ..disconnect
+            };
             node.propose(None, Command::of(fence, Operation::Disconnect(disconnect)));
         }
     }

@@ -19,6 +19,7 @@
 //! - PUBACK, PUBREC and PUBCOMP arrive in the order of the packets they answer [MQTT-4.6.0-2], [MQTT-4.6.0-3],
 //!   [MQTT-4.6.0-4], once each.
 //! - Session Present is set whenever there was a session, and nothing follows DISCONNECT.
+//! - Each message of QoS 1 and 2 counts as delivered once.
 //! - In the end no session holds a packet identifier, and connections that were taken over are closed.
 //!
 //! ```sh
@@ -38,6 +39,7 @@ mod subscriber;
 use std::cell::RefCell;
 use std::time::Duration;
 
+use banyan_core::delivery_outcome::DeliveryOutcome;
 use banyan_mqtt::packet::{Connect, Packet, ProtocolVersion, QoS};
 use banyan_mqtt::{DecodeLimits, encode};
 use banyan_testing::number_from_environment;
@@ -45,7 +47,7 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 
-use self::cluster::{Cluster, Question};
+use self::cluster::{Cluster, Node, Question};
 use self::link::Link;
 use self::publisher::Publisher;
 use self::subscriber::Subscriber;
@@ -113,6 +115,9 @@ enum Step {
     Feed {
         node: usize,
     },
+    RecordDelivered {
+        node: usize,
+    },
     Trim,
     Leave {
         client: ClientId,
@@ -145,6 +150,7 @@ fn step() -> impl Strategy<Value = Step> {
         12 => (node(), 1..4_usize).prop_map(|(node, entries)| Step::Apply { node, entries }),
         7 => node().prop_map(|node| Step::Dispatch { node }),
         5 => node().prop_map(|node| Step::Feed { node }),
+        4 => node().prop_map(|node| Step::RecordDelivered { node }),
         1 => Just(Step::Trim),
         2 => (client(), leaving).prop_map(|(client, leaving)| Step::Leave { client, leaving }),
         8 => (client(), node(), prop::bool::weighted(0.15))
@@ -265,6 +271,7 @@ impl World {
             Step::Apply { node, entries } => (0..entries).for_each(|_| self.apply(node)),
             Step::Dispatch { node } => self.cluster.dispatch(node).await,
             Step::Feed { node } => self.cluster.feed(node),
+            Step::RecordDelivered { node } => self.cluster.nodes[node].record_delivered(),
             Step::Trim => self.cluster.trim(u64::MAX),
             Step::Leave { client, leaving } => self.leave(client, leaving),
             Step::Connect {
@@ -406,6 +413,8 @@ impl World {
             self.round().await;
             self.acknowledge(usize::MAX);
             self.round().await;
+            self.cluster.nodes.iter_mut().for_each(Node::record_delivered);
+            self.round().await;
             if self.is_settled() {
                 return;
             }
@@ -439,6 +448,10 @@ impl World {
         for (name, sent) in self.publishers.iter().flat_map(Publisher::promised) {
             assert!(self.subscriber.times(name) <= sent, "{name:?}");
         }
+        let counters = self.cluster.session(CLIENT_IDS[SUBSCRIBER]).counters;
+        let promised = self.publishers.iter().flat_map(Publisher::promised);
+        let arrived: usize = promised.map(|(name, _)| self.subscriber.times(name)).sum();
+        assert_eq!(counters.of(DeliveryOutcome::Delivered), arrived as u64);
         let kept: Vec<_> = (0..CLIENTS).filter_map(|client| self.wire(client).link).collect();
         for (number, link) in self.links.iter().enumerate().filter(|(_, link)| !link.is_unknown()) {
             assert_eq!(link.is_over(), !kept.contains(&number), "connection {number}");

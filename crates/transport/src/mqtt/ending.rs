@@ -60,7 +60,11 @@ impl Task {
             self.request(Operation::from(progress), SessionRequest::Progress(None));
         }
         if let Some(driver) = self.driver.detach() {
-            let disconnect = Disconnect { cause, ..disconnect };
+            let disconnect = Disconnect {
+                cause,
+                sent_through: driver.sent_through(),
+                ..disconnect
+            };
             self.service.clients().depart(driver.outbox().id(), disconnect);
         }
     }

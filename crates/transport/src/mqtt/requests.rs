@@ -155,6 +155,12 @@ impl Task {
     /// Proposes `operation` on behalf of this connection.
     pub(super) fn request(&mut self, operation: Operation, request: SessionRequest) {
         self.release_progress(None);
+        if matches!(operation, Operation::Subscribe(_) | Operation::Unsubscribe(_))
+            && let Some(driver) = self.driver.get_mut()
+            && let Some(progress) = driver.progress_before_change(&mut self.connection)
+        {
+            self.request(progress.into(), SessionRequest::Progress(None));
+        }
         let fence = self.driver.outbox().map(Outbox::id);
         let command = Command {
             sender: fence.map(|fence| Sender { fence, packet_id: None }),

@@ -367,7 +367,9 @@ impl Task {
         let counters = self.connection.take_counters();
         self.service.clients().traffic().add(&counters);
         if let Some(outbox) = self.driver.outbox() {
-            outbox.activity().add(&counters);
+            let mut activity = outbox.activity();
+            activity.add(&counters);
+            activity.in_flight = self.connection.inflight_count() as u16;
         }
     }
 

@@ -194,6 +194,12 @@ pub(crate) async fn kick(http: Caller, target: RequestTarget) -> Answer {
 }
 
 fn render(snapshot: &state::StateSnapshot, session: &state::Session, lag: Lag, found: Option<Found>) -> Session {
+    // The state takes a message that was sent unrecorded for one that waits.
+    let in_flight = found
+        .as_ref()
+        .and_then(|found| found.in_flight.filter(|_| session.expiry_s > 0));
+    let in_flight = in_flight.map_or(session.in_flight.len(), usize::from);
+    let lag_messages = (lag.messages).saturating_sub(in_flight.saturating_sub(session.in_flight.len()) as u64);
     let (connection, unstored_count, unstored) = found.map_or_else(Default::default, |found| {
         (Some(found.connection), found.unstored_count, found.unstored)
     });
@@ -221,10 +227,10 @@ fn render(snapshot: &state::StateSnapshot, session: &state::Session, lag: Lag, f
         expires_at,
         has_will: session.has_will,
         subscription_count: session.subscriptions.len() + unstored_count,
-        lag_messages: lag.messages,
+        lag_messages,
         lag_is_partial: lag.is_partial,
         lag_s: lag.oldest_us / 1_000_000,
-        in_flight: session.in_flight.len(),
+        in_flight,
         counts: (session.expiry_s > 0).then(|| banyan_service::counts::counts(&snapshot.counters_of(session))),
         subscriptions: unstored,
     }
