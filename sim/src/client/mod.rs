@@ -5,6 +5,7 @@
 //! would stop the simulation.
 
 pub mod http;
+pub(crate) mod late;
 mod login;
 pub mod mqtt;
 pub mod tap;

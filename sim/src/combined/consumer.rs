@@ -12,6 +12,7 @@ use super::account::{Account, Key};
 use super::customer::Customer;
 use super::journal::{Entry, number_in};
 use super::world::{Client, TIMEOUT, World};
+use crate::client::late::LateAcks;
 use crate::client::mqtt::{Incoming, MqttError, SessionOptions, number_property};
 use crate::fleet::{gap_of, subscribe};
 
@@ -51,15 +52,24 @@ pub(super) fn subscribes(world: &World, entry: &Entry, customer: &Customer, purp
 impl Receiver<'_> {
     pub(super) async fn run(self, world: &World) {
         let (mut client, mut is_subscribed) = (self.customer.client(world, self.purpose).await, false);
+        let mut late = LateAcks::default();
         loop {
-            let has_crashed = self.connect_once(&mut client, &mut is_subscribed).await.is_err();
+            let has_crashed = self
+                .connect_once(&mut client, &mut is_subscribed, &mut late)
+                .await
+                .is_err();
             let sleeps = !has_crashed && client.random.random_ratio(1, 2);
             client.pause(1..=if sleeps { self.sleep_max_ms } else { 200 }).await;
         }
     }
 
     /// After the traffic the connection stays, since each new one would change the presence.
-    async fn connect_once(&self, client: &mut Client<'_>, is_subscribed: &mut bool) -> Result<(), MqttError> {
+    async fn connect_once(
+        &self,
+        client: &mut Client<'_>,
+        is_subscribed: &mut bool,
+        late: &mut LateAcks,
+    ) -> Result<(), MqttError> {
         let world = client.world;
         let options = SessionOptions {
             clean_start: false,
@@ -73,6 +83,7 @@ impl Receiver<'_> {
         }
         let until = Instant::now() + Duration::from_millis(client.random.random_range(500..5_000));
         let mut owes_answers = false;
+        late.begin(world.has_traffic(), &mut client.random);
         while Instant::now() < until || !(world.has_traffic() || owes_answers) {
             let publish = match mqtt.next_or_ping(TIMEOUT / 2).await? {
                 Incoming::Message(publish) => publish,
@@ -87,6 +98,7 @@ impl Receiver<'_> {
                 }
                 _ => continue,
             };
+            late.before(&mut mqtt, &publish).await?;
             if let Some(gap) = gap_of(&publish) {
                 self.account.on_gap(world, gap);
             // An empty message of QoS 0 stands for a value that has expired while it waited.
@@ -107,10 +119,9 @@ impl Receiver<'_> {
                     }
                 }
             }
-            publish
-                .packet_id
-                .into_iter()
-                .for_each(|packet_id| mqtt.acknowledge(packet_id));
+            if let Some(packet_id) = publish.packet_id {
+                late.acknowledge(&mut mqtt, packet_id, &mut client.random).await?;
+            }
         }
         mqtt.disconnect().await;
         Ok(())

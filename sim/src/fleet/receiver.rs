@@ -1,6 +1,6 @@
 //! A persistent session that connects to any node for a moment, and then sleeps. Some of its connections read nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use banyan_mqtt::QoS;
@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::ledger::Reader;
 use super::{Fleet, Phase, TIMEOUT, up_to_ms};
+use crate::client::late::LateAcks;
 use crate::client::mqtt::{Incoming, MqttClient, MqttError, SessionOptions};
 use crate::history::Serial;
 
@@ -30,6 +31,9 @@ struct Session {
     is_subscribed: bool,
     /// Identifiers of received QoS 2 messages that are not released.
     unreleased: BTreeSet<u16>,
+    /// The identifiers of the received messages of its own subscriptions.
+    packet_ids: BTreeMap<Serial, u16>,
+    late: LateAcks,
 }
 
 impl Receiver {
@@ -67,6 +71,7 @@ impl Receiver {
             TIMEOUT,
         )
         .await?;
+        session.late.begin(fleet.phase.get() == Phase::Traffic, random);
         // Shorter than the Keep Alive.
         let until = Instant::now() + up_to_ms([300, 4_000][random.random_range(0..2)], random);
         if !session.is_subscribed {
@@ -83,7 +88,14 @@ impl Receiver {
                 }
                 // A notice that a value has expired.
                 Ok(Incoming::Message(publish)) if publish.packet_id.is_none() && publish.payload.is_empty() => {}
-                Ok(Incoming::Message(publish)) => mqtt.send(&self.take(fleet, session, &publish)),
+                Ok(Incoming::Message(publish)) => {
+                    session.late.before(&mut mqtt, &publish).await?;
+                    let packet_id = self.take(fleet, session, &publish);
+                    match publish.qos {
+                        QoS::ExactlyOnce => mqtt.send(&Packet::PubRec(ack(packet_id))),
+                        _ => session.late.acknowledge(&mut mqtt, packet_id, random).await?,
+                    }
+                }
                 Ok(Incoming::PubRel(released)) => {
                     session.unreleased.remove(&released.packet_id);
                     mqtt.send(&Packet::PubComp(ack(released.packet_id)));
@@ -97,8 +109,8 @@ impl Receiver {
         Ok(())
     }
 
-    /// Records a message, and returns its acknowledgement.
-    fn take(&self, fleet: &Fleet, session: &mut Session, publish: &Publish) -> Packet {
+    /// Records a message, and returns its packet identifier.
+    fn take(&self, fleet: &Fleet, session: &mut Session, publish: &Publish) -> u16 {
         let packet_id = publish.packet_id.expect("QoS 1 or 2");
         let is_exact = publish.qos == QoS::ExactlyOnce;
         let mut ledger = fleet.ledger.borrow_mut();
@@ -107,11 +119,18 @@ impl Receiver {
         } else if (!is_exact || session.unreleased.insert(packet_id)) && !publish.payload.is_empty() {
             let serial = Serial::of_payload(&publish.payload).expect("a serial");
             ledger.on_received(self.reader, serial, is_exact);
+            let former = session.packet_ids.insert(serial, packet_id);
+            if former.is_some_and(|former| former != packet_id || !publish.dup)
+                && !matches!(self.reader, Reader::Group(_))
+            {
+                let fault = format!(
+                    "{:?} has received the message {serial} again, as a new one",
+                    self.reader
+                );
+                ledger.failure.get_or_insert(("I-32", fault));
+            }
         }
-        match is_exact {
-            true => Packet::PubRec(ack(packet_id)),
-            false => Packet::PubAck(ack(packet_id)),
-        }
+        packet_id
     }
 }
 

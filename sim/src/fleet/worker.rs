@@ -11,6 +11,7 @@ use super::ledger::Reader;
 use super::receiver::{gap_of, subscribe};
 use super::{Fleet, Phase, TIMEOUT, WORKERS, up_to_ms};
 use crate::client::Login;
+use crate::client::late::LateAcks;
 use crate::client::mqtt::{Incoming, MqttClient, MqttError, SessionOptions, SubscribeOptions};
 use crate::history::Serial;
 
@@ -72,6 +73,7 @@ pub(super) async fn run(fleet: &Fleet, number: u32) {
         random,
         is_persistent,
         is_subscribed: false,
+        late: LateAcks::default(),
     };
     loop {
         // Every end of a connection is followed by the next one.
@@ -87,6 +89,7 @@ struct Worker<'a> {
     random: StdRng,
     is_persistent: bool,
     is_subscribed: bool,
+    late: LateAcks,
 }
 
 impl Worker<'_> {
@@ -100,6 +103,7 @@ impl Worker<'_> {
         };
         let address = fleet.any_address(&mut self.random);
         let (mut mqtt, _) = MqttClient::resume(&fleet.net, &address, &self.client_id, None, options, TIMEOUT).await?;
+        self.late.begin(fleet.phase.get() == Phase::Traffic, &mut self.random);
         // Shorter than the Keep Alive.
         let until = Instant::now() + up_to_ms(8_000, &mut self.random);
         if !self.is_persistent || !self.is_subscribed {
@@ -132,11 +136,11 @@ impl Worker<'_> {
                     self.fleet.unsubscribed.update(|count| count - 1);
                 }
                 Ok(Incoming::Message(publish)) => {
+                    self.late.before(mqtt, &publish).await?;
                     self.handle(&publish).await?;
-                    publish
-                        .packet_id
-                        .into_iter()
-                        .for_each(|packet_id| mqtt.acknowledge(packet_id));
+                    if let Some(packet_id) = publish.packet_id {
+                        self.late.acknowledge(mqtt, packet_id, &mut self.random).await?;
+                    }
                     mqtt.flush(TIMEOUT).await?;
                 }
                 // The only unexpected packet is UNSUBACK.
