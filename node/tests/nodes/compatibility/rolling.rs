@@ -11,11 +11,12 @@ use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::evidence::{Evidence, read_state};
 use banyan_testing::load::{Load, LoadOptions};
-use banyan_testing::packets::state;
+use banyan_testing::packets::{event, state};
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
 use super::SETTINGS;
+use crate::sessions::{next_unacknowledged, session};
 
 /// One term shows that the voters have understood the transfer, and have not waited for the lease.
 fn hand_over(cluster: &Cluster, to: usize) {
@@ -89,6 +90,40 @@ fn lead_and_snapshots_pass_both_ways_between_the_versions() {
         state: &read_state(&cluster, old),
     };
     println!("{}", evidence.check());
+}
+
+#[test]
+#[ignore = "needs the program of the previous version"]
+fn messages_in_flight_keep_their_identifiers_through_an_upgrade_and_kills() {
+    let before = std::env::var_os("BANYAN_BEFORE").expect("set BANYAN_BEFORE to the program of the previous version");
+    let cluster = Cluster::new(3, SETTINGS);
+    cluster.indexes().for_each(|index| cluster.use_program(index, &before));
+    cluster.start_all();
+    let connect = |node, client_id| Client::connect_soon(cluster.mqtt(node), &session(client_id));
+    let (mut device, mut in_flight) = (connect(0, "device"), Vec::new());
+    device.follow("commands");
+    // The last two rounds are at the new feature level.
+    for round in 0..5 {
+        let (node, next) = (round % 3, (round + 1) % 3);
+        connect(next, "publisher").put(event("commands", round.to_string()));
+        let sent = next_unacknowledged(&mut device);
+        in_flight.push((sent.packet_id, sent.payload));
+        cluster.kill(node);
+        cluster.use_program(node, env!("CARGO_BIN_EXE_banyan"));
+        cluster.start_node(node);
+        wait::until("the last feature level", READY_TIMEOUT, || {
+            (round < 2 || cluster.member(next)?.feature_level == Some(FeatureLevel::KNOWN.number())).then_some(())
+        });
+        device = connect(next, "device");
+        for (packet_id, payload) in &in_flight {
+            let again = next_unacknowledged(&mut device);
+            assert_eq!(
+                (again.packet_id, &again.payload, again.dup),
+                (*packet_id, payload, true)
+            );
+        }
+    }
+    cluster.wait_until_equal();
 }
 
 /// Writes 40 values of 1 MiB, each with a document of `plant`, and returns the revision after them.

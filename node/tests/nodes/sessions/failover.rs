@@ -25,7 +25,7 @@ fn session_resumes_on_another_node_after_kill() {
     wait::until("PUBACK of the first in the state", Duration::from_secs(20), || {
         let (_, body) = cluster.get(1, "/v1/sessions/s")?;
         let session: banyan_api::session::Session = serde_json::from_str(&body).ok()?;
-        (session.in_flight == 2 && session.lag_messages == 0).then_some(())
+        (session.counts?.delivered == 1 && session.in_flight == 2).then_some(())
     });
     cluster.kill(0);
     let mut subscriber = resume(cluster.mqtt(2), &session("s"), true);

@@ -8,6 +8,7 @@
 //! | [`ends`] | the cause of each ended connection |
 //! | [`offline`] | messages for offline clients: order, options, `deliver=latest`, expiry, gaps |
 //! | [`failover`] | nodes killed and restarted |
+//! | [`unrecorded`] | messages that are sent before they are recorded; late acknowledgements |
 //! | [`retained`] | retained messages of a session |
 //! | [`shared`] | shared subscriptions over three nodes |
 //! | [`policies`] | workers that crash and hang; the order of keys; dead letters |
@@ -31,6 +32,7 @@ mod retained;
 mod selection;
 mod shared;
 mod slow;
+mod unrecorded;
 mod wills;
 mod workers;
 
@@ -108,7 +110,7 @@ fn leave(mut client: Client, reason: ReasonCode, session_expiry_s: Option<u32>) 
 
 /// The next PUBLISH, not acknowledged.
 #[track_caller]
-fn next_unacknowledged(client: &mut Client) -> Publish {
+pub(crate) fn next_unacknowledged(client: &mut Client) -> Publish {
     loop {
         match client.receive(ANSWER_TIMEOUT).expect("a packet") {
             Packet::Publish(publish) => return *publish,
