@@ -201,6 +201,7 @@ impl Driver {
         self.room.is_idle()
             && self.resends.is_empty()
             && self.views.is_empty()
+            && !self.unrecorded.has_answers()
             && self.replay_count() == 0
             && !self.owes_gap_notice()
             && self.outbox.is_empty()
@@ -229,6 +230,7 @@ impl Driver {
         bytes_target: usize,
     ) -> Result<Step, StoreError> {
         let mut step = Step::default();
+        self.pass_on_delivered(connection);
         match self.follow_rules() {
             Some(lost) => step.lost = lost,
             None => return Ok(step),
@@ -263,7 +265,7 @@ impl Driver {
         self.return_unsent(connection);
         let mut positions = self.take_view_positions(false);
         self.next.progress.replayed.append(&mut positions);
-        if self.next.progress.is_empty() && !self.has_urgent_acknowledgements() {
+        if self.next.progress.is_empty() && !self.has_urgent_acknowledgements(out.len() >= bytes_target) {
             // Without a `Progress`, the batch contains only messages that are not in the log.
             let messages = std::mem::take(&mut self.next.messages);
             self.next.bytes = 0;

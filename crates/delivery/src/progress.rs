@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::Driver;
 use crate::batch::{Batch, Outgoing, Recording};
-use crate::member::Recorded;
+use crate::member::{Member, Recorded};
 
 /// Longest delay of an acknowledgement, to record it with others or with the next message. What a client has acknowledged this
 /// shortly before its node dies is sent again.
@@ -121,11 +121,15 @@ impl Driver {
         due.into_iter().chain(self.unrecorded.deadline()).min()
     }
 
-    /// Whether the acknowledgements need a `Progress` of their own now.
-    pub(crate) fn has_urgent_acknowledgements(&self) -> bool {
+    /// Whether the acknowledgements need a `Progress` of their own now. `is_buffer_full`: the socket must take bytes before further
+    /// messages are collected.
+    pub(crate) fn has_urgent_acknowledgements(&self, is_buffer_full: bool) -> bool {
         let is_urgent = |Acknowledged { progress, .. }: &Acknowledged| {
-            !progress.received.is_empty()
-                || (self.member.as_ref()).is_some_and(|member| finished_count(progress) >= member.window.urgent_count())
+            // Messages that are recorded first would wait for the commit of these acknowledgements. They can be collected as soon as
+            // the socket has taken the last ones.
+            let awaits_socket = self.recording == Recording::All && is_buffer_full && progress.settled.is_empty();
+            let fills_window = |member: &Member| finished_count(progress) >= member.window.urgent_count();
+            !progress.received.is_empty() || self.member.as_deref().is_some_and(fills_window) && !awaits_socket
         };
         self.acknowledged.as_ref().is_some_and(is_urgent)
             || self.acknowledgements_due().is_some_and(|due| Instant::now() >= due)

@@ -54,6 +54,11 @@ impl Authorization {
         self.rules == AppliedRules::Paused
     }
 
+    /// Lets the shared subscriptions be compared with the rules again.
+    pub(crate) const fn check_shared(&mut self) {
+        self.shared_are_checked = false;
+    }
+
     pub(crate) fn take_grown(&mut self) -> Vec<NewSubscription> {
         std::mem::take(&mut self.grown)
     }

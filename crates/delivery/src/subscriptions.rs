@@ -17,6 +17,11 @@ impl Driver {
     /// must have applied everything that was acknowledged before the SUBSCRIBE arrived. `annotates`: whether the client has
     /// requested annotations.
     pub fn subscribe(&mut self, mut request: SubscribeRequest, annotates: bool) -> u64 {
+        self.unrecorded.follow_change();
+        if (request.subscriptions.iter()).any(|new| matches!(new.filter, SubscriptionFilter::Shared(_))) {
+            // The rules may have changed in the entry that has stored it.
+            self.authorization.check_shared();
+        }
         let views: Vec<_> = request
             .subscriptions
             .extract_if(.., |new| ViewFilter::of(new.filter.filter()).is_some())

@@ -20,6 +20,7 @@ use banyan_mqtt::connection::{Connection, packet_ids};
 use tokio::time::Instant;
 
 use crate::Driver;
+use crate::progress::ACK_DELAY;
 
 /// The most messages that the state may lack.
 const MESSAGES_MAX: usize = 1_024;
@@ -41,6 +42,10 @@ pub(crate) struct Unrecorded {
     open: VecDeque<(MessagePosition, u16, Answer)>,
     /// The time since which there are such messages.
     open_since: Option<Instant>,
+    /// The time since which some of them have an answer.
+    answered_since: Option<Instant>,
+    /// Whether the outbox may have messages of a subscription that has changed. No subscription would keep them stored.
+    has_former_messages: bool,
     /// The identifiers of all messages that the state may lack. Another message with one of them could not be told apart later.
     packet_ids: Vec<u16>,
     /// The last message that the connection has sent unrecorded.
@@ -65,7 +70,18 @@ impl Unrecorded {
 
     /// The time at which the connection must record its open messages.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.open_since.map(|since| since + UNACKNOWLEDGED_DELAY)
+        let of_answers = self.answered_since.map(|since| since + ACK_DELAY);
+        of_answers.or(self.open_since.map(|since| since + UNACKNOWLEDGED_DELAY))
+    }
+
+    /// Whether an open message has an answer.
+    pub(crate) const fn has_answers(&self) -> bool {
+        self.answered_since.is_some()
+    }
+
+    /// Lets the messages that wait in the outbox now be recorded before they are sent.
+    pub(crate) const fn follow_change(&mut self) {
+        self.has_former_messages = true;
     }
 
     /// Reserves the identifier of the message at `position`, whether it is recorded first or not.
@@ -89,7 +105,11 @@ impl Driver {
 
     /// Adds the message at `position` to the unrecorded ones, if it may be sent now under `packet_id`. Returns whether it has.
     pub(crate) fn leave_unrecorded(&mut self, position: MessagePosition, packet_id: u16) -> bool {
-        if !self.sends_unrecorded || !self.next.is_empty() || packet_id != packet_ids::of_own(position) {
+        if !self.sends_unrecorded
+            || self.unrecorded.has_former_messages
+            || !self.next.is_empty()
+            || packet_id != packet_ids::of_own(position)
+        {
             return false;
         }
         let is_finished = self.has_finished(packet_id);
@@ -119,20 +139,36 @@ impl Driver {
             Some(Verdict::Dropped(cause)) => Answer::Dropped(*cause),
             Some(_) => Answer::Dropped(DropCause::Refused),
         };
+        self.unrecorded.answered_since.get_or_insert_with(Instant::now);
+        true
+    }
+
+    /// Passes the first open messages to the outbox if they are delivered.
+    ///
+    /// Not while a write of the client is pending. That may be the result of such a message, and the acknowledgement must not take
+    /// effect without it.
+    pub(crate) fn pass_on_delivered(&mut self, connection: &Connection) {
+        let unrecorded = &mut self.unrecorded;
+        unrecorded.has_former_messages = unrecorded.has_former_messages && !self.outbox.is_empty();
+        if !unrecorded.has_answers() || connection.has_pending_writes() || !connection.is_connected() {
+            return;
+        }
+        let open = &mut unrecorded.open;
         let count = open
             .iter()
             .take_while(|(.., answer)| *answer == Answer::Delivered)
             .count();
         if count == 0 {
-            self.record_soon();
-            return true;
+            return;
         }
         let delivered = open.drain(..count).map(|(position, ..)| position);
         self.context.broker.add_delivered(&self.outbox, delivered);
+        unrecorded
+            .answered_since
+            .take_if(|_| open.iter().all(|(.., answer)| *answer == Answer::None));
         if open.is_empty() {
-            (*open, self.unrecorded.open_since) = (VecDeque::new(), None);
+            (*open, unrecorded.open_since) = (VecDeque::new(), None);
         }
-        true
     }
 
     /// Moves all unrecorded messages to `progress`, before those that it has.
@@ -158,12 +194,14 @@ impl Driver {
             progress.cursor = progress.cursor.max(self.unrecorded.last);
         }
         progress.sent.splice(..0, sent);
-        (self.unrecorded.packet_ids, self.unrecorded.open_since) = (Vec::new(), None);
+        let unrecorded = &mut self.unrecorded;
+        (unrecorded.packet_ids, unrecorded.open_since, unrecorded.answered_since) = (Vec::new(), None, None);
     }
 
     /// Returns the `Progress` of the unrecorded messages, if there are any. It must precede a change of the stored subscriptions, which
     /// would take them for messages that wait.
     pub fn progress_before_change(&mut self, connection: &mut Connection) -> Option<Progress> {
+        self.unrecorded.follow_change();
         let has_unrecorded = self.unrecorded.is_open() || self.outbox.has_delivered();
         has_unrecorded.then(|| self.begin_progress(connection))
     }

@@ -29,7 +29,10 @@ impl Outbox {
     /// Removes those messages, for a command of the connection.
     #[must_use]
     pub fn take_delivered(&self) -> Vec<MessagePosition> {
-        std::mem::take(&mut self.queue.lock().delivered.messages)
+        let mut queue = self.queue.lock();
+        // Until that command is committed, no other may move the cursor past them.
+        queue.has_unsettled |= !queue.delivered.messages.is_empty();
+        std::mem::take(&mut queue.delivered.messages)
     }
 }
 

@@ -34,6 +34,7 @@ mod cluster;
 mod link;
 mod overdue;
 mod publisher;
+mod results;
 mod subscriber;
 
 use std::cell::RefCell;

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 /// By the fence of a connection and the text of a group whose messages it holds: the number of its acknowledgements, and since when it
 /// has had that number.
 #[derive(Debug, Default)]
-pub(super) struct Timeouts(BTreeMap<(u64, Bytes), (u32, Instant)>);
+pub(super) struct Timeouts(BTreeMap<(u64, Bytes), (u16, Instant)>);
 
 impl Timeouts {
     /// Returns the fences of the connections at the node `node_id` whose time is over.

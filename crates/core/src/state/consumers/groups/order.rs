@@ -159,7 +159,7 @@ impl Consumers {
             let key = change.and_then(|change| group.key_hash(&change.topic));
             moving.extend(key.filter(|key| group.owner_of_key(*key) != Some(holder)));
         }
-        Ok(Some(moving))
+        Ok((!rows.is_item_full()).then_some(moving))
     }
 
     /// Records whether a client is a leaver of the group with `text`. `holder` is its session, if that has messages of the group.

@@ -89,6 +89,22 @@ fn a_new_member_waits_only_for_the_keys_that_another_has() {
 }
 
 #[test]
+fn a_handover_of_large_messages_needs_no_log_entries() {
+    let mut w = ordered(&["a"]);
+    let key = ordered(&["a", "b"]).key_of("b");
+    let Operation::Event(small) = event(&key) else {
+        unreachable!()
+    };
+    let payload = vec![0; crate::limits::ENTRY_WORK_MAX / 2].into();
+    let large = Event { payload, ..small };
+    (0..2).for_each(|_| drop(w.publish(large.clone())));
+    w.join("b", GROUP, 1);
+    w.event(&key, 1);
+    w.h.items(&[Item::Assign { limit: 10 }]);
+    assert!(!w.h.state.assign_due() && w.group(GROUP).is_handing_over());
+}
+
+#[test]
 fn a_member_that_unsubscribes_keeps_the_messages_that_its_client_has() {
     let mut w = ordered(&["a", "b"]);
     let key = w.key_of("a");
