@@ -12,6 +12,7 @@ use std::time::Duration;
 use banyan_broker::{Broker, Closing, Delivery, Message, Outbox};
 use banyan_core::cause::Cause;
 use banyan_core::command::{Command, Disconnect, Operation, Sender};
+use banyan_core::position::MessagePosition;
 use banyan_core::state::{Assigned, CloseReason, Closed, StateSnapshot};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_origin::{Answers, Completion, Origin, RequestId};
@@ -317,7 +318,9 @@ impl Registry {
             let stray = connection.filter(|connection| {
                 connection.node_id == self.0.node_id && self.0.broker.connection(connection.fence).is_none()
             });
-            waiting.extend(stray.map(|connection| (connection.fence, LOST)));
+            // It may also be an earlier connection of the client, whose end is not recorded yet.
+            let sent_through = Some(MessagePosition::end_of(snapshot.revision));
+            waiting.extend(stray.map(|connection| (connection.fence, Disconnect { sent_through, ..LOST })));
             stray.is_none() && snapshot.log_time_us <= *applied_before_us
         });
     }
