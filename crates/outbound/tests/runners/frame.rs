@@ -167,7 +167,9 @@ async fn a_job_that_returns_continues_the_last_report_of_its_former_runner() {
     assert_rests(&node).await;
     let mut report = cluster.report::<SinkKind>();
     report.passed.delivered = 7;
-    let late = SinkKind::command(NAME, &cluster.row::<SinkKind>(), JobChange::Report(1, encode(&report)));
+    let row = cluster.row::<SinkKind>();
+    let mut late = SinkKind::command(NAME, &row, JobChange::Report(1, encode(&report)));
+    late.hold.cursor = row.input.cursor;
     *node.in_flight.lock() = Some(late.into());
     cluster.change::<SinkKind>(JobChange::Assign(1));
     until("further attempts", || node.dial_count() == 5).await;

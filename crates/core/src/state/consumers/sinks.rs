@@ -6,7 +6,7 @@ use super::Consumers;
 use super::retention::{Interest, Wants, is_waiting};
 use crate::command::{ChangeSink, JobChange, SinkHold};
 use crate::delivery_outcome::{ConsumerKind, DeliveryCounters, DeliveryOutcome, DropCause};
-use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, TELLS_COPIES_APART};
+use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, RESCUES_FOR_SINKS, TELLS_COPIES_APART};
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
 use crate::keyspace::sync::{Row, Table};
@@ -140,7 +140,7 @@ impl Consumers {
 impl Writer<'_> {
     pub(in crate::state) fn change_sink(
         &mut self,
-        change: ChangeSink,
+        mut change: ChangeSink,
         applied: &mut Applied,
     ) -> Result<Outcome, ApplyError> {
         let (name, end) = (change.job.name.clone(), MessagePosition::end_of(self.rows.revision()));
@@ -169,7 +169,15 @@ impl Writer<'_> {
                     queue.begin_epoch(0, 0);
                 }
             }
-            JobChange::Report(..) => {
+            JobChange::Report(_, ref mut report) => {
+                // The sink has returned to a node that was cut off. The counts of its earlier runner lack the messages sent meanwhile.
+                let is_outdated = !queue.filters.is_empty() && change.hold.cursor < queue.cursor;
+                if let Some(old) = old
+                    .as_ref()
+                    .filter(|_| is_outdated && self.rows.level() >= RESCUES_FOR_SINKS)
+                {
+                    report.clone_from(&old.report);
+                }
                 let lost_count = queue.counters.of(DeliveryOutcome::Dropped(DropCause::Retention));
                 if change.seen_lost.is_some_and(|seen| seen != lost_count) {
                     return Ok(SyncRefusal::Conflict.into());

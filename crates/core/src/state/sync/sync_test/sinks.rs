@@ -80,6 +80,18 @@ fn messages_wait_from_the_creation_until_the_node_of_the_sink_reports_them() {
 }
 
 #[test]
+fn a_report_from_before_the_stored_one_does_not_replace_it() {
+    let mut harness = Harness::new();
+    set(&mut harness, "s");
+    harness.batch(&[event("a/1"), event("a/2")]);
+    change(&mut harness, "s", JobChange::Assign(1), 0);
+    for (report, cursor, expected) in [("two", 3, "two"), ("one", 2, "two"), ("error", 3, "error")] {
+        change(&mut harness, "s", JobChange::Report(1, report.into()), cursor);
+        assert_eq!(harness.state.definitions().sinks["s"].report, expected);
+    }
+}
+
+#[test]
 fn a_restored_sink_is_paused_and_keeps_its_messages_but_not_its_secret() {
     let mut harness = Harness::new();
     set(&mut harness, "s");
