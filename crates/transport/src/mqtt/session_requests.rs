@@ -3,6 +3,7 @@
 use banyan_budget::{Permit, Waiting};
 use banyan_core::command::Progress;
 use banyan_core::small_map::SmallMap;
+use banyan_core::topic::SubscriptionFilter;
 use banyan_mqtt::connection::effect::{Authenticated, SubscribeRequest, Token};
 use banyan_service::Connecting;
 use tokio::time::Instant;
@@ -59,6 +60,12 @@ impl SessionRequests {
     /// Whether no request is proposed or waits for a permit.
     pub(super) fn is_empty(&self) -> bool {
         self.proposed.is_empty() && self.waiting_progress.is_none()
+    }
+
+    /// Whether a SUBSCRIBE with a shared filter is proposed.
+    pub(super) fn joins_group(&self) -> bool {
+        let mut subscriptions = self.subscribes().flat_map(|request| &request.subscriptions);
+        subscriptions.any(|new| matches!(new.filter, SubscriptionFilter::Shared(_)))
     }
 
     /// The proposed SUBSCRIBEs of the client.

@@ -254,7 +254,9 @@ impl Task {
             self.take_bytes();
         }
         if self.driver.is_active() {
-            self.pump(leaving.settling.map_or(WRITE_BYTES_TARGET, |_| 0))
+            // A group assigns messages before the SUBSCRIBE is answered. MQTT lets them precede SUBACK, but programs rely on the order.
+            let is_held = leaving.settling.is_some() || self.session_requests.joins_group();
+            self.pump(if is_held { 0 } else { WRITE_BYTES_TARGET })
                 .inspect_err(|_| self.insight().cause = Some(Cause::Unavailable))?;
         }
         Ok(())

@@ -21,6 +21,25 @@ fn acknowledge(client: &mut Client, message: &Publish) {
 }
 
 #[test]
+fn a_worker_gets_its_suback_before_the_messages_that_wait() {
+    let node = Node::start();
+    let (mut publisher, mut absent) = (node.client("p"), resume(node.mqtt(), &session("absent"), false));
+    absent.follow(GROUP);
+    go_away(absent, &node, "absent");
+    for options in [ConnectOptions::v5("clean"), session("persistent")] {
+        publisher.put(event("a", "waiting"));
+        let mut worker = Client::connect_soon(node.mqtt(), &options);
+        worker.follow(GROUP);
+        let after_suback = worker.await_packet(|packet| match packet {
+            Packet::Publish(publish) => Some(Publish::clone(publish)),
+            _ => None,
+        });
+        acknowledge(&mut worker, &after_suback.expect("the message"));
+        worker.unsubscribe(&[GROUP]);
+    }
+}
+
+#[test]
 fn a_late_acknowledgement_of_a_worker_finishes_no_other_message() {
     let node = Node::start();
     let (mut publisher, mut other) = (node.client("p"), resume(node.mqtt(), &session("other"), false));
