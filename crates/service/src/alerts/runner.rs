@@ -162,16 +162,25 @@ impl Runner {
         assigned: &Assigned,
         transitions: BTreeMap<String, BTreeMap<String, Transition>>,
     ) -> bool {
-        let (service, mut writes) = (&self.service, Vec::new());
+        // The time of a turn is an estimate. In a quiet cluster, it does not show that a new leader has a clock that is behind.
+        if !transitions.is_empty() && !self.is_time_logged() {
+            self.pass_barrier(assigned).await;
+        }
+        let (service, is_timely, mut writes) = (&self.service, self.is_time_logged(), Vec::new());
+        let (mut is_complete, mut is_unknown) = (true, false);
         for (name, objects) in transitions {
             let Some(alert) = assigned.get(&name) else { continue };
             for objects in commands_of(objects.into_values()) {
                 let roots = Vec::from_iter(objects.iter().map(|object| object.root.clone()));
-                let write = service.write(self.command(&name, alert, objects).into());
-                writes.push(async move { (alert, roots, write.await) });
+                if is_timely {
+                    let write = service.write(self.command(&name, alert, objects).into());
+                    writes.push(async move { (alert, roots, write.await) });
+                } else {
+                    self.monitor.retry(alert, &roots, self.now_us);
+                    is_complete = false;
+                }
             }
         }
-        let (mut is_complete, mut is_unknown) = (true, false);
         for (alert, roots, reply) in join_all(writes).await {
             let count = match reply {
                 Ok(Outcome::Imported { count }) => count,
@@ -182,16 +191,29 @@ impl Runner {
             is_complete &= count > 0;
             is_unknown |= matches!(reply, Err(ProposeError::Unknown(_)));
         }
-        // Apply refuses a command for the revision 0, but only after the earlier commands of this node.
-        while let Some((name, alert)) = assigned.first_key_value().filter(|_| is_unknown) {
-            let barrier = Transitions {
-                revision: 0,
-                ..self.command(name, alert, Vec::new())
-            };
+        while is_unknown {
             sleep(INTERVAL).await;
-            is_unknown = self.service.write(barrier.into()).await.is_err();
+            is_unknown = !self.pass_barrier(assigned).await;
         }
         is_complete
+    }
+
+    /// Whether the log has about reached the time of the last turn.
+    fn is_time_logged(&self) -> bool {
+        self.service.0.layers.replica.applied().log_time_us + CLOCK_SLACK_US >= self.now_us
+    }
+
+    /// Proposes a command without effect. Returns whether it was applied, which happens after the earlier commands of this node.
+    async fn pass_barrier(&self, assigned: &Assigned) -> bool {
+        let Some((name, alert)) = assigned.first_key_value() else {
+            return true;
+        };
+        // Apply refuses a command for the revision 0.
+        let barrier = Transitions {
+            revision: 0,
+            ..self.command(name, alert, Vec::new())
+        };
+        self.service.write(barrier.into()).await.is_ok()
     }
 
     fn command(&self, name: &str, alert: &AlertJob, objects: Vec<Transition>) -> Transitions {
