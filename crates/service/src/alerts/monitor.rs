@@ -20,7 +20,7 @@ use crate::record::weight;
 const CHUNK: (usize, usize) = (512, 256 * 1024);
 /// The objects that a turn judges because they have changed, and those that it judges because they are due. A kibibyte counts as one more.
 const CHANGED_WEIGHT: usize = 8_192;
-const DUE_WEIGHT: usize = 16_384;
+const DUE_WEIGHT: usize = 4_096;
 /// The size of the transitions at which each of the two parts ends, bytes.
 const TRANSITION_BYTES: usize = 256 * 1024;
 /// The objects of an earlier definition that a turn clears.
