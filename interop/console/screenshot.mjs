@@ -16,6 +16,9 @@ playground.stdout?.on('data', (text) => (output += text))
 await eventually(() => assert.match(output, /^Console: /m))
 assert(output.includes(`Console: ${NODE}/`), `the default ports are in use: ${output}`)
 await eventually(async () => assert.equal((await call('GET', `${NODE}/v1/topics?filter=sites/+/+/+&count=true`)).count, 36))
+// A page that was served before its node knew the others asks for a reload.
+const policy = async () => (await fetch(`${NODE}/console/`)).headers.get('content-security-policy') ?? ''
+await eventually(async () => assert.match(await policy(), /:8081.*:8082/))
 
 const page = await openPage(NODE, { viewport: { width: 1280, height: 852 }, deviceScaleFactor: 1.5 })
 await row(page, 'sites/lisbon/pump-1/state').click()
