@@ -356,7 +356,7 @@ pub const BUGS: &[PlantedBug] = &[
         id: "repetition",
         planted_in: &[PlantedIn::Code(Bug::UnmarkedRepetition)],
         what: "an unrecorded message is sent again without DUP",
-        invariants: &["I-32"],
+        invariants: &["I-23", "I-32"],
         budget: 20,
         needs: &[],
     },
