@@ -12,9 +12,11 @@ struct Inline<const N: usize> {
 }
 
 impl<const N: usize> Inline<N> {
-    fn filled(length: usize, fill: impl FnOnce(&mut [u8])) -> Bytes {
+    fn filled(length: usize, fill: impl FnOnce(&mut [u8]), tail: &[u8]) -> Bytes {
         let mut inline = Self { length, bytes: [0; N] };
-        fill(&mut inline.bytes[..length]);
+        let (head, rest) = inline.bytes[..length].split_at_mut(length - tail.len());
+        fill(head);
+        rest.copy_from_slice(tail);
         Bytes::from_owner(inline)
     }
 }
@@ -25,20 +27,23 @@ impl<const N: usize> AsRef<[u8]> for Inline<N> {
     }
 }
 
-/// Creates a buffer of `length` bytes, initialised by `fill`. Small buffers are rounded up to one of a few sizes, so
+/// Creates a buffer of `head_bytes`, initialised by `fill`, and then `tail`. Small buffers are rounded up to one of a few sizes, so
 /// that with their count and length (16 bytes) they fill whole cache lines.
-pub(super) fn shared_buffer(length: usize, fill: impl FnOnce(&mut [u8])) -> Bytes {
+pub(super) fn shared_buffer(head_bytes: usize, fill: impl FnOnce(&mut [u8]), tail: &[u8]) -> Bytes {
+    let length = head_bytes + tail.len();
     match length {
-        0..=48 => Inline::<48>::filled(length, fill),
-        49..=112 => Inline::<112>::filled(length, fill),
-        113..=176 => Inline::<176>::filled(length, fill),
-        177..=240 => Inline::<240>::filled(length, fill),
-        241..=304 => Inline::<304>::filled(length, fill),
-        305..=368 => Inline::<368>::filled(length, fill),
-        369..=496 => Inline::<496>::filled(length, fill),
+        0..=48 => Inline::<48>::filled(length, fill, tail),
+        49..=112 => Inline::<112>::filled(length, fill, tail),
+        113..=176 => Inline::<176>::filled(length, fill, tail),
+        177..=240 => Inline::<240>::filled(length, fill, tail),
+        241..=304 => Inline::<304>::filled(length, fill, tail),
+        305..=368 => Inline::<368>::filled(length, fill, tail),
+        369..=496 => Inline::<496>::filled(length, fill, tail),
         _ => {
-            let mut bytes = vec![0; length];
+            let mut bytes = Vec::with_capacity(length);
+            bytes.resize(head_bytes, 0);
             fill(&mut bytes);
+            bytes.extend_from_slice(tail);
             Bytes::from(bytes)
         }
     }

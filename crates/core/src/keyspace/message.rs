@@ -186,19 +186,20 @@ impl Message {
         } else {
             VERSION_ADDRESSED
         };
-        let row_bytes = HEADER_BYTES + audience.len() + topic.len() + publisher.len() + metadata.len() + rest.len();
-        shared_buffer(row_bytes, |mut bytes| {
+        let head_bytes = HEADER_BYTES + audience.len() + topic.len() + publisher.len() + metadata.len();
+        let fill = |mut bytes: &mut [u8]| {
             bytes.put_slice(&[version, kind, flags | self.backlog_count << BACKLOGS_SHIFT]);
             bytes.put_u64(self.kept_at_us);
             bytes.put_u64(number);
             for field in [topic, publisher, metadata] {
                 bytes.put_u16(length(field));
             }
-            debug_assert_eq!(row_bytes - bytes.len(), HEADER_BYTES);
-            for field in [&audience[..], topic, publisher, metadata, rest] {
+            debug_assert_eq!(head_bytes - bytes.len(), HEADER_BYTES);
+            for field in [&audience[..], topic, publisher, metadata] {
                 bytes.put_slice(field);
             }
-        })
+        };
+        shared_buffer(head_bytes, fill, rest)
     }
 
     /// The storage time of the message in the row `bytes`, without decoding the rest.
@@ -227,10 +228,8 @@ impl Message {
     /// If its [`backlog_count`](Self::backlog_count()) is 0.
     #[must_use]
     pub fn with_one_backlog_less(bytes: &[u8]) -> Bytes {
-        shared_buffer(bytes.len(), |copy| {
-            copy.copy_from_slice(bytes);
-            copy[2] -= 1 << BACKLOGS_SHIFT;
-        })
+        let head = [bytes[0], bytes[1], bytes[2] - (1 << BACKLOGS_SHIFT)];
+        shared_buffer(head.len(), |copy| copy.copy_from_slice(&head), &bytes[head.len()..])
     }
 
     /// Decodes the stored form without copying.

@@ -381,8 +381,8 @@ impl RecordFields<'_> {
         let publisher_length = u16::try_from(self.publisher.len()).expect("a publisher is limited to 65,535 bytes");
         let metadata_length = u16::try_from(metadata.len()).expect("metadata is limited to 16 KiB");
         let (user_flag, user_bytes) = self.user.map_or((0, 0), |user| (USER, USER_LENGTH_BYTES + user.len()));
-        let length = HEADER_BYTES + self.publisher.len() + metadata.len() + user_bytes + self.payload.len();
-        let bytes = shared_buffer(length, |mut bytes: &mut [u8]| {
+        let head_bytes = HEADER_BYTES + self.publisher.len() + metadata.len() + user_bytes;
+        let fill = |mut bytes: &mut [u8]| {
             bytes.put_u8(VERSION);
             bytes.put_u8(u8::from(self.expires_at_us.is_some()) | self.qos << QOS_SHIFT | user_flag | kept_flag);
             bytes.put_u64(self.revision);
@@ -398,10 +398,9 @@ impl RecordFields<'_> {
                 bytes.put_u16(u16::try_from(user.len()).expect("a name is limited to 65,535 bytes"));
                 bytes.put_slice(user.as_bytes());
             }
-            bytes.put_slice(self.payload);
             debug_assert!(bytes.is_empty());
-        });
-        TopicRecord(bytes)
+        };
+        TopicRecord(shared_buffer(head_bytes, fill, self.payload))
     }
 }
 

@@ -70,12 +70,13 @@ const fn stored_byte(of_name: u8) -> u8 {
 
 /// `kind` and the stored form of `topic`.
 pub(super) fn key_of_kind(kind: KeyKind, topic: &TopicName) -> Bytes {
-    shared_buffer(1 + topic.len(), |key| {
+    let fill = |key: &mut [u8]| {
         key[0] = kind as u8;
         for (stored, byte) in key[1..].iter_mut().zip(topic.as_bytes().iter()) {
             *stored = stored_byte(*byte);
         }
-    })
+    };
+    shared_buffer(1 + topic.len(), fill, &[])
 }
 
 /// The key of a definition for the subtree at `root`.

@@ -348,7 +348,7 @@ fn write(topic: TopicName, publish: &Publish, publisher: Bytes, names: ControlNa
             is_publish: true,
         })
     } else {
-        let payload = Bytes::copy_from_slice(&publish.payload);
+        let payload = own_payload(publish);
         let expiry_s = publish.message_expiry_s;
         Operation::Put(Put {
             topic,
@@ -368,7 +368,7 @@ fn write(topic: TopicName, publish: &Publish, publisher: Bytes, names: ControlNa
 fn event(topic: TopicName, publish: &Publish, publisher: Bytes) -> Operation {
     Operation::Event(Event {
         topic,
-        payload: Bytes::copy_from_slice(&publish.payload),
+        payload: own_payload(publish),
         metadata: publish.metadata.detach(),
         publisher,
         qos: publish.qos as u8,
@@ -386,6 +386,16 @@ pub(super) fn check_writable(topic: &TopicName, roots: &OrdinaryRoots) -> Result
     match topic.is_reserved() && !is_bridge_state {
         true => roots.check(topic.as_str()),
         false => Ok(()),
+    }
+}
+
+/// The payload, in a buffer that holds little else.
+fn own_payload(publish: &Publish) -> Bytes {
+    /// A smaller payload would keep the other packets of a whole read in memory.
+    const UNCOPIED_BYTES_MIN: usize = 16 * 1024;
+    match publish.payload.len() {
+        UNCOPIED_BYTES_MIN.. => publish.payload.clone(),
+        _ => Bytes::copy_from_slice(&publish.payload),
     }
 }
 

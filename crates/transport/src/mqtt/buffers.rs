@@ -7,11 +7,16 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use banyan_runtime::net::BoxStream;
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_util::io::poll_read_buf;
 
-/// Largest size of one read, bytes.
+/// Largest size of one read, bytes, except within a larger packet.
 pub(super) const READ_BYTES: usize = 16 * 1024;
+/// Largest size of one read within a larger packet, bytes.
+const LARGE_READ_BYTES: usize = 4 * READ_BYTES;
+/// The start of a packet that contains its length, bytes.
+const FIXED_HEADER_BYTES_MAX: usize = 5;
 /// Capacity of a borrowed buffer, bytes.
 const WRITE_BYTES: usize = 16 * 1024;
 /// Number of free buffers that each thread keeps.
@@ -44,14 +49,29 @@ fn poll_read(
     })
 }
 
+/// Reads the `missing` bytes of a large packet straight into `to`. It also takes the length of the next packet, so that one is not copied
+/// either if it is large.
+fn poll_read_large(
+    reader: &mut (impl AsyncRead + Unpin),
+    to: &mut BytesMut,
+    missing: usize,
+    cx: &mut Context<'_>,
+) -> Poll<io::Result<usize>> {
+    let wanted = missing + FIXED_HEADER_BYTES_MAX;
+    to.reserve(wanted);
+    poll_read_buf(Pin::new(reader), cx, &mut to.limit(wanted.min(LARGE_READ_BYTES)))
+}
+
 /// The result of a write or a read; `None` if the stream was not ready for it.
 pub(super) type Transferred = Option<io::Result<usize>>;
 
-/// Writes from `from` and [reads](read) into `to`. Ready if one of them or both have a result.
+/// Writes from `from` and [reads](read) into `to`. Ready if one of them or both have a result. `missing` is the rest of the
+/// large packet that `to` begins with, or 0.
 pub(super) fn poll_exchange(
     stream: &mut BoxStream,
     from: &mut BytesMut,
     to: Option<&mut BytesMut>,
+    missing: usize,
     cx: &mut Context<'_>,
 ) -> Poll<(Transferred, Transferred)> {
     let result_of = |poll| match poll {
@@ -63,7 +83,11 @@ pub(super) fn poll_exchange(
     if let Some(Ok(count)) = written {
         from.advance(count);
     }
-    match (written, to.and_then(|to| result_of(poll_read(stream, to, cx)))) {
+    let read = to.map(|to| match missing {
+        0 => poll_read(stream, to, cx),
+        _ => poll_read_large(stream, to, missing, cx),
+    });
+    match (written, read.and_then(result_of)) {
         (None, None) => Poll::Pending,
         results => Poll::Ready(results),
     }
@@ -139,6 +163,23 @@ mod tests {
         drop(far);
         assert_eq!(read(&mut near, &mut read_so_far).await.unwrap(), 0);
         assert_eq!(read_so_far, "abc");
+    }
+
+    #[tokio::test]
+    async fn a_large_packet_is_read_in_place_and_with_the_next_header() {
+        let (mut near, mut far) = tokio::io::duplex(1 << 20);
+        let (mut packet, bytes) = (BytesMut::from("head"), 3 * LARGE_READ_BYTES / 2);
+        far.write_all(&vec![7; 2 * bytes]).await.unwrap();
+        let mut addresses = Vec::new();
+        while packet.len() < bytes {
+            let missing = bytes - packet.len();
+            let read = poll_fn(|cx| poll_read_large(&mut near, &mut packet, missing, cx));
+            read.await.unwrap();
+            addresses.push(packet.as_ptr());
+        }
+        assert_eq!(addresses, [packet.as_ptr(); 2]);
+        assert_eq!(packet.len(), bytes + FIXED_HEADER_BYTES_MAX);
+        assert!(packet.starts_with(b"head") && packet[4..].iter().all(|byte| *byte == 7));
     }
 
     #[test]

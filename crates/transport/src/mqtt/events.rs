@@ -48,9 +48,10 @@ impl Task {
         if self.poll_rare(cx).is_ready() {
             return Poll::Ready(Event::Continued);
         }
+        let missing = self.large_packet.missing_bytes(self.read.len());
         let read = wants_read.then_some(&mut self.read);
-        if let Poll::Ready((written, read)) = buffers::poll_exchange(&mut self.stream, &mut self.write.bytes, read, cx)
-        {
+        let exchanged = buffers::poll_exchange(&mut self.stream, &mut self.write.bytes, read, missing, cx);
+        if let Poll::Ready((written, read)) = exchanged {
             return Poll::Ready(Event::Transferred(written, read));
         }
         timer.map_or(Poll::Pending, |timer| timer.poll(cx).map(|()| Event::Deadline))

@@ -51,6 +51,14 @@ impl LargePacket {
         Poll::Ready(())
     }
 
+    /// What is left to read of a granted packet, of which `received` bytes have arrived; otherwise 0.
+    pub(super) fn missing_bytes(&self, received: usize) -> usize {
+        match self {
+            Self::Granted(granted) => granted.0.bytes().saturating_sub(received),
+            Self::None | Self::Waiting(_) => 0,
+        }
+    }
+
     /// Counts `bytes` from the client.
     pub(super) fn received(&mut self, bytes: usize) {
         if let Self::Granted(granted) = self {
