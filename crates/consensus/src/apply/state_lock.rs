@@ -1,4 +1,4 @@
-//! The lock around the replicated state. Readers of clients do not wait for it.
+//! The lock around the replicated state. Readers of clients rarely wait for it.
 //!
 //! Most entries are applied under the lock: some microseconds per command. Meanwhile readers get the state from *before* the entry.
 //! That snapshot makes the entry more expensive, so apply takes it only if a reader has found the previous entry in progress.
