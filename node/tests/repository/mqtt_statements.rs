@@ -257,6 +257,7 @@ fn statuses_have_required_fields() {
                     reason.is_none() && !tests.is_empty() && party == "server",
                     "{standard} {id}"
                 ),
+                "partly" => assert!(reason.is_some() && !tests.is_empty(), "{standard} {id}"),
                 "not-applicable" | "open" => assert!(reason.is_some() && tests.is_empty(), "{standard} {id}"),
                 other => panic!("{standard} {id}: status {other}"),
             }
