@@ -112,12 +112,16 @@ impl Consumers {
         let in_flight = session.in_flight.iter();
         let mut failing =
             BTreeSet::from_iter(in_flight.filter_map(|message| Some((message.position, message.shared.clone()?))));
-        // A session that ends with its connection records only suspects as in flight. It may have received any other message. A
-        // persistent one records the others when its connection ends, which is too late if its client is back already.
-        let is_replaced = rows.level() >= SENDS_UNRECORDED && new.is_none_or(|new| new.connection.is_some());
-        if (session.expiry_s == 0 || is_replaced) && !failing.iter().any(is_alone) {
-            failing.extend(session.assigned.keys().filter(|message| !is_alone(message)).cloned());
-        }
+        let unrecorded_count = match session.expiry_s {
+            _ if failing.iter().any(is_alone) => 0,
+            // Such a session records only suspects as in flight. It may have received any other message.
+            0 => usize::MAX,
+            // A persistent one records the others when its connection ends, which is too late if its client is back already. Only the
+            // oldest is blamed then: the later ones may not have been sent, and must not use up their deliveries.
+            _ => usize::from(rows.level() >= SENDS_UNRECORDED && new.is_none_or(|new| new.connection.is_some())),
+        };
+        let unrecorded = session.assigned.keys().filter(|message| !is_alone(message));
+        failing.extend(unrecorded.take(unrecorded_count).cloned());
         failing
     }
 

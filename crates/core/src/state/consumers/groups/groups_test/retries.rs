@@ -118,6 +118,18 @@ fn a_takeover_is_a_failure_from_level_5_on() {
 }
 
 #[test]
+fn a_takeover_blames_only_the_oldest_unrecorded_message() {
+    let mut w = World::new();
+    w.join("a", GROUP, 1);
+    let positions = ["first", "second"].map(|topic| w.event(topic, 1)[0].position());
+    let mut take_over = || {
+        w.connect("a");
+        positions.map(|position| w.group(GROUP).retry_of(position).deliveries)
+    };
+    assert_eq!([take_over(), take_over()], [[1, 0], [2, 0]]);
+}
+
+#[test]
 fn a_dead_letter_replaces_its_message_and_goes_only_to_other_groups() {
     let (mut w, [bad, _]) = with_failed_message();
     w.join("b", "$share/other/#", 1);
