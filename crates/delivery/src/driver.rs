@@ -309,7 +309,7 @@ impl Driver {
             });
             let cause = message
                 .as_ref()
-                .map_or(DropCause::Retention, |_| DropCause::NotAuthorized);
+                .map_or(resend.cause_of_loss(), |_| DropCause::NotAuthorized);
             let finished = match message.filter(|change| permissions.may_receive(&change.topic)) {
                 Some(change) => {
                     let message = Message::of_change(&change, snapshot.log_time_us);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use banyan_broker::{Delivery, DeliveryOptions, Message, Outbox, qos_of};
 use banyan_core::command::SessionSubscription;
+use banyan_core::delivery_outcome::DropCause;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{Session, StateSnapshot};
 use banyan_core::store::StoreError;
@@ -39,6 +40,8 @@ struct ResumedSubscriptions {
     plain: FilterTrie<(), ResumedSubscription>,
     /// Shared subscriptions, by the text of their filters.
     shared: BTreeMap<Bytes, ResumedSubscription>,
+    /// Whether one of them has `deliver=latest`.
+    has_latest: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -52,6 +55,14 @@ struct ResumedSubscription {
 const REPLAYS_MAX: usize = 1_024;
 
 impl Resend {
+    /// Why the message is lost if it is not stored. For `deliver=latest`, a newer value may have replaced it before it was in flight.
+    pub(crate) fn cause_of_loss(&self) -> DropCause {
+        match self.subscriptions.has_latest && !self.overdue {
+            true => DropCause::Late,
+            false => DropCause::Retention,
+        }
+    }
+
     /// RETAIN and subscription identifiers for sending `message` again: the same as before, unless the client has
     /// changed its subscriptions.
     #[must_use]
@@ -216,6 +227,7 @@ fn resends(session: &Session) -> VecDeque<Resend> {
             subscription_id: row.subscription.subscription_id,
             since: row.since,
         };
+        subscriptions.has_latest |= row.subscription.latest;
         match &row.subscription.filter {
             SubscriptionFilter::Plain(filter) => drop(subscriptions.plain.insert(filter, (), subscription)),
             SubscriptionFilter::Shared(_) => drop(subscriptions.shared.insert(row.text().clone(), subscription)),

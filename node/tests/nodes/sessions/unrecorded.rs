@@ -1,7 +1,7 @@
 //! Messages of QoS 1 that are sent before the state records them, and acknowledgements that arrive on a later connection.
 
 use banyan_mqtt::packet::{Ack, Packet, Publish};
-use banyan_testing::client::{Client, ConnectOptions};
+use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::event;
 
 use super::{expect_silence, go_away, lose, next_unacknowledged, resume, session, session_once};
@@ -140,4 +140,22 @@ fn a_persistent_session_finishes_its_messages_after_unsubscribing() {
     let counts = session_once(&node, "c", |_| true).counts.unwrap();
     assert_eq!((counts.delivered, counts.dropped_sum()), (1, 0));
     expect_silence(&mut other);
+}
+
+#[test]
+fn a_replaced_value_in_flight_is_no_loss_to_retention() {
+    let node = Node::start();
+    let (mut publisher, mut client) = (node.client("p"), resume(node.mqtt(), &session("c"), false));
+    client.subscribed(&SubscribeOptions::new("a").property("deliver", "latest"));
+    for payload in ["old", "new"] {
+        publisher.write("a", payload);
+        next_unacknowledged(&mut client);
+    }
+    go_away(client, &node, "c");
+
+    let mut client = resume(node.mqtt(), &session("c"), true);
+    client.expect("a", "new");
+    go_away(client, &node, "c");
+    let counts = serde_json::to_value(session_once(&node, "c", |_| true).counts).unwrap();
+    assert_eq!(counts["dropped"], serde_json::json!({ "late": 1 }));
 }
