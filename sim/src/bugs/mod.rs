@@ -87,6 +87,7 @@ impl PlantedBug {
             [bank::ID] => plan.clients = ClientSet::Bank,
             ["I-70" | "I-71" | "I-72" | "I-73" | "I-74" | "I-75", ..] => scenario::views(plan),
             [history::ID, ..] => scenario::history(plan),
+            _ if self.id == "twice" => scenario::fleet(plan),
             ["I-30", "I-34"] | ["I-35"] => scenario::sinks(plan),
             ["I-30", ..] => scenario::fleet(plan),
             ["I-33", ..] => scenario::workers(plan),
