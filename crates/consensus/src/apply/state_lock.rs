@@ -1,7 +1,8 @@
 //! The lock around the replicated state. Readers of clients rarely wait for it.
 //!
 //! Most entries are applied under the lock: some microseconds per command. Meanwhile readers get the state from *before* the entry.
-//! That snapshot makes the entry more expensive, so apply takes it only if a reader has found the previous entry in progress.
+//! That snapshot makes the entry more expensive, so apply takes it only if a reader has found a recent entry in progress.
+//! Between entries, readers share the snapshot of the first of them.
 //!
 //! A delete by filter changes up to [`DELETE_FILTER_TOPICS_MAX`](banyan_core::limits::DELETE_FILTER_TOPICS_MAX) topics in one step,
 //! which takes longer than an election timeout. So may a transaction. Such an entry is applied *outside* the lock ([`StateLock::lend`]),
@@ -12,7 +13,7 @@
 //!   log, as at any other time.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use banyan_core::keyspace::OriginRow;
 use banyan_core::state::{Definitions, Session, State, StateMemory, StateSnapshot};
@@ -22,16 +23,21 @@ use tokio::sync::Notify;
 
 use crate::types::NodeId;
 
+/// After a reader has come during an entry, so many entries begin with a snapshot.
+const WANTED_ENTRIES: u8 = 16;
+
 /// The state, and a snapshot of it while an entry is applied.
 pub(crate) struct StateLock {
     /// `None` while it is lent.
     slot: Mutex<Option<Box<State>>>,
+    /// A snapshot of the state in `slot`. It is set and removed under that lock, and removed before the state changes.
+    current: RwLock<Option<StateSnapshot>>,
     /// Removed before anybody can see the result of the entry.
     before: RwLock<Option<Arc<Before>>>,
     /// Whether an entry is being applied.
     is_applying: AtomicBool,
-    /// Whether a reader has come during that entry, or during the last one.
-    is_wanted: AtomicBool,
+    /// How many further entries begin with a snapshot.
+    wanted_count: AtomicU8,
     applied: Notify,
 }
 
@@ -47,15 +53,21 @@ impl StateLock {
     pub(crate) fn new(state: State) -> Self {
         Self {
             slot: Mutex::new(Some(Box::new(state))),
+            current: RwLock::new(None),
             before: RwLock::new(None),
             is_applying: AtomicBool::new(false),
-            is_wanted: AtomicBool::new(false),
+            wanted_count: AtomicU8::new(0),
             applied: Notify::new(),
         }
     }
 
     /// The state, unless it is lent.
     pub(crate) fn try_lock(&self) -> Option<MappedMutexGuard<'_, State>> {
+        self.lock_to_read().inspect(|_| *self.current.write() = None)
+    }
+
+    /// As [`try_lock`](Self::try_lock), for a caller that changes nothing which a snapshot shows.
+    fn lock_to_read(&self) -> Option<MappedMutexGuard<'_, State>> {
         MutexGuard::try_map(self.slot.lock(), Option::as_deref_mut).ok()
     }
 
@@ -73,7 +85,9 @@ impl StateLock {
     /// Runs `work`, which applies an entry, under the lock.
     pub(crate) async fn apply<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.lock().await;
-        self.begin_entry(&mut state, self.is_wanted.swap(false, Ordering::Relaxed));
+        let counted =
+            (self.wanted_count).fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1));
+        self.begin_entry(&mut state, counted.is_ok());
         let result = work(&mut state);
         self.end_entry(state);
         result
@@ -116,6 +130,7 @@ impl StateLock {
             *self.before.write() = Some(before);
         }
         self.is_applying.store(true, Ordering::SeqCst);
+        *self.current.write() = None;
     }
 
     fn end_entry(&self, guard: impl Sized) {
@@ -128,7 +143,7 @@ impl StateLock {
     /// The state before the entry that is being applied, if that is at hand. Otherwise it will be for the next entry.
     fn before(&self) -> Option<Arc<Before>> {
         self.is_applying.load(Ordering::SeqCst).then(|| {
-            self.is_wanted.store(true, Ordering::Relaxed);
+            self.wanted_count.store(WANTED_ENTRIES, Ordering::Relaxed);
             self.before.read().clone()
         })?
     }
@@ -139,7 +154,7 @@ impl StateLock {
             if let Some(before) = self.before() {
                 return of_before(&before);
             }
-            if let Some(mut state) = self.try_lock() {
+            if let Some(mut state) = self.lock_to_read() {
                 return of_state(&mut state);
             }
         }
@@ -147,7 +162,9 @@ impl StateLock {
 
     /// A snapshot of the state after the last complete entry.
     pub(crate) fn snapshot(&self) -> StateSnapshot {
-        self.read(State::snapshot, |before| before.snapshot.clone())
+        let current = self.current.read().clone();
+        let take = |state: &mut State| self.current.write().get_or_insert_with(|| state.snapshot()).clone();
+        current.unwrap_or_else(|| self.read(take, |before| before.snapshot.clone()))
     }
 
     /// As [`snapshot`](Self::snapshot). If that would block the thread for the rest of an entry, only the task waits.
@@ -201,5 +218,35 @@ impl StateLock {
     /// Approximate memory of changes since the last checkpoint began, bytes.
     pub(crate) fn active_bytes(&self) -> usize {
         self.read(|state| state.active_bytes(), |before| before.active_bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use banyan_core::state::AppliedId;
+    use banyan_core::store::MemoryStore;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn readers_share_a_snapshot_until_the_state_changes() {
+        let lock = Arc::new(StateLock::new(State::open(Arc::new(MemoryStore::new())).unwrap()));
+        let id = |index| AppliedId {
+            term: 1,
+            node_id: 1,
+            index,
+        };
+        let applied = || {
+            let applied = lock.snapshot().applied.map(|id| id.index);
+            assert!(lock.current.read().is_some());
+            applied
+        };
+        assert_eq!(applied(), None);
+        lock.lock().await.apply_blank(id(0));
+        assert_eq!(applied(), Some(0));
+        lock.apply(|state| state.apply_blank(id(1))).await;
+        assert_eq!(applied(), Some(1));
+        lock.lend(move |state| state.apply_blank(id(2))).await;
+        assert_eq!(applied(), Some(2));
     }
 }
