@@ -1,4 +1,4 @@
-//! The PostgreSQL of the peer, with default settings: a table of state with an index, and a table of history.
+//! The PostgreSQL of the peer, with default settings: a table of state with an index for each query, and a table of history.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -24,6 +24,7 @@ const PARTITIONS: u64 = FULL_PARTITIONS + 2;
 const TABLES: &str = "
     CREATE TABLE state (topic text PRIMARY KEY, at timestamptz NOT NULL, value jsonb NOT NULL);
     CREATE INDEX ON state ((value ->> 'name'));
+    CREATE INDEX ON state (split_part(topic, '/', 2), (value -> 'value')) WHERE topic LIKE '%/t0';
     CREATE TABLE history (part int NOT NULL, topic text NOT NULL, at timestamptz NOT NULL, value jsonb NOT NULL)
         PARTITION BY LIST (part);
     CREATE INDEX ON history (topic, at);";
@@ -189,7 +190,8 @@ impl Reader {
     /// The devices of `site` with the lowest values.
     pub(super) async fn lowest_of(&self, site: usize) -> Result<(), String> {
         let query = format!(
-            "SELECT topic, value -> 'value' FROM state WHERE topic LIKE 'd/{site}/%/t0' AND value -> 'value' < '50000' ORDER BY 2 LIMIT 50"
+            "SELECT topic, value -> 'value' FROM state WHERE split_part(topic, '/', 2) = '{site}' AND topic LIKE '%/t0'
+                AND value -> 'value' < '50000' ORDER BY 2 LIMIT 50"
         );
         self.0.batch_execute(&query).await.map_err(failed)
     }
