@@ -17,6 +17,14 @@ CALLS = {
     ),
     "wake-ups": ("tokio::runtime::task::raw::poll",),
 }
+# The tasks of which a node has one each, so that no further core helps them. Each is polled through a pointer too.
+SERIAL_TASKS = {
+    "openraft::core::sm::worker::Worker<C,SM>::worker_loop::{{closure}}::{{closure}}": "instructions of apply",
+    "openraft::core::raft_core::RaftCore<C,NF,LS,SM>::do_main::{{closure}}::{{closure}}": "instructions of Raft",
+    "banyan_consensus::leader::proposal_queue::run::{{closure}}": "instructions of proposals",
+    "banyan_origin::Driver::run::{{closure}}": "instructions of origin",
+    "banyan_broker::Broker::dispatch::{{closure}}": "instructions of dispatcher",
+}
 WORKER = "tokio::runtime::scheduler::multi_thread::worker::Context::run_task"
 
 
@@ -33,7 +41,9 @@ def read_profile(profile: str) -> Counter[str]:
     names: list[str] = []
     totals: dict[str, int] = {}
     calls, called = Counter[str](), ""
-    for line in profile.splitlines():
+    counts = dict.fromkeys(SERIAL_TASKS.values(), 0)
+    lines = iter(profile.splitlines())
+    for line in lines:
         if line.startswith("events:"):
             names = line.split()[1:]
         elif line.startswith("summary:"):
@@ -42,7 +52,10 @@ def read_profile(profile: str) -> Counter[str]:
             called = line.removeprefix("cfn=").partition("'")[0]
         elif line.startswith("calls="):
             calls[called] += int(line.removeprefix("calls=").split()[0])
-    counts = {name: sum(totals.get(event, 0) for event in events) for name, events in EVENTS.items()}
+            if task := SERIAL_TASKS.get(called):
+                # The next line has a position, and the events within these calls.
+                counts[task] += int(next(lines).split()[1 + names.index("Ir")])
+    counts |= {name: sum(totals.get(event, 0) for event in events) for name, events in EVENTS.items()}
     counts |= {name: sum(calls[function] for function in functions) for name, functions in CALLS.items()}
     # Outside of Valgrind, reading the clock is no system call.
     counts["system calls"] -= sum(count for function, count in calls.items() if function.startswith("clock_gettime"))
@@ -55,7 +68,7 @@ def take_counts(folder: Path, work: str) -> Counter[str]:
     for dumped in sorted(folder.glob("profile.*")):
         profile = dumped.read_text(errors="replace")
         if WORKER in profile:
-            counts += read_profile(profile)
+            counts.update(read_profile(profile))
             dumped.rename(folder / dumped.name.replace("profile", work))
         else:
             dumped.unlink()

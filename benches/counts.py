@@ -28,6 +28,8 @@ ROUNDS = sized(4, 1)
 PERSISTENT_ROUNDS = sized(8, 1)
 RECORDED = ROOT / "benches/counts.json"
 RISE_MAX = 1.1
+# The instructions of a serial task that has little to do are mostly periodic work. So each may also rise by this share of all.
+TASK_RISE_MAX = 0.02
 
 Counts = dict[str, float]
 
@@ -66,6 +68,9 @@ def measure(folder: Path) -> dict[str, Counts]:
         repeat(fleet.connect, 1, min)
         for work in fleet.broadcast, fleet.persistent_command:
             repeat(work, PERSISTENT_ROUNDS, mean)
+    for name in callgrind.SERIAL_TASKS.values():
+        if not measured["state"][name]:
+            sys.exit(f"no {name} were counted: the program needs the function that callgrind.py names")
     return measured
 
 
@@ -81,12 +86,17 @@ def measure_messages(profiles: Path | None) -> dict[str, Counts]:
     return measured
 
 
+def limit(name: str, recorded: Counts) -> float:
+    is_of_task = name in callgrind.SERIAL_TASKS.values()
+    return recorded[name] * RISE_MAX + (recorded["instructions"] * TASK_RISE_MAX if is_of_task else 0)
+
+
 def check(measured: dict[str, Counts], recorded: dict[str, Counts]) -> None:
     if risen := [
         f"{work}: {name} rose from {recorded[work][name]} to {count}"
         for work, counts in measured.items()
         for name, count in counts.items()
-        if count > recorded[work][name] * RISE_MAX
+        if count > limit(name, recorded[work])
     ]:
         sys.exit("\n".join([*risen, "Find the cause with --profiles, or accept the new counts with --record."]))
 
