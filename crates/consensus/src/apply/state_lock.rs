@@ -1,8 +1,8 @@
 //! The lock around the replicated state. Readers of clients rarely wait for it.
 //!
 //! Most entries are applied under the lock: some microseconds per command. Meanwhile readers get the state from *before* the entry.
-//! That snapshot makes the entry more expensive, so apply takes it only if a reader has found a recent entry in progress.
-//! Between entries, readers share the snapshot of the first of them.
+//! That snapshot makes the entry more expensive, so apply takes it only if a reader of clients has found a recent entry in progress.
+//! Chores, which poll several times a second, wait instead. Between entries, readers share the snapshot of the first of them.
 //!
 //! A delete by filter changes up to [`DELETE_FILTER_TOPICS_MAX`](banyan_core::limits::DELETE_FILTER_TOPICS_MAX) topics in one step,
 //! which takes longer than an election timeout. So may a transaction. Such an entry is applied *outside* the lock ([`StateLock::lend`]),
@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 
 use crate::types::NodeId;
 
-/// After a reader has come during an entry, so many entries begin with a snapshot.
+/// After a reader of clients has come during an entry, so many entries begin with a snapshot.
 const WANTED_ENTRIES: u8 = 16;
 
 /// The state, and a snapshot of it while an entry is applied.
@@ -140,12 +140,22 @@ impl StateLock {
         self.applied.notify_waiters();
     }
 
-    /// The state before the entry that is being applied, if that is at hand. Otherwise it will be for the next entry.
+    /// The state before the entry that is being applied, if that is at hand.
     fn before(&self) -> Option<Arc<Before>> {
-        self.is_applying.load(Ordering::SeqCst).then(|| {
+        (self.is_applying.load(Ordering::SeqCst)).then(|| self.before.read().clone())?
+    }
+
+    /// If an entry is being applied, lets the next ones begin with a snapshot.
+    fn want_snapshots(&self) {
+        if self.is_applying.load(Ordering::SeqCst) {
             self.wanted_count.store(WANTED_ENTRIES, Ordering::Relaxed);
-            self.before.read().clone()
-        })?
+        }
+    }
+
+    /// As [`read`](Self::read), for a reader that clients wait for.
+    fn read_for_client<T>(&self, of_state: impl FnOnce(&mut State) -> T, of_before: impl FnOnce(&Before) -> T) -> T {
+        self.want_snapshots();
+        self.read(of_state, of_before)
     }
 
     /// Reads the state after the last complete entry.
@@ -164,13 +174,14 @@ impl StateLock {
     pub(crate) fn snapshot(&self) -> StateSnapshot {
         let current = self.current.read().clone();
         let take = |state: &mut State| self.current.write().get_or_insert_with(|| state.snapshot()).clone();
-        current.unwrap_or_else(|| self.read(take, |before| before.snapshot.clone()))
+        current.unwrap_or_else(|| self.read_for_client(take, |before| before.snapshot.clone()))
     }
 
     /// As [`snapshot`](Self::snapshot). If that would block the thread for the rest of an entry, only the task waits.
     pub(crate) async fn snapshot_soon(&self) -> StateSnapshot {
         if self.is_applying.load(Ordering::SeqCst) {
             let applied = self.applied.notified();
+            self.want_snapshots();
             if self.before().is_none() && self.is_applying.load(Ordering::SeqCst) {
                 applied.await;
             }
@@ -183,7 +194,7 @@ impl StateLock {
     /// # Errors
     /// As [`State::origin`].
     pub(crate) fn origin(&self, node_id: NodeId) -> Result<Option<OriginRow>, StoreError> {
-        self.read(
+        self.read_for_client(
             |state| state.origin(node_id),
             |before| Ok(before.snapshot.origin(node_id).copied()),
         )
@@ -191,7 +202,7 @@ impl StateLock {
 
     /// The session of a client after the last complete entry.
     pub(crate) fn session(&self, client_id: &[u8]) -> Option<Arc<Session>> {
-        self.read(
+        self.read_for_client(
             |state| state.session(client_id),
             |before| before.snapshot.session(client_id),
         )
@@ -248,5 +259,17 @@ mod tests {
         assert_eq!(applied(), Some(1));
         lock.lend(move |state| state.apply_blank(id(2))).await;
         assert_eq!(applied(), Some(2));
+    }
+
+    #[tokio::test]
+    async fn only_readers_of_clients_cause_snapshots() {
+        let lock = Arc::new(StateLock::new(State::open(Arc::new(MemoryStore::new())).unwrap()));
+        let reader = Arc::clone(&lock);
+        lock.lend(move |_| drop((reader.definitions(), reader.memory(), reader.holders())))
+            .await;
+        assert!(lock.apply(|_| lock.before().is_none()).await);
+        let reader = Arc::clone(&lock);
+        lock.lend(move |_| drop(reader.session(b"device"))).await;
+        assert!(lock.apply(|_| lock.before().is_some()).await);
     }
 }
