@@ -3,10 +3,12 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `ages` | the time since a message was published |
+//! | `gaps` | notices of lost messages |
 //! | `timeouts` | members that acknowledge nothing |
 //! | `stuck` | the oldest message of each group: metrics, alarm and log |
 
 mod ages;
+mod gaps;
 pub mod reach;
 mod stuck;
 mod timeouts;
@@ -77,6 +79,7 @@ impl Groups {
                 let connections = Arc::clone(broker);
                 let late;
                 (late, report, watched) = blocking::run(move || {
+                    gaps::notify(&snapshot, &connections, node_id);
                     let late = watched.0.check(&snapshot, &connections, node_id, ages.now);
                     (late, watched.1.check(&snapshot, &ages, is_leader), watched)
                 })

@@ -297,6 +297,24 @@ fn gap_is_reported_until_its_notice_is_acknowledged() {
 }
 
 #[test]
+fn connected_worker_is_notified_of_a_gap_after_which_no_message_follows() {
+    const KEEP_BYTES: u64 = 64 * 1024;
+    let node = Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES);
+    let mut worker = resume(node.mqtt(), &session("w").receive_maximum(1), false);
+    worker.follow("$share/g/a");
+    // The worker gets no more than it can take. The last message displaces all that wait, and then itself.
+    let mut publisher = node.client("p");
+    publish_all(&mut publisher, (0..100).map(|_| event("a", "small")));
+    publisher.put(event("a", ".".repeat(2 * KEEP_BYTES as usize)));
+    until("room", ANSWER_TIMEOUT, || {
+        let backlogs: Backlogs = serde_json::from_str(&node.get("/v1/backlogs").1).unwrap();
+        (backlogs.bytes <= KEEP_BYTES).then_some(())
+    });
+    let notice = std::iter::repeat_with(|| worker.next()).find(|publish| topic_of(publish) != "a");
+    assert_eq!(topic_of(&notice.unwrap()), "$SYS/gap/w");
+}
+
+#[test]
 fn command_of_a_sleeping_device_survives_the_readings_of_others() {
     const KEEP_BYTES: u64 = 256 * 1024;
     const READINGS: usize = 1_000;
