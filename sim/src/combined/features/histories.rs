@@ -38,13 +38,14 @@ impl Feature for Histories {
                 .insist("PUT", &format!("/v1/histories/{}", customer.name), &history)
                 .await;
             let mut client = customer.client(world, "historian").await;
+            let has_rights_since = world.revision();
             while client.goes_on(1..=1_000).await {
                 let past = client
                     .random
                     .random_range(world.revision().max(DEPTH + 1) - DEPTH..=world.revision());
                 match client.random.random_range(0..3) {
                     0 => list(&mut client, customer, past).await,
-                    1 => follow(&mut client, customer, past).await,
+                    1 => follow(&mut client, customer, past, has_rights_since).await,
                     _ => revert(&mut client, customer, past).await,
                 };
             }
@@ -61,7 +62,8 @@ async fn list(client: &mut Client<'_>, customer: &Customer, past: u64) -> Option
     Some(())
 }
 
-async fn follow(client: &mut Client<'_>, customer: &Customer, since: u64) -> Option<()> {
+/// If the customer had no rights yet at `since`, the feed may also begin at the horizon.
+async fn follow(client: &mut Client<'_>, customer: &Customer, since: u64, has_rights_since: u64) -> Option<()> {
     let (world, filter) = (client.world, encoded(&format!("{}/#", customer.name)));
     let page = client
         .get(&format!(
@@ -71,6 +73,7 @@ async fn follow(client: &mut Client<'_>, customer: &Customer, since: u64) -> Opt
     let revision = page["revision"].as_u64().filter(|_| page["more"] == false)?;
     let read = elements(&page["items"])
         .iter()
+        .skip_while(|item| since < has_rights_since && item["revision"].as_u64() <= Some(since))
         .map(|item| json!([item["revision"], item["topic"]]));
     let journal = world.journal_at(revision).await;
     let changes = journal.changes.iter().filter(|change| {
