@@ -302,9 +302,9 @@ fn connected_worker_is_notified_of_a_gap_after_which_no_message_follows() {
     let node = Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES);
     let mut worker = resume(node.mqtt(), &session("w").receive_maximum(1), false);
     worker.follow("$share/g/a");
-    // The worker gets no more than it can take. The last message displaces all that wait, and then itself.
+    // These exceed the worker's window. The last message displaces all that wait, and then itself.
     let mut publisher = node.client("p");
-    publish_all(&mut publisher, (0..100).map(|_| event("a", "small")));
+    publish_all(&mut publisher, (0..300).map(|_| event("a", "small")));
     publisher.put(event("a", ".".repeat(2 * KEEP_BYTES as usize)));
     until("room", ANSWER_TIMEOUT, || {
         let backlogs: Backlogs = serde_json::from_str(&node.get("/v1/backlogs").1).unwrap();
