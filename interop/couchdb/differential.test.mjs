@@ -35,7 +35,7 @@ for (const [name, { documents, indexes = [], requests }] of Object.entries(GROUP
 }
 
 test('each intended difference exists, and is in the manual', () => {
-  const manual = readFileSync(new URL('../../docs/reference/couchdb.md', import.meta.url), 'utf8').replace(/\s+/g, ' ')
+  const manual = readFileSync(new URL('../../docs/sync/couchdb.md', import.meta.url), 'utf8').replace(/\s+/g, ' ')
   const idle = DIFFERENCES.filter((one) => !seen.has(one) || !manual.includes(one.manual))
   assert.deepEqual(idle, [])
 })

@@ -19,7 +19,7 @@ const PASSWORD = 'seven-quiet-herons-wade'
 const ISSUER = { iss: 'https://id.example.org', aud: 'plant' }
 const MARKUP = '<img src=x onerror=alert(1)>\u202e'
 
-const manual = readFileSync(new URL('../../docs/operate/devices.md', import.meta.url), 'utf8')
+const manual = readFileSync(new URL('../../docs/operate/diagnose-a-device.md', import.meta.url), 'utf8')
 const nodes = await startCluster('plant', 3)
 await untilUpgraded(nodes)
 // The faulty devices connect to the last node, and the operator to the first.

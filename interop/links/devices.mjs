@@ -70,7 +70,7 @@ const untilSubscribed = (/** @type {number} */ notAt) =>
 await step('the commands of the page run', async () => {
   writeFileSync('key', 'NNSXS.KEY\n')
   Object.assign(env, { BANYAN_ENDPOINT: node.url, TTN: ttn.url, DB: `localhost:${postgres.port}` })
-  await runPage('move/devices.md')
+  await runPage('develop/keep-rules.md')
   // The page gives a history and an archive only to Tasmota.
   for (const [index, [topic, , , kept = topic]] of READINGS.entries()) {
     if (kept.startsWith('tele/')) continue

@@ -1,4 +1,4 @@
-// The subscription of one filter, and the records that the cluster has confirmed. docs/develop/live-copy.md explains the rules.
+// The subscription of one filter, and the records that the cluster has confirmed. docs/internals/live-copy.md explains the rules.
 
 import { identifiersOf } from './connection.js'
 import { IMPLEMENTATION_SPECIFIC, refusalOf } from './errors.js'

@@ -1,4 +1,4 @@
-"""The subscription of one filter, and the records that the cluster has confirmed. See docs/develop/live-copy.md."""
+"""The subscription of one filter, and the records that the cluster has confirmed. See docs/internals/live-copy.md."""
 
 import asyncio
 import itertools

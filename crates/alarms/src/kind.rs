@@ -405,7 +405,7 @@ impl AlarmKind {
             }
             MessagesDropped => {
                 "Find the consumer in the node's log, and see its numbers with banyanctl sink show, group show or session show. \
-                 docs/develop/accounting.md has the remedy for each cause. The notice clears by itself five minutes after the last drop."
+                 docs/operate/delivery-counts.md has the remedy for each cause. The notice clears by itself five minutes after the last drop."
             }
             NotKept => {
                 "banyanctl keep list shows the causes and the last topic. Correct the rule or the device, skip such topics, or raise the \

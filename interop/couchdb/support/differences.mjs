@@ -3,7 +3,7 @@
 /** @import { Answer } from './servers.mjs' */
 
 /**
- * The requests that Banyan answers differently, its status, and the words of docs/reference/couchdb.md that say so.
+ * The requests that Banyan answers differently, its status, and the words of docs/sync/couchdb.md that say so.
  *
  * @type {{ requests: RegExp, status: number, manual: string }[]}
  */

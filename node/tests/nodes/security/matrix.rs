@@ -1,4 +1,4 @@
-//! Each route and each MQTT packet that needs a right, sent by each kind of client: the table in `docs/reference/rights.md`.
+//! Each route and each MQTT packet that needs a right, sent by each kind of client: the table in `docs/internals/rights.md`.
 //!
 //! A new route fails this test until it has a request here. To write the page:
 //!
@@ -504,7 +504,7 @@ fn each_request_needs_the_documented_right() {
     });
     page += &line("CONNECT with a will", &cells);
 
-    banyan_testing::page::assert_current("reference/rights.md", &page);
+    banyan_testing::page::assert_current("internals/rights.md", &page);
 }
 
 #[test]

@@ -20,7 +20,7 @@
 //! | [`lagging`] | nodes that do not have the latest rules |
 //! | [`limits`] | the sessions and rates that roles permit |
 //! | [`login_service`] | passwords that the team's own service checks |
-//! | [`matrix`] | which requests each kind of client may send, as `docs/reference/rights.md` shows them |
+//! | [`matrix`] | which requests each kind of client may send, as `docs/internals/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
 //! | [`neighbours`] | users who share a cluster |
 //! | [`passwords`] | connections after a new password or narrower limits |
