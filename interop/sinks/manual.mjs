@@ -1,4 +1,4 @@
-// Runs the commands and programs of "Get data out" as they are written, and makes the mistakes of a first attempt.
+// Runs the commands and programs of the page "Sinks" as they are written, and makes the mistakes of a first attempt.
 
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -32,7 +32,7 @@ const write = (topic, payload, options) => device.publishAsync(topic, payload, {
 
 /** @type {(options: string, advice: RegExp) => Promise<void>} */
 async function fails(options, advice) {
-  const printed = await shell(`! banyanctl sink add wrong 'plant/#' ${options} 2>&1`)
+  const printed = await shell(`! banyanctl sink set wrong 'plant/#' ${options} 2>&1`)
   console.log(`    ${printed.trim()}`)
   assert.match(printed, advice)
   await assert.rejects(node.get('sinks/wrong'), /404/)
