@@ -1,4 +1,4 @@
-// The commands of "Devices as they are", with the messages of those devices from stock clients. The leader is killed in between.
+// The commands of "Keep rules", with the messages of those devices from stock clients. The leader is killed in between.
 
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
