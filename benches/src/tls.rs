@@ -23,7 +23,9 @@ impl Certificate {
         let generated = rcgen::generate_simple_self_signed([HOST.to_owned()])?;
         let mut roots = RootCertStore::empty();
         roots.add(generated.cert.der().clone())?;
-        let mut client = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+        #[expect(deprecated, reason = "the nodes use ring too")]
+        let provider = rustls::crypto::ring::default_provider();
+        let mut client = ClientConfig::builder_with_provider(provider.into())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();

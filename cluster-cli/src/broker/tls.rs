@@ -14,7 +14,7 @@ use crate::error::CliError;
 
 pub(super) fn config(options: &BrokerOptions) -> Result<Arc<ClientConfig>, CliError> {
     let failed = |error: rustls::Error| CliError::Failed(format!("cannot set up TLS: {error}"));
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(banyan_runtime::net::tls::provider());
     let builder = builder.with_safe_default_protocol_versions().map_err(failed)?;
     let builder = match &options.broker_ca {
         Some(path) => {

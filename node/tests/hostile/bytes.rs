@@ -72,7 +72,7 @@ pub const PINGREQ: [u8; 2] = [0xC0, 0];
 
 /// The ClientHello of a TLS client.
 pub fn client_hello() -> Vec<u8> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = banyan_runtime::net::tls::provider();
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("versions")

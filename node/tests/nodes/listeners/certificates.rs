@@ -80,7 +80,7 @@ impl Authority {
         let mut roots = RootCertStore::empty();
         let root = CertificateDer::from_pem_slice(self.pem.as_bytes()).expect("a certificate");
         roots.add(root).expect("a root");
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = banyan_runtime::net::tls::provider();
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(versions)
             .expect("versions")
@@ -119,7 +119,7 @@ impl Identity {
 
     /// The configuration of a TLS server with this certificate.
     pub fn server(&self) -> Arc<ServerConfig> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = banyan_runtime::net::tls::provider();
         let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let builder = builder.expect("versions").with_no_client_auth();
         Arc::new(

@@ -71,6 +71,11 @@ pub enum TlsError {
 }
 
 /// The only provider of cryptography.
-fn provider() -> Arc<CryptoProvider> {
+#[must_use]
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum key exchange, but builds for every platform with only a C compiler"
+)]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
