@@ -46,17 +46,17 @@ function documented(command, expected, names = {}) {
 
 const key = new Key()
 writeFileSync(`${directory}/keys.json`, JSON.stringify({ keys: [key.jwk] }))
-await shell(`echo ${PASSWORD} | banyanctl user add admin --role admin`)
+await shell(`echo ${PASSWORD} | banyanctl user set admin --ask-password --role admin`)
 await signIn(operated.url, PASSWORD)
 await shell(`
   banyanctl role set device 'allow read,write devices/%u/#' 'allow read,write plant/#'
   banyanctl role set watcher 'allow monitor' 'allow read #'
   banyanctl issuer set fleet --issuer ${ISSUER.iss} --audience ${ISSUER.aud} --keys keys.json --role device
   for user in fitter:device watcher:watcher; do
-    echo ${PASSWORD} | banyanctl user add \${user%:*} --role \${user#*:}
+    echo ${PASSWORD} | banyanctl user set \${user%:*} --ask-password --role \${user#*:}
   done
-  banyanctl history create plant 'plant/#'
-  banyanctl presence on
+  banyanctl history set plant 'plant/#'
+  banyanctl presence set
   banyanctl security enforce --yes`)
 
 /** @type {(node: (typeof nodes)[0], from: string, options: import('mqtt').IClientOptions) => Promise<import('mqtt').MqttClient>} */
