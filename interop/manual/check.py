@@ -24,13 +24,19 @@ TIMEOUT_S = 60
 PROGRAMS = ("banyan", "banyanctl")
 
 PLAYGROUND = [("127.0.0.1", first + node) for first in (1883, 8080, 7400) for node in range(4)]
+SECURE_PLAYGROUND = [*PLAYGROUND, *(("127.0.0.1", first + node) for first in (8883, 8443) for node in range(3))]
 MACHINES = [(f"127.0.0.{node}", port) for port in (8883, 8443, 7400) for node in (1, 2, 3)]
 RECIPES = "docs/develop/recipes.md"
 # The pages, with the addresses that their nodes listen on.
 PAGES = {
     "README.md": PLAYGROUND,
-    "docs/start/try-it.md": PLAYGROUND,
     "docs/develop/alerts.md": [*PLAYGROUND, ("127.0.0.1", 3001)],
+    "docs/tasks/command.md": PLAYGROUND,
+    "docs/tasks/rollout.md": PLAYGROUND,
+    "docs/tasks/report.md": PLAYGROUND,
+    "docs/tasks/team.md": PLAYGROUND,
+    "docs/tasks/move-a-device.md": SECURE_PLAYGROUND,
+    "docs/tasks/history-size.md": PLAYGROUND,
     "docs/operate/production.md": MACHINES,
     RECIPES: PLAYGROUND,
 }
