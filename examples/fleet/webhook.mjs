@@ -9,10 +9,10 @@ import { secret } from './cluster.mjs'
 
 /** @typedef {{ kind: string, topic?: string, json?: unknown }} Item */
 
-const webhook = new Webhook(secret('webhook'))
-
 createServer(async (request, response) => {
   try {
+    // Read for each request, because the tutorial creates the secret after this program has started.
+    const webhook = new Webhook(secret('webhook'))
     const items = /** @type {Item[]} */ (webhook.verify(await text(request), Object(request.headers)))
     for (const { kind, topic, json } of items) console.log('webhook:', kind, topic ?? '', JSON.stringify(json) ?? '')
     response.writeHead(204).end()

@@ -1,16 +1,18 @@
-// Uses the page of the tutorial in Chromium, as both customers. commands.py has started the application, and passes its processes.
+// Uses the page of the tutorial in Chromium, as both customers. commands.py has started the application, and runs
+// this file in the reader's folder.
 
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readFileSync, symlinkSync } from 'node:fs'
+import { resolve } from 'node:path'
 
 import { chromium } from 'playwright-core'
 
 import { becomes, eventually, PATIENCE_MS, step } from '../support/check.mjs'
-import { kill, launch } from '../support/sandbox.mjs'
+import { directory, kill, launch } from '../support/sandbox.mjs'
 
 /** @import { Page } from 'playwright-core' */
 
-/** @type {{ example: string, log: string, van: number, nodes: Record<string, number> }} */
+/** @type {{ example: string, log: string, nodes: Record<string, number> }} */
 const running = JSON.parse(process.argv[2])
 const { SCREENSHOTS } = process.env
 const browser = await chromium.launch({ executablePath: process.env.CHROMIUM })
@@ -18,7 +20,7 @@ const browser = await chromium.launch({ executablePath: process.env.CHROMIUM })
 const ports = new Map()
 
 /** @param {string} user */
-const passwordOf = (user) => readFileSync(`${running.example}/secrets/${user}`, 'utf8').trim()
+const passwordOf = (user) => readFileSync(`secrets/${user}`, 'utf8').trim()
 /** @type {(file: string, ...parameters: string[]) => ReturnType<typeof launch>} */
 const start = (file, ...parameters) =>
   launch('node', [`${running.example}/${file}`, ...parameters], ['ignore', 'ignore', 'inherit'])
@@ -26,8 +28,11 @@ const start = (file, ...parameters) =>
 const row = (page, name) => page.locator('tbody tr', { hasText: name })
 /** @param {Page} page */
 const vehicles = async (page) => (await page.locator('tbody th').allTextContents()).sort()
+// The steps of the tutorial have already raised and ended an alert.
+const logStart = readFileSync(running.log, 'utf8').length
 /** @param {string} line */
-const webhookPrints = (line) => eventually(() => assert(readFileSync(running.log, 'utf8').includes(`webhook: ${line}`), line))
+const webhookPrints = (line) =>
+  eventually(() => assert(readFileSync(running.log, 'utf8').includes(`webhook: ${line}`, logStart), line))
 
 /** @type {(user: string, method: string, path: string, value?: unknown) => Promise<Response>} */
 function request(user, method, path, value) {
@@ -36,7 +41,7 @@ function request(user, method, path, value) {
 }
 
 /** @param {unknown} state */
-const writeAsVan5 = async (state) => assert((await request('van-5', 'PUT', 'topics/fleet/acme/van-5/state', state)).ok)
+const writeAsVan1 = async (state) => assert((await request('van-1', 'PUT', 'topics/fleet/acme/van-1/state', state)).ok)
 
 async function open() {
   const page = await browser.newPage({ viewport: { width: 872, height: 200 }, deviceScaleFactor: 1.5 })
@@ -91,6 +96,9 @@ async function checkLayouts(page, name) {
   }
 }
 
+// The programs read the secrets in their working directory.
+symlinkSync(resolve('secrets'), `${directory}/secrets`)
+const firstVan = start('vehicle.mjs', 'acme', 'van-1')
 const [acme, globex] = [await open(), await open()]
 
 await step('a wrong password is refused', async () => {
@@ -108,51 +116,51 @@ await step('each customer sees only its own vehicles, live and sorted by battery
     batteries,
     [...batteries].sort((a, b) => a - b),
   )
-  await Promise.all([seesDriving(acme, 'van-1'), seesDriving(globex, 'truck-1')])
+  await Promise.all([seesDriving(acme, 'van-5'), seesDriving(globex, 'truck-1')])
 })
 await step('each user is limited to its own topics', async () => {
   for (const [user, method, topic] of [
-    ['globex', 'GET', 'van-1/state'],
-    ['globex', 'PUT', 'van-1/desired'],
-    ['acme', 'PUT', 'van-1/reported'],
-    ['van-2', 'PUT', 'van-1/state'],
-    ['van-1', 'PUT', 'van-1/desired'],
-    ['van-1', 'PUT', 'van-1/presence'],
-    ['van-1', 'PUT', 'van-1/alerts/low-battery'],
+    ['globex', 'GET', 'van-5/state'],
+    ['globex', 'PUT', 'van-5/desired'],
+    ['acme', 'PUT', 'van-5/reported'],
+    ['van-2', 'PUT', 'van-5/state'],
+    ['van-5', 'PUT', 'van-5/desired'],
+    ['van-5', 'PUT', 'van-5/presence'],
+    ['van-5', 'PUT', 'van-5/alerts/low-battery'],
   ]) {
     const { status } = await request(user, method, `topics/fleet/acme/${topic}`, method === 'PUT' ? {} : undefined)
     assert.equal(status, 403, `${user}: ${method} ${topic}`)
   }
 })
 await step('vehicles report the settings of banyanctl and of the page, and the history names the writer', async () => {
-  await showsLimit(acme, 'van-1', '80', 'applied')
+  await showsLimit(acme, 'van-5', '50', 'applied')
   await showsLimit(globex, 'truck-2', '50', 'applied')
-  await setLimit(acme, 'van-1', '130', 'applied')
+  await setLimit(acme, 'van-5', '130', 'applied')
   /** @type {{ items: { user: string, json?: unknown, payload?: string }[] }} */
-  const { items } = await (await request('acme', 'GET', 'history?topic=fleet/acme/van-1/desired')).json()
+  const { items } = await (await request('acme', 'GET', 'history?topic=fleet/acme/van-5/desired')).json()
   const changes = items.map(({ user, json, payload }) => `${user} ${payload ?? JSON.stringify(json)}`)
-  assert.deepEqual(changes.slice(-2), ['admin {"speedLimit":80}', 'acme {"speedLimit":130}'])
+  assert.deepEqual(changes.slice(-2), ['admin {"speedLimit":50}', 'acme {"speedLimit":130}'])
 })
 await step('a stopped vehicle is offline, and applies a setting when it returns', async () => {
-  process.kill(running.van, 'SIGKILL')
-  await row(acme, 'van-5 offline').waitFor()
-  await setLimit(acme, 'van-5', '50', 'waiting')
+  await kill(firstVan)
+  await row(acme, 'van-1 offline').waitFor()
+  await setLimit(acme, 'van-1', '80', 'waiting')
   if (SCREENSHOTS) await acme.locator('mark').first().waitFor()
   await checkLayouts(acme, 'fleet')
-  const van = start('vehicle.mjs', 'acme', 'van-5')
-  await row(acme, 'van-5 online').waitFor()
-  await showsLimit(acme, 'van-5', '50', 'applied')
+  const van = start('vehicle.mjs', 'acme', 'van-1')
+  await row(acme, 'van-1 online').waitFor()
+  await showsLimit(acme, 'van-1', '80', 'applied')
   await kill(van)
-  await row(acme, 'van-5 offline').waitFor()
+  await row(acme, 'van-1 offline').waitFor()
 })
 await step('the alert of a low battery reaches the page and the webhook, and ends', async () => {
-  await writeAsVan5({ battery: 1 })
-  await becomes(() => acme.locator('tbody th').first().textContent(), 'van-5 offline')
-  await row(acme, 'van-5').getByText('Battery low').waitFor()
-  await webhookPrints('value fleet/acme/van-5/alerts/low-battery {"since":')
-  await writeAsVan5({ battery: 90 })
-  await row(acme, 'van-5').getByText('Battery low').waitFor({ state: 'detached' })
-  await webhookPrints('deletion fleet/acme/van-5/alerts/low-battery')
+  await writeAsVan1({ battery: 1 })
+  await becomes(() => acme.locator('tbody th').first().textContent(), 'van-1 offline')
+  await row(acme, 'van-1').getByText('Battery low').waitFor()
+  await webhookPrints('value fleet/acme/van-1/alerts/low-battery {"since":')
+  await writeAsVan1({ battery: 90 })
+  await row(acme, 'van-1').getByText('Battery low').waitFor({ state: 'detached' })
+  await webhookPrints('deletion fleet/acme/van-1/alerts/low-battery')
 })
 await step('the webhook refuses a wrong signature', async () => {
   const headers = { 'webhook-id': '1', 'webhook-timestamp': `${Math.floor(Date.now() / 1000)}`, 'webhook-signature': 'v1,AAAA' }
@@ -160,10 +168,10 @@ await step('the webhook refuses a wrong signature', async () => {
 })
 await step("a vehicle's text stays text, and values of other types leave the table intact", async () => {
   const place = '<img src=x onerror=alert(1)>'
-  await writeAsVan5({ battery: 50, place })
-  await becomes(() => row(acme, 'van-5').locator('.place').textContent(), place)
-  await writeAsVan5({ battery: [], place: { toString: 1 } })
-  await becomes(() => row(acme, 'van-5').locator('.place').textContent(), '–')
+  await writeAsVan1({ battery: 50, place })
+  await becomes(() => row(acme, 'van-1').locator('.place').textContent(), place)
+  await writeAsVan1({ battery: [], place: { toString: 1 } })
+  await becomes(() => row(acme, 'van-1').locator('.place').textContent(), '–')
 })
 await step("after the page's node is killed, vehicles, alert, sink and page continue", async () => {
   const port = String(ports.get(acme))
@@ -171,11 +179,11 @@ await step("after the page's node is killed, vehicles, alert, sink and page cont
   await eventually(() => assert.notEqual(ports.get(acme), port))
   await acme.getByText('Live', { exact: true }).waitFor()
   await setLimit(acme, 'van-3', '80', 'applied')
-  for (const name of ['van-1', 'van-2', 'van-3', 'van-4']) await seesDriving(acme, name)
-  const lines = () => readFileSync(running.log, 'utf8').split('webhook: value fleet/acme/van-5/alerts/').length
+  for (const name of ['van-2', 'van-3', 'van-4', 'van-5']) await seesDriving(acme, name)
+  const lines = () => readFileSync(running.log, 'utf8').split('webhook: value fleet/acme/van-1/alerts/').length
   const former = lines()
-  start('vehicle.mjs', 'acme', 'van-5', '18')
-  await row(acme, 'van-5 online').getByText('Battery low').waitFor()
+  start('vehicle.mjs', 'acme', 'van-1', '18')
+  await row(acme, 'van-1 online').getByText('Battery low').waitFor()
   await eventually(() => assert(lines() > former))
 })
 process.exit()
