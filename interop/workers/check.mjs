@@ -141,7 +141,7 @@ await step('the jobs of a worker that hangs are done by the others', async () =>
   await shell('banyanctl group set workers --ack-timeout 2s')
   await becomes(() => stored.size, 100)
   assert.match(await shell('banyanctl session ends p --cause limit'), /ack timeout/)
-  await documented('banyanctl group reset workers')
+  await documented('banyanctl group delete workers')
 })
 
 process.exit()
