@@ -128,6 +128,9 @@ impl Inflight {
 
     /// Restores the messages in flight of the session's former connection. They can exceed the current window. Entries
     /// with a packet identifier or QoS of 0 are ignored.
+    ///
+    /// Counting does not continue after them. Two connections with the same messages in flight would then give one
+    /// identifier to different notices of a gap, and a late acknowledgement of the first would finish the second.
     pub(super) fn restore(&mut self, in_flight: &[InFlight]) {
         for message in in_flight {
             let is_known = self.messages.contains_key(&message.packet_id);
@@ -148,9 +151,6 @@ impl Inflight {
                 },
             );
             self.sent_count += usize::from(stage == Stage::Released);
-            if message.packet_id <= LOW_MAX {
-                self.last_packet_id = message.packet_id;
-            }
         }
     }
 

@@ -297,6 +297,33 @@ fn gap_is_reported_until_its_notice_is_acknowledged() {
 }
 
 #[test]
+fn late_acknowledgement_of_a_notice_finishes_no_later_notice() {
+    const KEEP_BYTES: u64 = 64 * 1024;
+    let node = Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES);
+    let (mut publisher, mut subscriber) = (node.client("p"), resume(node.mqtt(), &session("s"), false));
+    subscriber.subscribed(&SubscribeOptions::new("a").each_filter(|filter| filter.qos = QoS::ExactlyOnce));
+    // Every later connection begins with this message in flight.
+    publish_at(QoS::ExactlyOnce, &mut publisher, event("a", "in flight"));
+    next_unacknowledged(&mut subscriber);
+    go_away(subscriber, &node, "s");
+    let mut notice_after_a_loss = || {
+        publisher.put(event("a", ".".repeat(2 * KEEP_BYTES as usize)));
+        until("room", ANSWER_TIMEOUT, || {
+            let backlogs: Backlogs = serde_json::from_str(&node.get("/v1/backlogs").1).unwrap();
+            (backlogs.bytes <= KEEP_BYTES).then_some(())
+        });
+        let mut subscriber = resume(node.mqtt(), &session("s"), true);
+        let mut messages = std::iter::repeat_with(|| next_unacknowledged(&mut subscriber));
+        let notice = messages.find(|publish| topic_of(publish) == "$SYS/gap/s");
+        go_away(subscriber, &node, "s");
+        notice.unwrap()
+    };
+    let (first, second) = (notice_after_a_loss(), notice_after_a_loss());
+    assert_ne!(first.payload, second.payload);
+    assert_ne!(first.packet_id, second.packet_id);
+}
+
+#[test]
 fn connected_worker_is_notified_of_a_gap_after_which_no_message_follows() {
     const KEEP_BYTES: u64 = 64 * 1024;
     let node = Node::start_with(|settings| settings.message_keep_bytes = KEEP_BYTES);
