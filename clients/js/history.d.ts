@@ -41,6 +41,8 @@ export interface Past<Item> {
   horizon: { revision: number; time: Date }
   /** Whether the filter also matches topics without a history, which are absent. */
   partial: boolean
+  /** Whether values may be missing: the range begins before `horizon`, or the history has dropped some during the call. */
+  truncated: boolean
   /** Present if `limit` has ended the call. */
   next?: string
 }

@@ -75,11 +75,11 @@ async function read(db, filter, query, options, itemsOf) {
   for (;;) {
     query.limit = Math.min(limit - items.length, PAGE_ITEMS)
     const page = JSON.parse(await exchange(link, '$db/history', JSON.stringify(query), { replyTo, timeout, signal }))
-    const { revision, horizon, partial = false, next } = page
+    const { revision, horizon, partial = false, truncated = false, next } = page
     items.push(...itemsOf(page))
     for (const { topic, timestamp } of page.items ?? []) link.seen.add(topic, timestamp / 1000)
     if (!next || items.length >= limit) {
-      return { items, revision, horizon: { ...horizon, time: dateOf(horizon.time) }, partial, next: next ?? undefined }
+      return { items, revision, horizon: { ...horizon, time: dateOf(horizon.time) }, partial, truncated, next: next ?? undefined }
     }
     query.cursor = next
   }

@@ -40,6 +40,8 @@ class Past(Generic[T]):
     """Whether the filter also matches topics without a history, which are absent."""
     next: str | None
     """Present if `limit` has ended the call."""
+    truncated: bool = False
+    """Whether values may be missing: the range begins before `horizon`, or the history has dropped some during the call."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,5 +138,6 @@ async def read_past(
             link.seen.add(item["topic"], item["timestamp"] / 1e6)
         if not page["next"] or len(items) >= (limit or math.inf):
             horizon = Horizon(page["horizon"]["revision"], _time_of(page["horizon"]["time"]))
-            return Past(items, page["revision"], horizon, page.get("partial", False), page["next"])
+            partial, truncated = page.get("partial", False), page.get("truncated", False)
+            return Past(items, page["revision"], horizon, partial, page["next"], truncated)
         query["cursor"] = page["next"]

@@ -62,4 +62,7 @@ pub struct ListEnd {
     /// With a history: whether topics without a history are selected too, which are absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
+    /// Of earlier values: whether the range begins before `horizon`, so that values may be missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub truncated: bool,
 }

@@ -14,18 +14,24 @@ pub const KEEP_BYTES_DEFAULT: u64 = 1 << 30;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HistorySettings {
-    /// The topics. It cannot be changed.
+    /// The topics of the history. A node cannot change this filter later.
     pub filter: String,
-    /// Up to 32 filters of exceptions. The list can only grow.
+    /// Up to 32 filters of topics to leave out. The list can only grow.
     #[serde(default)]
     pub skip: Vec<String>,
-    /// Seconds for which a value is kept after it was replaced; `null`: no limit.
+    /// The time for which a value is kept after it was replaced.
+    ///
+    /// In seconds; `null`: no limit.
     #[serde(default = "default_keep_s")]
     pub keep_s: Option<u64>,
-    /// Largest number of changes; `null`: no limit.
+    /// The largest number of changes.
+    ///
+    /// `null`: no limit.
     #[serde(default)]
     pub keep_changes: Option<u64>,
-    /// Largest size before compression, bytes.
+    /// The largest size before compression.
+    ///
+    /// In bytes.
     #[serde(default = "default_keep_bytes")]
     pub keep_bytes: u64,
 }
@@ -96,6 +102,10 @@ pub struct PastPage {
     /// Whether the filter also matches topics without a history, which are absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
+    /// Whether values of the selected range may be missing: it begins before `horizon`. A range without `from` and `since`
+    /// begins at the `horizon` of its first page, so this is set on a later page if the history has dropped changes since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub truncated: bool,
     /// Values and deletions, by topic and then by timestamp. Empty with `step_s`.
     pub items: Vec<ChangeItem>,
     /// With `step_s`: the steps that have numbers, by topic and then by time.

@@ -6,7 +6,7 @@ use banyan_api::changes::ChangeItem;
 use banyan_api::past::PastPage;
 use banyan_core::keyspace::history::{Stamp, Version};
 use banyan_core::keyspace::{self, TopicRecord};
-use banyan_core::state::{HistoryError, Past};
+use banyan_core::state::{HistoryError, Horizon, Past};
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::{Condition, Path};
@@ -36,6 +36,8 @@ pub struct Selection {
     pub since: u64,
     /// Only writes up to this revision.
     pub until: u64,
+    /// On a later page, the revision of the first page's horizon.
+    pub first_horizon: Option<u64>,
     /// The length of a step in microseconds, and the path of the numbers.
     pub steps: Option<(u64, Path)>,
     /// The beginning of the first whole step, microseconds since the epoch.
@@ -47,6 +49,17 @@ pub struct Selection {
 }
 
 impl Selection {
+    /// Whether a history with this horizon may lack selected versions.
+    fn begins_before(&self, horizon: Horizon) -> bool {
+        if self.since > 0 || self.times.start > 0 {
+            return self.since < horizon.revision && self.times.start < horizon.time_us;
+        }
+        // Without a beginning, the client has selected whatever the history had at the first page.
+        self.first_horizon.is_some_and(|first| first < horizon.revision)
+            || self.times.end <= horizon.time_us
+            || self.until < horizon.revision
+    }
+
     /// The beginning of the step that contains `time_us`, and the path of its numbers.
     fn step_of(&self, time_us: u64) -> Option<(u64, &Path)> {
         let (length_us, path) = self.steps.as_ref()?;
@@ -121,6 +134,7 @@ impl Values {
             revision: self.selection.until,
             horizon: super::horizon(self.past.horizon()),
             partial: self.past.is_partial(),
+            truncated: self.selection.begins_before(self.past.horizon()),
             items: draft.items,
             steps: self.selection.steps.as_ref().map(|_| draft.steps.steps),
             next: None,

@@ -10,6 +10,7 @@ use crate::testing::{SECOND_US, Tree};
 
 fn everything() -> Selection {
     Selection {
+        first_horizon: None,
         filter: "a/#".parse().unwrap(),
         times: 0..u64::MAX,
         since: 0,

@@ -63,6 +63,7 @@ fn lines(page: PastPage, is_last: bool) -> Result<Vec<u8>, Broken> {
             next: page.next,
             horizon: Some(page.horizon),
             partial: page.partial,
+            truncated: page.truncated,
             ..ListEnd::default()
         };
         ndjson::line(&end, &mut chunk)?;

@@ -117,7 +117,10 @@ impl Pages {
     ) -> Result<(PastPage, Option<PageStart>), Failure> {
         let (values, place) = (Arc::clone(&self.values), self.place.clone());
         let (mut page, next) = blocking::run_in_background(move || values.page(place, rows_max, bytes_max)).await?;
-        page.next = next.as_ref().map(|place| self.parameters.cursor(page.revision, place));
+        let first_horizon = self.values.selection.first_horizon.unwrap_or(page.horizon.revision);
+        page.next = next
+            .as_ref()
+            .map(|place| self.parameters.cursor(page.revision, first_horizon, place));
         match self.requester.access.readable(Some(&self.values.selection.filter)) == self.values.readable {
             true => Ok((page, next)),
             false => Err(ListError::RulesChanged.into()),

@@ -39,6 +39,8 @@ pub(super) struct Parameters(Map<String, Value>);
 struct Cursor {
     parameters: Map<String, Value>,
     until: u64,
+    /// Absent in the cursors of version 0.5.
+    first_horizon: Option<u64>,
     topic: String,
     stamp: Option<(u64, u64, u32)>,
 }
@@ -62,6 +64,7 @@ impl Parameters {
         let Cursor {
             parameters,
             until,
+            first_horizon,
             topic,
             stamp,
         } = cursor.ok_or(ListError::InvalidCursor)?;
@@ -78,6 +81,7 @@ impl Parameters {
         let parameters = Self(parameters);
         let selection = Selection {
             until,
+            first_horizon,
             ..parameters.selection(requester).await?
         };
         Ok((parameters, selection, Some((TopicName::parse(&topic)?, stamp))))
@@ -128,6 +132,7 @@ impl Parameters {
             times,
             since: query.number("since")?.unwrap_or(0),
             until: query.number("until")?.unwrap_or(u64::MAX),
+            first_horizon: None,
             steps,
             step_offset_us,
             condition: query
@@ -138,10 +143,11 @@ impl Parameters {
     }
 
     /// The cursor of the page that begins at this place.
-    pub(super) fn cursor(&self, until: u64, (topic, stamp): &PageStart) -> String {
+    pub(super) fn cursor(&self, until: u64, first_horizon: u64, (topic, stamp): &PageStart) -> String {
         let cursor = Cursor {
             parameters: self.0.clone(),
             until,
+            first_horizon: Some(first_horizon),
             topic: topic.to_string(),
             stamp: stamp.map(|Stamp { timestamp_us, position }| (timestamp_us, position.revision, position.ordinal)),
         };
