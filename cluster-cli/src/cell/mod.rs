@@ -1,13 +1,15 @@
-//! The meaning of a cell of a table, on which import and export agree.
+//! The meaning of a cell of a table, on which imports, exports and reports agree.
 
 pub(crate) mod number;
 
 use std::borrow::Cow;
+use std::io::Write;
 
 use clap::ValueEnum;
 use serde::de::IgnoredAny;
 
 use self::number::{Decimal, Number};
+use crate::error::CliError;
 
 /// The column with the topic, in a table without a template.
 pub(crate) const TOPIC: &str = "topic";
@@ -112,6 +114,31 @@ pub(crate) fn marked_text(cell: &str) -> Option<&str> {
 /// The inverse of [`mark`].
 pub(crate) fn unmark(cell: &str) -> &str {
     marked_text(cell).unwrap_or(cell)
+}
+
+/// The cell for text whose type need not be inferred. JSON is never a formula, but a spreadsheet would round a long number.
+pub(crate) fn verbatim(text: &str) -> Cow<'_, str> {
+    if is_json(text) && Shape::of(text) != Shape::Code {
+        text.into()
+    } else {
+        mark(text)
+    }
+}
+
+pub(crate) fn not_written(error: csv::Error) -> CliError {
+    match error.into_kind() {
+        csv::ErrorKind::Io(error) => error.into(),
+        other => unreachable!("all rows have the width of the header: {other:?}"),
+    }
+}
+
+/// Quotes keep the spaces around a text, and its semicolons in a program that splits at those too.
+pub(crate) fn csv_writer<W: Write>(delimiter: u8, target: W) -> csv::Writer<W> {
+    let mut builder = csv::WriterBuilder::new();
+    builder
+        .delimiter(delimiter)
+        .quote_style(csv::QuoteStyle::NonNumeric)
+        .from_writer(target)
 }
 
 fn needs_mark(text: &str) -> bool {

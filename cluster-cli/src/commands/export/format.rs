@@ -14,7 +14,7 @@ use crate::error::CliError;
 pub(super) enum FileFormat {
     /// One JSON object per line, with times and properties
     Ndjson,
-    /// A row for each topic, and a column for each member of the payloads
+    /// A row for each topic, and a column for each field of the payloads
     Csv,
     /// The same with tabs
     Tsv,

@@ -8,7 +8,7 @@ use banyan_api::record::encode_base64;
 use serde_json::value::RawValue;
 
 use super::format::Entry;
-use crate::cell::{PAYLOAD, PAYLOAD_BASE64, Shape, TOPIC, Type, is_json, mark};
+use crate::cell::{PAYLOAD, PAYLOAD_BASE64, Shape, TOPIC, Type, csv_writer, mark, not_written, verbatim};
 use crate::commands::json_members::JsonMembers;
 use crate::error::CliError;
 
@@ -64,12 +64,7 @@ impl Columns {
         delimiter: u8,
         target: impl Write,
     ) -> Result<(), CliError> {
-        let mut builder = csv::WriterBuilder::new();
-        // Quotes keep the spaces around a text, and its semicolons in a program that splits at those too.
-        let mut writer = builder
-            .delimiter(delimiter)
-            .quote_style(csv::QuoteStyle::NonNumeric)
-            .from_writer(target);
+        let mut writer = csv_writer(delimiter, target);
         let header = self.columns.iter().map(|(name, kind)| match kind {
             Some(_) => mark(name).into_owned(),
             None => mark(&format!("{name}:json")).into_owned(),
@@ -133,21 +128,5 @@ fn whole(payload: &[u8]) -> (&'static str, Cow<'_, str>) {
     match std::str::from_utf8(payload) {
         Ok(text) if !text.contains('\0') => (PAYLOAD, verbatim(text)),
         _ => (PAYLOAD_BASE64, mark(&encode_base64(payload)).into_owned().into()),
-    }
-}
-
-/// The cell for text whose type need not be inferred. JSON is never a formula, but a spreadsheet would round a long number.
-fn verbatim(text: &str) -> Cow<'_, str> {
-    if is_json(text) && Shape::of(text) != Shape::Code {
-        text.into()
-    } else {
-        mark(text)
-    }
-}
-
-fn not_written(error: csv::Error) -> CliError {
-    match error.into_kind() {
-        csv::ErrorKind::Io(error) => error.into(),
-        other => unreachable!("all rows have the width of the header: {other:?}"),
     }
 }

@@ -1,4 +1,4 @@
-//! `history create`, `set`, `list` and `delete`.
+//! `history set`, `list` and `delete`.
 
 use banyan_api::past::{HistoryList, HistorySettings, HistoryStatus, KEEP_BYTES_DEFAULT, KEEP_S_DEFAULT};
 use banyan_api::timestamp::format_utc;
@@ -18,11 +18,12 @@ pub(crate) struct Bounds {
     #[arg(long, value_name = "TIME", value_parser = |text: &str| Limit::parse(text, times::seconds))]
     keep: Option<Limit>,
     /// Keep at most this many changes [at first: unlimited]
-    #[arg(long, value_name = "COUNT", value_parser = |text: &str| Limit::parse(text, str::parse))]
-    max_changes: Option<Limit>,
+    #[arg(long, alias = "max-changes", value_name = "COUNT")]
+    #[arg( value_parser = |text: &str| Limit::parse(text, str::parse))]
+    keep_changes: Option<Limit>,
     /// Keep at most this size, such as 500M [at first: 1G]
-    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
-    max_bytes: Option<u64>,
+    #[arg(long, alias = "max-bytes", value_name = "BYTES", value_parser = parse_bytes)]
+    keep_bytes: Option<u64>,
     /// Leave out the topics of this filter for good, and erase their earlier values; repeatable
     #[arg(long, value_name = "FILTER")]
     skip: Vec<String>,
@@ -69,9 +70,30 @@ impl Bounds {
         )
     }
 
-    pub(super) fn set(&self, name: &str, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+    pub(super) fn set(
+        &self,
+        name: &str,
+        filter: Option<&str>,
+        client: &Client,
+        output: &mut Output<'_>,
+    ) -> Result<(), CliError> {
         let path = path(name);
-        let HistoryStatus { settings, revision, .. } = client.fetch(&Call::get(&path))?;
+        let HistoryStatus { settings, revision, .. } = match (client.fetch(&Call::get(&path)), filter) {
+            (Err(CliError::NotFound(_)), Some(filter)) => return self.create(name, filter, client, output),
+            (Err(CliError::NotFound(reason)), None) => {
+                return Err(CliError::NotFound(format!(
+                    "{reason}\nTo create the history, write its filter after its name."
+                )));
+            }
+            (found, _) => found?,
+        };
+        if filter.is_some_and(|filter| filter != settings.filter) {
+            return Err(CliError::Failed(format!(
+                "the history {name} has the filter {}, which cannot be changed: choose another name, or delete the \
+                 history first",
+                settings.filter
+            )));
+        }
         change_setting(
             client,
             self.call(&path, "If-Match", &format!("\"{revision}\"")),
@@ -94,8 +116,8 @@ impl Bounds {
             filter: former.filter,
             skip: former.skip.iter().chain(added).cloned().collect(),
             keep_s: self.keep.map_or(former.keep_s, |limit| limit.0),
-            keep_changes: self.max_changes.map_or(former.keep_changes, |limit| limit.0),
-            keep_bytes: self.max_bytes.unwrap_or(former.keep_bytes),
+            keep_changes: self.keep_changes.map_or(former.keep_changes, |limit| limit.0),
+            keep_bytes: self.keep_bytes.unwrap_or(former.keep_bytes),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `banyanctl history`, and the option `--as-of` of other commands.
 
+mod csv_rows;
 mod definitions;
 mod erase;
 mod revert;
@@ -19,6 +20,7 @@ use crate::times::{self, Moment};
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Keep the replaced and deleted values of topics from now on
+    #[command(hide = true)]
     Create {
         /// Its name
         name: String,
@@ -27,10 +29,12 @@ pub(crate) enum Commands {
         #[command(flatten)]
         bounds: Bounds,
     },
-    /// Change the bounds of a history, or let it skip more topics
+    /// Keep the replaced and deleted values of topics from now on, or change the bounds of a history
     Set {
         /// Its name
         name: String,
+        /// The topic filter of a new history; it cannot be changed later
+        filter: Option<String>,
         #[command(flatten)]
         bounds: Bounds,
     },
@@ -80,7 +84,7 @@ impl Commands {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
             Self::Create { name, filter, bounds } => bounds.create(name, filter, client, output),
-            Self::Set { name, bounds } => bounds.set(name, client, output),
+            Self::Set { name, filter, bounds } => bounds.set(name, filter.as_deref(), client, output),
             Self::List => definitions::list(client, output),
             Self::Delete { name, yes } => definitions::delete(name, *yes, client, output),
             Self::Erase { filter, yes } => erase::run(filter, *yes, client, output),

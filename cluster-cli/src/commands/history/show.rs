@@ -5,13 +5,13 @@ use banyan_api::past::{PastPage, PastStep};
 use banyan_api::timestamp::format_utc;
 use clap::Args;
 
-use super::warn_if_partial;
+use super::{csv_rows, warn_if_partial};
 use crate::client::{Call, Client};
 use crate::commands::list::{VALUE_CHARACTERS, page_limit};
 use crate::commands::{ReadOptions, change_text};
 use crate::error::CliError;
 use crate::output::{Output, or_dash, shorten};
-use crate::times;
+use crate::{complain, times};
 
 /// Arguments of `history show`.
 #[derive(Debug, Args)]
@@ -48,6 +48,9 @@ pub(crate) struct Show {
     /// Last topic and latest value first
     #[arg(long)]
     reverse: bool,
+    /// Print CSV, with whole values, and without a step that ends before --from
+    #[arg(long)]
+    csv: bool,
     #[command(flatten)]
     read: ReadOptions,
 }
@@ -55,6 +58,9 @@ pub(crate) struct Show {
 impl Show {
     /// Reads all pages and prints them as one list.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        if self.csv && output.is_json() {
+            return Err(CliError::Usage("give either --csv or -o json".to_owned()));
+        }
         let limit = self.limit.unwrap_or(u64::MAX);
         let mut whole: PastPage = client.fetch(&self.call(None, limit))?;
         while let count = whole.steps.as_ref().map_or(whole.items.len(), Vec::len) as u64
@@ -67,10 +73,30 @@ impl Show {
                 steps.extend(page.steps.into_iter().flatten());
             }
             (whole.next, whole.horizon) = (page.next, page.horizon);
+            whole.truncated |= page.truncated;
         }
         warn_if_partial(whole.partial);
+        let printed = self.print(&whole, output);
+        // After the rows, where a long list does not hide it.
+        if whole.truncated {
+            complain(&format_args!(
+                "warning: values may be missing, because the history is complete only from {} (revision {}); \
+                 `banyanctl history list` shows its bounds",
+                format_utc(whole.horizon.time),
+                whole.horizon.revision
+            ));
+        }
+        printed
+    }
+
+    fn print(&self, whole: &PastPage, output: &mut Output<'_>) -> Result<(), CliError> {
         match &whole.steps {
-            _ if output.is_json() => output.json(&whole),
+            _ if output.is_json() => output.json(whole),
+            Some(steps) if self.csv => {
+                let steps = steps.iter().filter(|step| !self.ends_before_range(step));
+                csv_rows::write_steps(steps, self.zone_s(), output)
+            }
+            None if self.csv => csv_rows::write_values(&whole.items, output),
             Some(steps) => output.table(
                 ["TOPIC", "FROM", "COUNT", "MIN", "MEAN", "MAX", "LAST"],
                 steps.iter().map(step_row).collect(),
@@ -80,6 +106,20 @@ impl Show {
                 whole.items.iter().map(value_row).collect(),
             ),
         }
+    }
+
+    /// Such a step has only the value that held at `--from`. A chart needs that value, but it would falsify a report.
+    fn ends_before_range(&self, step: &PastStep) -> bool {
+        let end_s = (step.at / 1_000_000).saturating_add(self.step.unwrap_or(0));
+        let from_s = self.from.as_deref().and_then(|from| from.parse::<f64>().ok());
+        from_s.is_some_and(|from_s| end_s as f64 <= from_s)
+    }
+
+    /// The offset from UTC of the time zone in which steps of whole days begin at midnight; otherwise 0.
+    fn zone_s(&self) -> i64 {
+        let has_days = self.step.is_some_and(|step| step.is_multiple_of(86_400));
+        let is_zone = |offset: &i128| has_days && offset % 60 == 0 && offset.abs() <= 14 * 3_600;
+        self.step_offset.filter(is_zone).map_or(0, |offset| -offset as i64)
     }
 
     fn call(&self, cursor: Option<String>, remaining: u64) -> Call<'static> {
@@ -126,15 +166,18 @@ fn offset_s(text: &str) -> Result<i128, String> {
     }
 }
 
+/// With fewer digits, which hides the rounding errors of the sum.
+pub(super) fn mean(step: &PastStep) -> f32 {
+    (step.sum / step.count as f64) as f32
+}
+
 fn step_row(step: &PastStep) -> [String; 7] {
-    // With fewer digits, which hides the rounding errors of the sum.
-    let mean = (step.sum / step.count as f64) as f32;
     [
         step.topic.clone(),
         format_utc(step.at),
         step.count.to_string(),
         step.min.to_string(),
-        mean.to_string(),
+        mean(step).to_string(),
         step.max.to_string(),
         step.last.to_string(),
     ]

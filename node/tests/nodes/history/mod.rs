@@ -6,6 +6,7 @@ mod large_values;
 mod many;
 mod presence;
 mod reads;
+mod reports;
 mod revert;
 
 use std::time::Duration;
