@@ -104,7 +104,8 @@ fn command() -> Command {
     Command::new("banyan")
         .version(env!("CARGO_PKG_VERSION"))
         .about("A clustered database of current state, over MQTT and HTTP")
-        .after_help("Try it: banyan playground --demo")
+        .after_help("These are the usual settings; --help shows all.\nTry it: banyan playground --demo")
+        .after_long_help("Try it: banyan playground --demo")
         .args_conflicts_with_subcommands(true)
         .arg(
             Arg::new("config")

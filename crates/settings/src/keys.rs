@@ -169,7 +169,7 @@ settings! {
         CONSOLE = console: bool, Kind::Switch { default: true }, example false,
             "Serve the web console at /console/; it has only the rights of its user";
     }
-    group "Founding and joining" {
+    group "Members" {
         NODES = nodes, list(&[]), example ["node1.example.org:7400", "node2.example.org:7400", "node3.example.org:7400"],
             "Peer addresses of all nodes that the cluster should have, the same on every node: they create, join and \
              leave it by this list. Replaces `node_id`, `bootstrap`, `members` and `join`";
@@ -345,7 +345,7 @@ settings! {
         DISK_RESERVE_BYTES = disk_reserve_bytes: u64, bytes(256 * MIB, 0..=TIB), example "256 MiB",
             "Disk space reserved in the data directory and released when the disk is almost full; 0: none";
         DISK_SLOW_MS = disk_slow_ms: u64, number(100, 1..=60_000), example 100,
-            "Median sync time of the Raft log from which the disk counts as slow, milliseconds; a slow leader hands \
+            "Median time to flush the Raft log from which the disk counts as slow, milliseconds; a slow leader hands \
              over to a node with a faster disk";
         SCRUB_S = scrub_s: u64, number(86_400, 0..=31_536_000), example 86400,
             "Time within which this node finds damage in its files, by slowly reading all of them twice, seconds; 0: only when it \

@@ -4,6 +4,7 @@
 //! BANYAN_WRITE=1 cargo test --workspace --test repository settings_page
 //! ```
 
+use banyan_settings::flags::COMMON;
 use banyan_settings::keys::{KEYS, Key, Kind};
 use banyan_testing::page;
 
@@ -19,6 +20,8 @@ Each setting can be given in three ways. A flag wins over a variable, and a vari
 
 A list is an array in the file, and is separated by commas elsewhere. A size is a number of bytes, or text such as `"64 MiB"`.
 A node reads its settings when it starts. `banyan config check FILE` reports the mistakes in a file without starting a node.
+
+A usual production cluster needs only the settings in bold, which `banyan -h` shows too.
 "#;
 
 fn row(key: &Key) -> String {
@@ -35,7 +38,15 @@ fn row(key: &Key) -> String {
         .kind
         .default_text()
         .map_or("not set".to_owned(), |default| format!("`{default}`"));
-    format!("| `{}` | {} | {default} | {values} |\n", key.name, key.help)
+    let stress = if COMMON.iter().any(|common| common.name == key.name) {
+        "**"
+    } else {
+        ""
+    };
+    format!(
+        "| {stress}`{}`{stress} | {} | {default} | {values} |\n",
+        key.name, key.help
+    )
 }
 
 #[test]

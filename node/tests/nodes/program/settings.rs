@@ -29,6 +29,11 @@ fn version_and_help() {
         String::from_utf8_lossy(&version.stdout),
         format!("banyan {}\n", env!("CARGO_PKG_VERSION"))
     );
+    let short = String::from_utf8_lossy(&banyan(dir.path(), &["-h"]).stdout).into_owned();
+    // Twenty settings, and `--config`.
+    assert_eq!(short.matches("[env: BANYAN_").count(), 21, "{short}");
+    assert!(short.contains("--nodes ") && !short.contains("--bootstrap"), "{short}");
+
     let help = banyan(dir.path(), &["--help"]);
     assert!(help.status.success());
     let help = String::from_utf8_lossy(&help.stdout).into_owned();
