@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 #[schemars(extend("required" = ["expiry_s"]))]
 pub struct Defaults {
-    /// Seconds until a value expires; `null`: values of this subtree do not expire, despite a default above it.
+    /// The time after which a value expires. Without a limit, values of this subtree do not expire, despite a default above it.
+    ///
+    /// In seconds; `null` means no limit.
     // Required: an empty body must not switch the expiry off.
     #[serde(deserialize_with = "Option::deserialize")]
     #[schemars(range(min = 1))]

@@ -27,10 +27,14 @@ pub struct JobSettings {
     pub paused: bool,
     /// The user on the other side.
     pub user: Option<String>,
-    /// Its password. Never shown again; if omitted, the former secret stays as long as `remote` and `user` do.
+    /// The password of `user`.
+    ///
+    /// It is never shown again; if omitted, the former secret stays as long as `remote` and `user` do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// A token of the other side, instead of user and password; an empty one removes the secret.
+    /// A token of the other side, instead of user and password.
+    ///
+    /// An empty one removes the secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
 }

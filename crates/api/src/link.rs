@@ -15,7 +15,7 @@ pub struct LinkSettings {
     /// The client identifier there. The default is a random one that stays.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_id: Option<String>,
-    /// The default is 5, unless the broker answers that it does not support that.
+    /// The version of MQTT. The default is 5 if the broker supports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<MqttVersion>,
     /// First levels that are removed from each topic. Each filter must begin with them.
@@ -30,7 +30,9 @@ pub struct LinkSettings {
     /// For a sink: the most messages per second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate: Option<NonZeroU32>,
-    /// The seconds without traffic after which the link sends a ping. The default is 60; for a link that 0.5 has added, 30.
+    /// The seconds without traffic after which the link sends a ping. The default is 60.
+    ///
+    /// For a link that version 0.5 has added, it is 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_alive_s: Option<u16>,
     /// The protocol that the link names in the TLS handshake, such as `x-amzn-mqtt-ca`.
@@ -45,7 +47,9 @@ pub struct LinkSettings {
     /// The client certificate with its chain, as PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
-    /// Its private key, as PEM. It is never shown again. If it is omitted, the former one stays as long as `certificate` does.
+    /// The private key of `certificate`, as PEM.
+    ///
+    /// It is never shown again. If it is omitted, the former one stays as long as `certificate` does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Quota {
-    /// Bytes of their topics, payloads and properties.
+    /// The largest size of the subtree's topics, payloads and properties.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<NonZeroU64>,
-    /// Their number.
+    /// The largest number of values in the subtree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topics: Option<NonZeroU64>,
 }

@@ -22,6 +22,8 @@ pub struct SinkSettings {
     pub to: String,
     /// For PostgreSQL: `TABLE` or `SCHEMA.TABLE`. The table is created if it is missing.
     pub table: Option<String>,
+    /// Whether the sink sends every message, or all values and then the latest change of each topic.
+    ///
     /// It cannot be changed later.
     #[serde(default)]
     pub mode: SinkMode,
@@ -40,7 +42,9 @@ pub struct SinkSettings {
     /// For a webhook: whether each request has one item, as an object, in place of an array.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub single: bool,
-    /// For a webhook: further headers of its requests. Their values are shown as `null`, and `null` keeps a value as long as `to` stays.
+    /// For a webhook: further headers of its requests.
+    ///
+    /// Their values are shown as `null`, and `null` keeps a value as long as `to` stays.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, Option<String>>,
     /// For a broker: user, version, topics and client certificate.
@@ -49,14 +53,18 @@ pub struct SinkSettings {
     /// The CA certificates that the sink trusts, or the server's own, as PEM. The default is `sync_ca`, or else those of the system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The version whose rules apply. If it is omitted, a sink keeps its own. It is not shown if that version is unknown.
+    /// The version whose behaviour applies. If it is omitted, a sink keeps its own.
+    ///
+    /// It is not shown if that version is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meaning: Option<Meaning>,
     /// Whether the sink is paused. Its messages wait.
     #[serde(default)]
     pub paused: bool,
-    /// For a webhook: the key of signatures, `whsec_` and base64. Like `token` and `password` it is never shown again. If all three are
-    /// omitted, the former one stays as long as `to` does; an empty one removes it.
+    /// For a webhook: the key of signatures, `whsec_` and base64.
+    ///
+    /// Like `token` and `password` it is never shown again. If all three are omitted, the former one stays as long as `to` does; an
+    /// empty one removes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
     /// For a webhook: a bearer token, instead of signatures.

@@ -23,6 +23,8 @@ pub struct SourceSettings {
     /// Whether the source is paused. Its messages wait at the other broker.
     #[serde(default)]
     pub paused: bool,
+    /// The password of the user.
+    ///
     /// It is never shown again. If it is omitted, the former one stays as long as `from` does; an empty one removes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,

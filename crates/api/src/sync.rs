@@ -14,7 +14,7 @@ pub struct DatabaseSettings {
     /// Filters of topics that are not documents, such as `home/+/debug`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub skip: Option<Vec<String>>,
-    /// Seconds between the revisions of a topic that never rests; 0: no limit. At first 120.
+    /// Seconds between the document revisions of a topic that changes all the time; 0: no limit. At first 120.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pace: Option<u32>,
     /// Seconds for which deletions are stored for clients that are offline. At first 365 days.

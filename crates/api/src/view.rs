@@ -21,7 +21,9 @@ pub struct ViewDefinition {
     /// A database, or a subtree of one. Records then have the form of its documents, and design documents have no rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
-    /// The topics to index. Required without `database`, and present in every answer.
+    /// The topics to index. Required without `database`.
+    ///
+    /// It is present in every answer.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(with = "schema::TopicFilter")]
     pub filter: String,

@@ -273,7 +273,7 @@ impl Run<'_> {
         if unsent > 0 && self.options.secrets.is_empty() {
             let unsent = counted(unsent as u64, "secret");
             complain(&format_args!(
-                "{unsent} in the cluster cannot be compared; after changing one, name its table, as in --secrets=users.ann"
+                "{unsent} in the cluster cannot be compared; after changing one, name its table, as in --secrets=users.NAME"
             ));
         }
     }

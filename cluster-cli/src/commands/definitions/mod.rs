@@ -30,6 +30,8 @@ mod kind;
 mod lacking;
 mod login_default;
 mod plan;
+#[cfg(test)]
+mod reference_test;
 mod render;
 mod replaced;
 mod resent;

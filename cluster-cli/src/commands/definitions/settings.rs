@@ -25,6 +25,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_core::{spelling, sync};
 use banyan_runtime::net::network::Network;
 use banyan_security::{usable_authorities, usable_keys};
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -43,6 +44,9 @@ pub(super) struct Form {
     pub(super) given: fn(&Value) -> Result<Value, Mistake>,
     /// From an answer, whose other members it drops.
     pub(super) stored: fn(&Value) -> serde_json::Result<Value>,
+    /// For the page that lists the keys.
+    #[cfg(test)]
+    pub(super) schema: fn() -> schemars::Schema,
 }
 
 impl Form {
@@ -80,6 +84,8 @@ impl Form {
                 serde_json::to_value(settings.normalized()).map_err(|error| Mistake(Vec::new(), error.to_string()))
             },
             stored: |json| serde_json::to_value(Answer::<T>::deserialize(json)?.settings.normalized()),
+            #[cfg(test)]
+            schema: || schemars::schema_for!(T),
         }
     }
 }
@@ -116,7 +122,7 @@ pub(super) fn unknown<'a>(noun: &str, name: &str, known: impl IntoIterator<Item 
 }
 
 /// The body of a `PUT`.
-trait Settings: Serialize + DeserializeOwned {
+trait Settings: Serialize + DeserializeOwned + JsonSchema {
     fn check(&self) -> Checked {
         Ok(())
     }

@@ -16,7 +16,7 @@ pub struct IssuerSettings {
     /// The claim `iss` of its tokens.
     #[serde(default)]
     pub issuer: String,
-    /// A value of their claim `aud`.
+    /// The value that their claim `aud` must contain.
     #[serde(default)]
     pub audience: String,
     /// Its public keys, as it publishes them.
@@ -31,41 +31,51 @@ pub struct IssuerSettings {
     /// The claims that contain roles; by default `roles`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles_from: Vec<String>,
-    /// Whether spaces separate roles if such a claim is a text. By default they do in `scope`, `scp` and `roles`, and in other claims only
-    /// if each word is one of `claim_roles`.
+    /// Whether spaces separate the roles in a claim that is a text.
+    ///
+    /// By default they do in `scope`, `scp` and `roles`, and in other claims only if each word is one of `claim_roles`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_roles: Option<bool>,
-    /// Values of these claims that stand for one of `claim_roles`, such as the id of a group: value to role.
+    /// Maps a value of the claims in `roles_from`, such as the id of a group, to one of `claim_roles`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub role_values: BTreeMap<String, String>,
-    /// Claims for placeholders in rules: name of the placeholder to claim.
+    /// Maps each placeholder of the access rules to a claim.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attributes: BTreeMap<String, String>,
     /// The certificates of its CAs, as PEM. The listeners must trust them too (`tls_client_ca`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The URL of a service that checks the passwords of names that are no stored users.
+    /// The URL of a service that checks the passwords of users that the cluster does not store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_url: Option<String>,
-    /// The secret with which requests to `login_url` are signed, as for a webhook. It is never shown; a `PUT` without it keeps it.
+    /// The secret with which requests to `login_url` are signed, as for a webhook.
+    ///
+    /// It is never shown; a `PUT` without it keeps it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_secret: Option<String>,
-    /// While that service fails, its last answer for a client counts until this many seconds after its expiry; by default 3600. With 0,
-    /// no earlier answer counts then.
+    /// While the login service fails, its last answer for a client stays valid for this many seconds after its expiry; by default
+    /// 3600.
+    ///
+    /// With 0, no earlier answer counts then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_grace_s: Option<u64>,
     /// Permits a `login_url` without TLS on another machine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub login_insecure: bool,
-    /// Whether that service also checks the user names without an issuer's prefix. `true` takes this from any other issuer. A `PUT`
-    /// without this member changes nothing, except that the first service of a cluster becomes the default.
+    /// Whether the login service also checks user names without an issuer's prefix. Only one issuer can have this setting.
+    ///
+    /// `true` takes it from any other issuer. A `PUT` without this field changes nothing, except that the first service of a
+    /// cluster becomes the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_default: Option<bool>,
-    /// The users that are refused: common names of certificates, or subjects of tokens. A `PUT` without this member keeps
-    /// the list, so that a program that does not know it admits nobody by accident.
+    /// The users that are refused: common names of certificates, or subjects of tokens.
+    ///
+    /// A `PUT` without this field keeps the list, so that an older program accepts nobody by accident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deny: Option<Vec<String>>,
-    /// The tenant of all its users. A `PUT` without this member and `tenant_from` keeps the tenants; the empty text removes them.
+    /// The tenant of all its users.
+    ///
+    /// A `PUT` without this field and `tenant_from` keeps the tenants; the empty text removes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
     /// Instead of `tenant`: the claim that names the tenant of each user. A token without it is refused.

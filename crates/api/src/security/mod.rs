@@ -60,23 +60,33 @@ pub struct SecurityChanged {
 pub struct UserSettings {
     /// Its roles.
     pub roles: Vec<String>,
-    /// Its tenant, whose users have their own client identifiers and groups. Left out: it stays as it is; `null`: it is removed.
+    /// Its tenant, whose users have their own client identifiers and groups.
+    ///
+    /// Left out: it stays as it is; `null`: it is removed.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     pub tenant: Option<Option<String>>,
-    /// Values for placeholders in rules.
+    /// Values for the placeholders in access rules.
     pub attributes: BTreeMap<String, String>,
-    /// Client identifiers that it may use, exact or ending in `*`; `null`: any.
+    /// Client identifiers that it may use, exact or ending in `*`; by default any.
+    ///
+    /// `null` means any too.
     pub client_ids: Option<Vec<String>>,
-    /// Networks from which it may connect; `null`: any.
+    /// Networks from which it may connect; by default any.
+    ///
+    /// `null` means any too.
     pub networks: Option<Vec<String>>,
     /// Whether it may log in with a client certificate.
     pub certificate: bool,
-    /// Whether it may not do anything at present.
+    /// Whether its credentials are refused.
     pub disabled: bool,
-    /// The password. Left out: it stays as it is; `null`: it is removed.
+    /// The password.
+    ///
+    /// Left out: it stays as it is; `null`: it is removed.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     pub password: Option<Option<String>>,
-    /// Instead of `password`: its hash as Mosquitto writes it, beginning with `$6$`, `$7$` or `$argon2id$`. It is never returned.
+    /// Instead of `password`: its hash as Mosquitto writes it, beginning with `$6$`, `$7$` or `$argon2id$`.
+    ///
+    /// It is never returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password_hash: Option<String>,
 }
@@ -110,9 +120,11 @@ pub struct User {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSettings {
-    /// Rules such as `allow read plant/#`.
+    /// Access rules such as `allow read plant/#`.
     pub rules: Vec<String>,
-    /// Replaces all its limits. Without this member they stay.
+    /// The limits of its users.
+    ///
+    /// They replace all former ones. Without this field, those stay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<RoleLimits>,
 }
