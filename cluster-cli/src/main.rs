@@ -43,6 +43,7 @@ use crate::output::{Format, Output};
 /// Exit codes: 0 done, 1 failed (also: outcome unknown), 2 usage, 3 not found, 4 unavailable.
 #[derive(Debug, Parser)]
 #[command(name = "banyanctl", version, propagate_version = true, help_template = help::template())]
+#[command(before_help = help::names(), before_long_help = help::descriptions())]
 struct Arguments {
     #[command(flatten)]
     global: Global,

@@ -60,7 +60,7 @@ digests_are_equal() {
 check_function() {
     echo 'function (doc) { emit(doc.water * 1111) }' > "$work/map.js"
     eventually ctl 1 put plants/ivy '{"water": 3}'
-    eventually ctl 1 view put water --filter 'plants/+' --map "$work/map.js"
+    eventually ctl 1 view set water --filter 'plants/+' --map "$work/map.js"
     eventually prints 3333 ctl 1 view query water
 }
 

@@ -1,7 +1,7 @@
 # The same as prometheus.yml, for nodes with TLS whose rules apply. Prometheus needs the right `monitor`:
 #
 #   banyanctl role set monitor 'allow monitor'
-#   banyanctl user add prometheus --role monitor --no-password
+#   banyanctl user set prometheus --role monitor --no-password
 #   banyanctl token create --for prometheus --allow monitor > banyan.token
 global:
   scrape_interval: 15s

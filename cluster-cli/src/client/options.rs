@@ -1,7 +1,6 @@
 //! How to reach the nodes, and as whom.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use banyan_runtime::files::text::MARK;
 use banyan_runtime::files::{pem, secret};
@@ -18,7 +17,9 @@ use crate::{ask, complain};
 /// Options of every command.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ClientOptions {
-    /// HTTP address of a node, or of a proxy with its path; can be repeated: if a node is unreachable, the next one is tried
+    /// HTTP address of a node
+    ///
+    /// A proxy may have a path. Can be repeated: if a node is unreachable, the next one is tried
     #[arg(
         long = "endpoint",
         global = true,
@@ -38,21 +39,24 @@ pub(crate) struct ClientOptions {
     )]
     pub(super) token: Option<String>,
     /// File that contains the token; wins over --token
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, hide_short_help = true, value_name = "FILE")]
     pub(super) token_file: Option<PathBuf>,
-    /// User to log in as; asks for the password, or reads it as the first line of standard input. Wins over tokens
+    /// User to log in as
+    ///
+    /// Asks for the password, or reads it as the first line of standard input. Wins over tokens
     #[arg(long, global = true, value_name = "USER")]
     pub(super) login: Option<String>,
     /// File that contains the password of --login
-    #[arg(long, global = true, value_name = "FILE", requires = "login")]
+    #[arg(long, global = true, hide_short_help = true, value_name = "FILE", requires = "login")]
     pub(super) login_file: Option<PathBuf>,
     /// Certificates of the authority that nodes are trusted by, in PEM; by default those of the system
-    #[arg(long, global = true, value_name = "FILE", env = "BANYAN_CA")]
+    #[arg(long, global = true, hide_short_help = true, value_name = "FILE", env = "BANYAN_CA")]
     pub(super) ca: Option<PathBuf>,
     /// Certificate to show to nodes, in PEM
     #[arg(
         long,
         global = true,
+        hide_short_help = true,
         value_name = "FILE",
         env = "BANYAN_CLIENT_CERT",
         requires = "client_key"
@@ -62,6 +66,7 @@ pub(crate) struct ClientOptions {
     #[arg(
         long,
         global = true,
+        hide_short_help = true,
         value_name = "FILE",
         env = "BANYAN_CLIENT_KEY",
         requires = "client_cert"
@@ -102,7 +107,7 @@ impl ClientOptions {
         Ok(TlsConfig::builder()
             .root_certs(roots)
             .client_cert(own)
-            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .unversioned_rustls_crypto_provider(banyan_runtime::net::tls::provider())
             .build())
     }
 }
@@ -149,7 +154,7 @@ fn client_certificate(chain: &[Certificate<'static>], path: &Path) -> Result<Cli
             .iter()
             .map(|certificate| certificate.der().to_vec().into())
             .collect();
-        CertifiedKey::from_der(ders, key.clone_key(), &rustls::crypto::ring::default_provider())
+        CertifiedKey::from_der(ders, key.clone_key(), &banyan_runtime::net::tls::provider())
             .map_err(|error| std::io::Error::other(format!("it cannot be used with --client-cert: {error}")))?;
         // ureq takes a key only in PEM: it does not export the type that its other constructor needs.
         let label = match key {

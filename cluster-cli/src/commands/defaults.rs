@@ -16,7 +16,8 @@ pub(crate) enum Commands {
     /// List the subtrees that have a default
     List,
     /// Show the default of a subtree
-    Get {
+    #[command(alias = "get")]
+    Show {
         /// The root of the subtree
         topic: TopicName,
     },
@@ -31,7 +32,7 @@ pub(crate) enum Commands {
         #[arg(long, conflicts_with = "expiry")]
         no_expiry: bool,
     },
-    /// Remove the default of a subtree; stored values keep their expiry
+    /// Delete the default of a subtree; stored values keep their expiry
     Delete {
         /// The root of the subtree
         topic: TopicName,
@@ -43,7 +44,7 @@ impl Commands {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         let path = match self {
             Self::List => "/v1/defaults".to_owned(),
-            Self::Get { topic } | Self::Set { topic, .. } | Self::Delete { topic } => {
+            Self::Show { topic } | Self::Set { topic, .. } | Self::Delete { topic } => {
                 format!("/v1/defaults/{}", utf8_percent_encode(topic.as_str(), NON_ALPHANUMERIC))
             }
         };
@@ -57,7 +58,7 @@ impl Commands {
                     print_table(&list.items, output)
                 }
             }
-            Self::Get { .. } => {
+            Self::Show { .. } => {
                 let item: SubtreeDefaults = client.fetch(&call)?;
                 if output.is_json() {
                     output.json(&item)

@@ -1,4 +1,4 @@
-//! The options and files that `sink add` and `source add` share.
+//! The options and files that `sink set` and `source set` share.
 
 use std::io;
 use std::path::{Path, PathBuf};

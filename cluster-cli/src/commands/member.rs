@@ -21,14 +21,18 @@ pub(crate) enum Commands {
     /// List the members with their roles and progress
     List,
     /// Create a join token for a new node, which joins as a learner and becomes a voter once it has caught up
+    #[command(hide = true)]
     Add(Add),
     /// Give a learner a vote
+    #[command(hide = true)]
     Promote(One),
     /// Remove the vote of a member, which stays as a learner
+    #[command(hide = true)]
     Demote(One),
     /// Remove a member; it disconnects its clients, stops, and its id is never used again
     Remove(One),
     /// Replace a member by a learner: the learner becomes a voter, then the member is removed
+    #[command(hide = true)]
     Replace(Replace),
 }
 

@@ -64,7 +64,7 @@ pub(crate) enum Command {
     Status,
     /// Show alarms and their remedies; exit code 0 healthy, 1 alarms, 4 unavailable
     Health,
-    /// Show and change the members of the cluster
+    /// List and remove the members of the cluster
     #[command(subcommand)]
     Member(member::Commands),
     /// Transfer the leadership
@@ -79,7 +79,7 @@ pub(crate) enum Command {
     Get(get::Get),
     /// Write a topic
     Put(put::Put),
-    /// Change members of a JSON value
+    /// Change fields of a JSON value
     Patch(patch::Patch),
     /// Delete a topic, or all topics that match a filter
     Delete(delete::Delete),
@@ -150,7 +150,7 @@ pub(crate) enum Command {
     /// Keep a topic for each MQTT client that shows whether it is connected
     #[command(subcommand)]
     Presence(presence::Commands),
-    /// Show and change whether the rules apply
+    /// Show and change whether the access rules apply
     #[command(subcommand)]
     Security(security::Security),
     /// Show and change users
@@ -159,7 +159,7 @@ pub(crate) enum Command {
     /// List, suspend and remove tenants: the users of one customer
     #[command(subcommand)]
     Tenant(security::tenant::Commands),
-    /// Show and change roles: named lists of rules
+    /// Show and change roles: named lists of access rules
     #[command(subcommand)]
     Role(security::role::Commands),
     /// Create, show and delete tokens
@@ -168,7 +168,7 @@ pub(crate) enum Command {
     /// Show and change the issuers whose JSON Web Tokens or client certificates are accepted
     #[command(subcommand)]
     Issuer(security::issuer::Commands),
-    /// Check rules
+    /// Check access rules
     #[command(subcommand)]
     Acl(security::acl::Acl),
     /// Create certificates for servers, clients and nodes

@@ -13,7 +13,7 @@ use crate::output::Output;
 pub(crate) struct Patch {
     /// The topic
     topic: String,
-    /// The members to change, as JSON; null removes a member
+    /// The fields to change, as JSON; null removes a field
     changes: String,
     /// Change the value only if the topic is at this revision
     #[arg(long, value_name = "REVISION")]

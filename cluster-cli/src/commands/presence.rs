@@ -13,7 +13,8 @@ use crate::times;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Switch presence on, or change its setting
-    On {
+    #[command(alias = "on")]
+    Set {
         /// The topic of a client; the level %c stands for its identifier, %u for its user, and %{NAME} for an attribute
         #[arg(default_value = "presence/%c")]
         topic: String,
@@ -22,9 +23,11 @@ pub(crate) enum Commands {
         keep: u64,
     },
     /// Switch presence off, and delete the topics of the connected clients
-    Off,
-    /// Show the setting; exit code 3 if presence is off
-    Show,
+    #[command(alias = "off")]
+    Delete,
+    /// Show the setting of presence; exit code 3 if presence is off
+    #[command(alias = "show")]
+    List,
 }
 
 impl Commands {
@@ -32,7 +35,7 @@ impl Commands {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         let call = Call::get("/v1/presence");
         match self {
-            Self::On { topic, keep } => {
+            Self::Set { topic, keep } => {
                 let keep_s =
                     u32::try_from(*keep).map_err(|_| CliError::Usage("--keep: write at most 49710d".to_owned()))?;
                 change_setting(
@@ -45,8 +48,8 @@ impl Commands {
                     output,
                 )
             }
-            Self::Off => change_setting(client, call, None::<&()>, output),
-            Self::Show => {
+            Self::Delete => change_setting(client, call, None::<&()>, output),
+            Self::List => {
                 let settings: PresenceSettings = client.fetch(&call)?;
                 if output.is_json() {
                     return output.json(&settings);

@@ -19,7 +19,8 @@ use crate::output::{Output, count_text, duration, or_dash, printable, shorten};
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Try a broker and receive from it from now on; replaces a source of this name, which keeps its session
-    Add(Box<Add>),
+    #[command(alias = "add")]
+    Set(Box<Add>),
     /// List the sources
     List,
     /// Show a source with its error and its gap
@@ -28,8 +29,9 @@ pub(crate) enum Commands {
     Pause(Named),
     /// Continue a source that is paused or waits after an error, and clear the alarm of its gap
     Run(Named),
-    /// Remove a source, and end its session with the messages that wait in it
-    Remove(Named),
+    /// Delete a source, and end its session with the messages that wait in it
+    #[command(alias = "remove")]
+    Delete(Named),
 }
 
 /// The argument of most subcommands.
@@ -39,7 +41,7 @@ pub(crate) struct Named {
     name: String,
 }
 
-/// Arguments of `source add`.
+/// Arguments of `source set`.
 #[derive(Debug, Args)]
 pub(crate) struct Add {
     /// The name of the source
@@ -84,10 +86,10 @@ impl Commands {
                 let now = client.fetch::<SourceList>(&Call::get("/v1/sources"))?.now;
                 return show(&call(Method::GET, name, "")?, now, output);
             }
-            Self::Add(add) => (add.send(client)?, "set; `banyanctl source list` shows its progress"),
+            Self::Set(add) => (add.send(client)?, "set; `banyanctl source list` shows its progress"),
             Self::Pause(Named { name }) => (call(Method::POST, name, "/pause")?, "paused"),
             Self::Run(Named { name }) => (call(Method::POST, name, "/run")?, "started"),
-            Self::Remove(Named { name }) => (call(Method::DELETE, name, "")?, "removed"),
+            Self::Delete(Named { name }) => (call(Method::DELETE, name, "")?, "removed"),
         };
         crate::warnings::print(source.warnings.iter().chain(&source.progress.error));
         match output.is_json() {

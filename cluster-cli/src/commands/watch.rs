@@ -17,7 +17,7 @@ pub(crate) struct Watch {
     /// Only values that meet a condition such as '$.temp > 30', and all deletions
     #[arg(long = "where", value_name = "CONDITION")]
     condition: Option<String>,
-    /// Each change of the topics with a history, not only the latest; --from-start begins at its horizon
+    /// Each change of the topics with a history, not only the latest; --from-start begins at the oldest that it keeps
     #[arg(long)]
     every: bool,
     #[command(flatten)]

@@ -325,12 +325,13 @@ impl AlarmKind {
             OtherCluster => {
                 "Empty no data directory before you know which side has your data: compare banyanctl status on both. Stop the \
                  nodes of the other side, and move their directories aside. If the remaining nodes have no quorum, run banyanctl \
-                 recover on one of them. Then add the stopped machines with banyanctl member add."
+                 recover on one of them. Then start the stopped machines on empty data directories; without a list of \
+                 nodes, add them with banyanctl member add."
             }
             NoQuorum => {
                 "Start the nodes that are down, or repair the network between them; the alarm then clears by itself. \
                  If a majority of the disks is lost for good: banyanctl snapshot restore, or recover \
-                 (docs/operate/backup.md)."
+                 (docs/operate/recovery.md)."
             }
             WritesRefused => {
                 "Free disk space on the nodes with a disk-space alarm, or enlarge their disks; the alarm then clears \

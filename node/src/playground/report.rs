@@ -85,7 +85,7 @@ pub(super) fn secured(plan: &PlaygroundPlan, pids: &[u32], password: &str, banya
          mosquitto_pub -V 5 --cafile {ca} -h localhost -p {mqtts} -u {user} -P {password} -q 1 -r -t hello -m world\n  \
          curl --cacert {ca} -u {user}:{password} https://localhost:{https}/v1/topics/hello\n  \
          {banyanctl} --endpoint https://localhost:{https} --ca {ca} --login {user} status\n  \
-         {banyanctl} --endpoint https://localhost:{https} --ca {ca} --login {user} user add app --role everyone\n\n\
+         {banyanctl} --endpoint https://localhost:{https} --ca {ca} --login {user} user set app --generate --role everyone\n\n\
          The reference of the HTTP API: https://localhost:{https}/docs\n",
         mqtts = tls.mqtts,
         https = tls.https,

@@ -26,7 +26,7 @@ pub(crate) enum Commands {
         #[arg(long, value_name = "NAME")]
         tenant: Option<String>,
     },
-    /// Show a group with its policy and members
+    /// Show a group with its policy and workers
     Show(Named),
     /// Change the policy of a group, which need not exist yet; the other options stay
     Set {
@@ -38,9 +38,10 @@ pub(crate) enum Commands {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Delete the policy of a group; a group with members keeps its messages
-    Reset(Scope),
-    /// Make a dead letter of the oldest unacknowledged message; a member that has it is disconnected
+    /// Delete the policy of a group; a group with workers keeps its messages
+    #[command(alias = "reset")]
+    Delete(Scope),
+    /// Make a dead letter of the oldest unacknowledged message; a worker that has it is disconnected
     Skip {
         #[command(flatten)]
         named: Named,
@@ -60,7 +61,7 @@ pub(crate) enum Commands {
 pub(crate) struct Named {
     /// The GROUP of $share/GROUP/FILTER
     name: String,
-    /// The tenant of its members
+    /// The tenant of its workers
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
 }
@@ -82,7 +83,7 @@ impl Commands {
             Self::List { tenant } => print::list(&fetch_all(client, tenant.as_ref())?, output),
             Self::Show(named) => print::named(&named.fetch(client)?, output),
             Self::Set { scope, changes, yes } => scope.change(client, Some((changes, *yes)), output),
-            Self::Reset(scope) => scope.change(client, None, output),
+            Self::Delete(scope) => scope.change(client, None, output),
             Self::Retry(named) => counts::retry(client, &named.call(&named.path("/retry")), output),
             Self::Skip { named, cursor, yes } => {
                 let cursor = cursor

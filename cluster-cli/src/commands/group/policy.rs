@@ -19,7 +19,7 @@ pub(crate) struct PolicyChanges {
     /// Keep the order of the messages whose topics begin with the same levels: their number, `all`, or `none`
     #[arg(long, value_name = "LEVELS", value_parser = key_levels)]
     key_levels: Option<Setting<NonZeroU8>>,
-    /// Disconnect a member that has messages and acknowledges none for this time; or `none`. With a key, 60s unless set
+    /// Disconnect a worker that has messages and acknowledges none for this time; or `none`. With a key, 60s unless set
     #[arg(long, value_name = "TIME", value_parser = timeout)]
     ack_timeout: Option<Setting<NonZeroU32>>,
     /// Make a dead letter of a message that has failed this often, after crashes at least three times; or `none`
@@ -28,7 +28,7 @@ pub(crate) struct PolicyChanges {
     /// Write dead letters to TOPIC/GROUP/CURSOR [default: dead-letters]
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
-    /// Keep the messages for this time after the last member has left; 0s ends the group at once [default: 24h]
+    /// Keep the messages for this time after the last worker has left; 0s ends the group at once [default: 24h]
     #[arg(long, value_name = "TIME", value_parser = idle_timeout)]
     idle_timeout: Option<u32>,
     /// The version whose rules apply: 0.4, or 0.5 for the present ones; otherwise a policy keeps its own

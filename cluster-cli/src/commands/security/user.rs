@@ -25,6 +25,7 @@ const HEADER: [&str; 7] = ["USER", "ROLES", "LOGS IN WITH", "CLIENTS", "NETWORKS
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Create a user; asks for the password, or reads it as one line of standard input
+    #[command(hide = true)]
     Add {
         /// Its name
         name: String,
@@ -39,10 +40,12 @@ pub(crate) enum Commands {
     },
     /// Create or change a user for each row of a table
     Import(users::Import),
-    /// Change a user; what is not given stays as it is
+    /// Change a user, or create one with --generate, --ask-password or --no-password; its other settings stay
     Set {
         /// Its name
         name: String,
+        #[command(flatten)]
+        password: PasswordChoice,
         /// Refuse its credentials until --enable
         #[arg(long, conflicts_with = "enable")]
         disable: bool,
@@ -90,6 +93,39 @@ pub(crate) enum Commands {
         /// Its name
         name: String,
     },
+}
+
+/// The new password of a user. Without a choice, `set` creates no user, so that a mistyped name is an error.
+#[derive(Debug, Args)]
+#[group(multiple = false)]
+pub(crate) struct PasswordChoice {
+    /// Generate a new password, and print it
+    #[arg(long)]
+    generate: bool,
+    /// Ask for a new password, or read it as one line of standard input
+    #[arg(long)]
+    ask_password: bool,
+    /// Give it no password: it uses tokens or a certificate
+    #[arg(long)]
+    no_password: bool,
+}
+
+impl PasswordChoice {
+    const fn is_given(&self) -> bool {
+        self.generate || self.ask_password || self.no_password
+    }
+
+    /// Gives `user` the chosen password, and returns it if it is generated.
+    fn apply(&self, name: &str, user: &mut UserSettings) -> Result<Option<String>, CliError> {
+        if !self.is_given() {
+            return Ok(None);
+        }
+        let password = (!self.no_password)
+            .then(|| new_password(name, self.generate))
+            .transpose()?;
+        user.password = Some(password.clone());
+        Ok(password.filter(|_| self.generate))
+    }
 }
 
 /// What a user may do, and from where.
@@ -166,47 +202,33 @@ impl Commands {
                         "the user {name} exists: change it with `user set` or `user password`, or choose another name"
                     )));
                 }
-                let mut user = UserSettings::default();
-                settings.apply(&mut user)?;
-                let password = (!no_password).then(|| new_password(name, *generate)).transpose()?;
-                user.password = password.clone().map(Some);
-                let changed = client.fetch(&Call {
-                    method: Method::PUT,
-                    path: &path("users", name),
-                    headers: vec![("If-None-Match", Some("*".to_owned()))],
-                    body: serde_json::to_vec(&user)?,
-                    ..Call::default()
-                })?;
-                let generated = password.filter(|_| *generate);
-                report_with(generated.as_deref(), &format!("user {name} added"), &changed, output)
+                let password = PasswordChoice {
+                    generate: *generate,
+                    ask_password: !generate && !no_password,
+                    no_password: *no_password,
+                };
+                create(name, &password, settings, false, client, output)
             }
             Self::Import(import) => import.run(client, output),
             Self::Set {
                 name,
+                password,
                 disable,
                 enable,
                 settings,
-            } => {
-                let mut user = fetch(client, name)?;
-                let former_tenant = user.settings.tenant.clone().flatten();
-                settings.apply(&mut user.settings)?;
-                user.settings.disabled = (user.settings.disabled || *disable) && !enable;
-                let is_moved = user.settings.tenant.clone().flatten() != former_tenant;
-                let token_count =
-                    || fetch_all::<Token>(client, "tokens", ("user", Some(name))).map(|all| all.items.len());
-                let former_count = is_moved.then(token_count).transpose()?.unwrap_or(0);
-                let changed = store(client, &user, false)?;
-                if former_count > 0 && token_count().is_ok_and(|count| count == 0) {
-                    let tokens = counted(former_count as u64, "token");
-                    complain(&format_args!(
-                        "warning: it has left its tenant, and so lost {tokens}; `token create` makes new ones"
-                    ));
+            } => match fetch(client, name) {
+                Ok(mut user) => {
+                    user.settings.disabled = (user.settings.disabled || *disable) && !enable;
+                    update(user, password, settings, client, output)
                 }
-                if is_moved {
-                    warn_of_left_sessions(client, name, former_tenant)?;
+                Err(CliError::NotFound(_)) if password.is_given() => {
+                    create(name, password, settings, *disable, client, output)
                 }
-                report(&format!("user {name} changed"), &changed, output)
-            }
+                Err(CliError::NotFound(reason)) => Err(CliError::NotFound(format!(
+                    "{reason}\nTo create the user, add --generate, --ask-password or --no-password."
+                ))),
+                Err(error) => Err(error),
+            },
             Self::Password {
                 name,
                 generate,
@@ -252,6 +274,59 @@ impl Commands {
             }
         }
     }
+}
+
+fn create(
+    name: &str,
+    password: &PasswordChoice,
+    settings: &Settings,
+    disabled: bool,
+    client: &Client,
+    output: &mut Output<'_>,
+) -> Result<(), CliError> {
+    let mut user = UserSettings {
+        disabled,
+        ..UserSettings::default()
+    };
+    settings.apply(&mut user)?;
+    let generated = password.apply(name, &mut user)?;
+    let changed = client.fetch(&Call {
+        method: Method::PUT,
+        path: &path("users", name),
+        headers: vec![("If-None-Match", Some("*".to_owned()))],
+        body: serde_json::to_vec(&user)?,
+        ..Call::default()
+    })?;
+    report_with(generated.as_deref(), &format!("user {name} added"), &changed, output)
+}
+
+fn update(
+    mut user: User,
+    password: &PasswordChoice,
+    settings: &Settings,
+    client: &Client,
+    output: &mut Output<'_>,
+) -> Result<(), CliError> {
+    let name = &user.name;
+    let former_tenant = user.settings.tenant.clone().flatten();
+    settings.apply(&mut user.settings)?;
+    let generated = password.apply(name, &mut user.settings)?;
+    let is_moved = user.settings.tenant.clone().flatten() != former_tenant;
+    let token_count = || fetch_all::<Token>(client, "tokens", ("user", Some(name))).map(|all| all.items.len());
+    let former_count = is_moved.then(token_count).transpose()?.unwrap_or(0);
+    let changed = store(client, &user, false)?;
+    // Before any further request, which could fail and so lose a generated password.
+    report_with(generated.as_deref(), &format!("user {name} changed"), &changed, output)?;
+    if former_count > 0 && token_count().is_ok_and(|count| count == 0) {
+        let tokens = counted(former_count as u64, "token");
+        complain(&format_args!(
+            "warning: it has left its tenant, and so lost {tokens}; `token create` makes new ones"
+        ));
+    }
+    if is_moved {
+        warn_of_left_sessions(client, name, former_tenant)?;
+    }
+    Ok(())
 }
 
 fn new_password(name: &str, generate: bool) -> Result<String, CliError> {

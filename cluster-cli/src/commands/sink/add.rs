@@ -1,4 +1,4 @@
-//! The options of `banyanctl sink add`.
+//! The options of `banyanctl sink set`.
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU16, NonZeroU32};
@@ -16,7 +16,7 @@ use crate::commands::link::{LinkOptions, read, read_authorities, warn_if_exposed
 use crate::error::CliError;
 use crate::{ask, complain};
 
-/// Arguments of `sink add`.
+/// Arguments of `sink set`.
 #[derive(Debug, Args)]
 pub(crate) struct Add {
     /// The name of the sink

@@ -25,7 +25,8 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Try a target and send to it from now on; replaces a sink of this name, which keeps its waiting messages
-    Add(Box<Add>),
+    #[command(alias = "add")]
+    Set(Box<Add>),
     /// List the sinks
     List,
     /// Show a sink with its error, its waiting items and the time that is left for them
@@ -47,8 +48,9 @@ pub(crate) enum Commands {
     Skip(Confirmed),
     /// Send the dead letters of a sink again, and delete them
     Retry(Named),
-    /// Remove a sink with its waiting messages; the target keeps its data
-    Remove(Confirmed),
+    /// Delete a sink with its waiting messages; the target keeps its data
+    #[command(alias = "remove")]
+    Delete(Confirmed),
 }
 
 /// The argument of most subcommands.
@@ -87,7 +89,7 @@ impl Commands {
             Self::Show(Named { name }) if output.is_json() => return output.json(&fetch(name)?),
             Self::Show(Named { name }) => return print::show(&fetch(name)?, list()?.now, output),
             Self::Retry(Named { name }) => return counts::retry(client, &Call::get(&path(name, "/retry")), output),
-            Self::Add(add) => {
+            Self::Set(add) => {
                 let (former, sink) = (fetch(&add.name).unwrap_or_default(), add.send(client)?);
                 counts::warn_of_left_letters(former.stored_letters, &former.letters_topic, &sink.letters_topic);
                 warnings::print(&sink.warnings);
@@ -117,7 +119,7 @@ impl Commands {
                     "skips the item",
                 )
             }
-            Self::Remove(Confirmed { name, yes }) => {
+            Self::Delete(Confirmed { name, yes }) => {
                 let waiting = fetch(name)?.waiting;
                 if waiting > 0 && !yes {
                     let question = format!(

@@ -95,7 +95,7 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
         ),
         (
             "meaning",
-            (settings.meaning == Some(Meaning::V0_4)).then(|| "0.4; `sink add --meaning 0.5` changes it".to_owned()),
+            (settings.meaning == Some(Meaning::V0_4)).then(|| "0.4; `sink set --meaning 0.5` changes it".to_owned()),
         ),
         ("state", Some(state(sink).to_owned())),
         ("node", sink.node.map(|node| node.to_string())),

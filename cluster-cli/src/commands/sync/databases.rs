@@ -1,4 +1,4 @@
-//! `banyanctl sync create`, `drop` and `list`.
+//! `banyanctl sync set`, `delete` and `list`.
 
 use banyan_api::sync::{Database, DatabaseList, DatabaseSettings};
 use banyan_api::url::encode;
@@ -12,7 +12,7 @@ use crate::error::CliError;
 use crate::output::{Output, bytes_text, count_text, duration, or_dash};
 use crate::times;
 
-/// Arguments of `sync create`.
+/// Arguments of `sync set`.
 #[derive(Debug, Args)]
 pub(crate) struct Create {
     /// The topic above the documents

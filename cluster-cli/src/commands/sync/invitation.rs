@@ -68,7 +68,7 @@ impl Invite {
         let text = format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(encoded));
         report(&json!({"invitation": text, "token_id": id}), &text, output)?;
         complain(&format_args!(
-            "on the other cluster, run: banyanctl sync job add NAME --database {} --invitation TEXT",
+            "on the other cluster, run: banyanctl sync job set NAME --database {} --invitation TEXT",
             self.database
         ));
         match id {

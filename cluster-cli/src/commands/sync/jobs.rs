@@ -18,8 +18,9 @@ use crate::output::{Output, printable};
 /// Subcommands of `sync job`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
-    /// Link a database with one of another cluster or of a CouchDB, or replace such a job
-    Add(Box<Add>),
+    /// Sync a database with one of another cluster or of a CouchDB, or replace such a job
+    #[command(alias = "add")]
+    Set(Box<Add>),
     /// List the jobs
     List,
     /// Show a job, and the documents that were refused
@@ -36,8 +37,9 @@ pub(crate) enum Commands {
         #[arg(long)]
         from_start: bool,
     },
-    /// Remove a job; the documents stay on both sides
-    Remove(Named),
+    /// Delete a job; the documents stay on both sides
+    #[command(alias = "remove")]
+    Delete(Named),
 }
 
 /// The argument of most subcommands.
@@ -47,7 +49,7 @@ pub(crate) struct Named {
     name: String,
 }
 
-/// Arguments of `sync job add`.
+/// Arguments of `sync job set`.
 #[derive(Debug, Args)]
 pub(crate) struct Add {
     /// The name of the job
@@ -97,13 +99,13 @@ impl Commands {
         let (job, result): (Job, _) = match self {
             Self::List => return status::list(client, output),
             Self::Show(Named { name }) => return status::show(&fetch(name)?, output),
-            Self::Add(add) => (
+            Self::Set(add) => (
                 put(&add.name, add.settings(client)?)?,
                 "set; `banyanctl sync status` shows its progress",
             ),
             Self::Pause(Named { name }) => (set_paused(name, true)?, "paused"),
             Self::Resume(Named { name }) => (set_paused(name, false)?, "resumed"),
-            Self::Remove(Named { name }) => (send(client, Method::DELETE, &path("jobs", name), &())?, "removed"),
+            Self::Delete(Named { name }) => (send(client, Method::DELETE, &path("jobs", name), &())?, "removed"),
             Self::Run { name, from_start } => {
                 let (path, query) = (
                     path("jobs", name) + "/run",

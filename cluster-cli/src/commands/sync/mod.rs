@@ -20,20 +20,22 @@ use crate::output::Output;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Make the topics beneath one topic a database, or change its settings
-    Create(databases::Create),
-    /// Drop a database: its topics stay; revisions, conflicts and attachments are removed
-    Drop {
+    #[command(alias = "create")]
+    Set(databases::Create),
+    /// Delete a database: its topics stay; revisions, conflicts and attachments are removed
+    #[command(alias = "drop")]
+    Delete {
         /// Its name
         name: String,
     },
     /// List the databases
     List,
-    /// Link databases with other clusters or CouchDB
+    /// Sync databases with other clusters or CouchDB
     #[command(subcommand)]
     Job(jobs::Commands),
-    /// Print what another cluster needs to link with a database, with a token for just that
+    /// Print what another cluster needs to sync with a database, with a token for just that
     Invite(invitation::Invite),
-    /// Show what waits on each link, and whether both sides are equal; exit code 1 after errors or refusals
+    /// Show what waits for each job or client, and whether both sides are equal; exit code 1 after errors or refusals
     Status,
     /// List the documents in conflict, and the edits that have lost
     Conflicts(conflicts::List),
@@ -45,8 +47,8 @@ impl Commands {
     /// Executes the command.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
-            Self::Create(create) => create.run(client, output),
-            Self::Drop { name } => databases::remove(name, client, output),
+            Self::Set(create) => create.run(client, output),
+            Self::Delete { name } => databases::remove(name, client, output),
             Self::List => databases::list(client, output),
             Self::Job(job) => job.run(client, output),
             Self::Invite(invite) => invite.run(client, output),

@@ -130,7 +130,7 @@ impl Import {
         {
             true => Ok(()),
             false => Err(CliError::NotFound(format!(
-                "the database {} does not exist: create it with `banyanctl sync create`",
+                "the database {} does not exist: create it with `banyanctl sync set`",
                 self.database
             ))),
         }

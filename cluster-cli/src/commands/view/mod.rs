@@ -36,7 +36,8 @@ pub(crate) enum Commands {
     /// Show the definition of a view, and its index on each node
     Show(status::Show),
     /// Define or replace a view, and wait until it answers queries
-    Put(put::Put),
+    #[command(alias = "put")]
+    Set(put::Put),
     /// Define the views of CouchDB's design documents
     Import(import::Import),
     /// Delete a view and its indexes; the topics stay
@@ -55,7 +56,7 @@ impl Commands {
         match self {
             Self::List(list) => list.run(client, output),
             Self::Show(show) => show.run(client, output),
-            Self::Put(put) => put.run(client, output),
+            Self::Set(put) => put.run(client, output),
             Self::Import(import) => import.run(client, output),
             Self::Delete(delete) => delete.run(client, output),
             Self::Query(query) => query.run(client, output),

@@ -1,4 +1,4 @@
-//! `banyanctl view put`: defines a view, or tries a definition out.
+//! `banyanctl view set`: defines a view, or tries a definition out.
 
 use banyan_api::view::{ViewDefined, ViewEstimate, ViewTrial};
 use clap::Args;
@@ -11,11 +11,11 @@ use crate::commands::waiting::Waiting;
 use crate::error::CliError;
 use crate::output::{Output, bytes_text, counted, printable};
 
-/// Arguments of `view put`.
+/// Arguments of `view set`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  banyanctl view put by-country --filter 'cities/#' --key '$.country' --key '$.name' --value '$.population'
-  banyanctl view put messages --filter + --map messages.js --dry-run")]
+  banyanctl view set by-country --filter 'cities/#' --key '$.country' --key '$.name' --value '$.population'
+  banyanctl view set messages --filter + --map messages.js --dry-run")]
 pub(crate) struct Put {
     #[command(flatten)]
     view: View,

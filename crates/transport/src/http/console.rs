@@ -114,6 +114,7 @@ pub(super) async fn file(State(http): State<Http>, uri: Uri, request: HeaderMap)
     let (version, name) = path.and_then(|path| path.split_once('/')).ok_or_else(not_found)?;
     let content_type = match name.rsplit_once('.') {
         Some((_, "js")) => "text/javascript; charset=utf-8",
+        Some((_, "json")) => "application/json",
         Some((_, "css")) => "text/css; charset=utf-8",
         Some((_, "svg")) => "image/svg+xml",
         _ => return Err(not_found()),

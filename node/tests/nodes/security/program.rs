@@ -42,6 +42,31 @@ impl Shell {
 }
 
 #[test]
+fn user_set_creates_a_user_only_with_a_choice_of_password() {
+    let node = Node::start();
+    let shell = Shell::of(&node);
+    let set = |options: &[&str], input| shell.run(&[&["user", "set", "ann"], options].concat(), input);
+    let logs_in = |password: &str| shell.run(&["--login", "ann", "status"], password).code == 0;
+
+    let mistyped = set(&["--role", "monitor"], "");
+    assert!(
+        mistyped.code == 3 && mistyped.stderr.contains("--generate"),
+        "{mistyped:?}"
+    );
+    let generated = set(&["--generate", "--role", "monitor"], "").stdout;
+    assert!(logs_in(&generated));
+    assert_eq!(set(&["--attribute", "city=berlin"], "").code, 0);
+    assert!(logs_in(&generated));
+
+    assert_eq!(set(&["--ask-password"], PASSWORD).code, 0);
+    assert!(logs_in(PASSWORD) && !logs_in(&generated));
+    assert!(shell.run(&["user", "show", "ann"], "").stdout.contains("city=berlin"));
+    assert_eq!(set(&["--no-password"], "").code, 0);
+    assert!(!logs_in(PASSWORD));
+    assert_eq!(set(&["--no-password", "--generate"], "").code, 2);
+}
+
+#[test]
 fn a_cluster_is_secured_from_the_command_line() {
     let node = Node::start();
     let shell = Shell::of(&node);

@@ -41,7 +41,7 @@ pub struct Horizon {
 pub enum HistoryError {
     /// None of the topics has a history.
     #[error(
-        "none of these topics that you may read has a history; `banyanctl history create` keeps their changes from now on"
+        "none of these topics that you may read has a history; `banyanctl history set` keeps their changes from now on"
     )]
     NoHistory,
     /// The moment is before the horizon.

@@ -26,7 +26,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget) -> Answer {
         let presence = snapshot.presence().ok_or_else(|| {
             Failure::new(
                 ProblemKind::PresenceOff,
-                "Switch it on with PUT /v1/presence, or with `banyanctl presence on`.",
+                "Switch it on with PUT /v1/presence, or with `banyanctl presence set`.",
             )
         })?;
         Ok(Json(PresenceSettings {

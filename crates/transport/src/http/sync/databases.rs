@@ -174,7 +174,7 @@ pub fn find<'a>(snapshot: &'a StateSnapshot, name: &TopicName) -> Result<&'a Dat
     let detail = match snapshot.databases().enclosing(name) {
         Some(database) if database.name == *name => return Ok(database),
         Some(database) => format!("{name} is a part of the database {}.", database.name),
-        None => format!("No database has the name {name}. `banyanctl sync create` makes one."),
+        None => format!("No database has the name {name}. `banyanctl sync set` makes one."),
     };
     Err(Failure::new(ProblemKind::DatabaseNotFound, detail))
 }

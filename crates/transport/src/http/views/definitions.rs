@@ -126,7 +126,7 @@ async fn parse(http: &Caller, body: Bytes) -> Result<Definition, Failure> {
 fn check_database(definition: &Definition, state: &StateSnapshot) -> Result<(), Failure> {
     match &definition.database {
         Some(name) if state.databases().enclosing(name).is_none() => {
-            let advice = format!("{name} does not exist; create it with `banyanctl sync create`");
+            let advice = format!("{name} does not exist; create it with `banyanctl sync set`");
             Err(InvalidDefinition::new("database", advice).into())
         }
         _ => Ok(()),
