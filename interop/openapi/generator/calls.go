@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +23,7 @@ var ctx = context.Background()
 func main() {
 	configuration := banyan.NewConfiguration()
 	configuration.Servers = banyan.ServerConfigurations{{URL: os.Args[1]}}
+	configuration.HTTPClient = &http.Client{Transport: laterVersion{}}
 	client := banyan.NewAPIClient(configuration)
 
 	revision := write(client)
@@ -32,6 +34,32 @@ func main() {
 	transact(client, revision)
 	administer(client)
 	fmt.Println("Go client of OpenAPI Generator: all calls passed")
+}
+
+// Adds a field to each answer and to its items, as a later version of Banyan may.
+type laterVersion struct{}
+
+func (laterVersion) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := http.DefaultTransport.RoundTrip(request)
+	isPayload := request.Method == http.MethodGet && strings.HasPrefix(request.URL.Path, "/v1/topics/")
+	if err != nil || isPayload || !strings.HasSuffix(response.Header.Get("Content-Type"), "json") {
+		return response, err
+	}
+	defer response.Body.Close()
+	var answer map[string]any
+	decoder := json.NewDecoder(response.Body)
+	decoder.UseNumber()
+	check(decoder.Decode(&answer))
+	for _, name := range []string{"items", "results"} {
+		items, _ := answer[name].([]any)
+		for _, item := range items {
+			item.(map[string]any)["added_later"] = true
+		}
+	}
+	answer["added_later"] = true
+	body, err := json.Marshal(answer)
+	response.Body = io.NopCloser(strings.NewReader(string(body)))
+	return response, err
 }
 
 // Returns the revision of the last write, which is that of go/ivy/state.
