@@ -20,7 +20,7 @@ runs:
         apt-get install -y -qq python3-venv
     - if: runner.os == 'Linux'
       uses: actions/setup-node@v6
-      with: { node-version: 20, package-manager-cache: false }
+      with: { node-version: 24, package-manager-cache: false }
     - if: runner.os == 'Linux'
       uses: mamba-org/setup-micromamba@v3
       with: { init-shell: none, micromamba-binary-path: /usr/local/bin/micromamba }
