@@ -1,4 +1,7 @@
-//! Lists the files of the console, so that the program contains each of them.
+//! Lists the files of the console, with the pages of the manual for its Help, so that the program contains each of them.
+
+#[path = "build/manual.rs"]
+mod manual;
 
 use std::path::Path;
 use std::{env, fs, io};
@@ -14,11 +17,12 @@ fn main() -> io::Result<()> {
     names.sort();
     let entry =
         |name| format!(r#"("{name}", include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/{FOLDER}/{name}")))"#);
-    let entries: Vec<_> = names.iter().map(entry).collect();
+    let pages = (manual::files().into_iter()).map(|(name, json)| format!("({name:?}, {json:?}.as_bytes())"));
+    let entries: Vec<_> = names.iter().map(entry).chain(pages).collect();
     let out = env::var_os("OUT_DIR").expect("set by Cargo");
     fs::write(
         Path::new(&out).join("console.rs"),
-        format!("&[{}]", entries.join(",\n")),
+        format!("const {{ &[{}] }}", entries.join(",\n")),
     )
 }
 
