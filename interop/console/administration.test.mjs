@@ -310,7 +310,7 @@ test('the form of a policy keeps every setting, and a new policy replaces none',
   await api('DELETE', 'groups/kept/policy')
 })
 
-test('a group outlives its member, and gets its dead letter again', async () => {
+test('a group outlives its worker, and gets its dead letter again', async () => {
   await api('PUT', 'groups/packers/policy', { idle_timeout_s: 7000 })
   const hung = await connect()
   hung.handleMessage = () => {}
@@ -344,7 +344,7 @@ test('dead letters are sent again until none is left, and those that stay are re
     const more = revisions.push(new URL(route.request().url()).searchParams.get('unchanged_since')) < 3
     return route.fulfill({ json: { retried: more ? 9998 : 5, kept: 2, more, unchanged_since: 77 } })
   })
-  await page.getByRole('link', { name: 'Groups' }).click()
+  for (const name of ['Clients', 'Groups']) await page.getByRole('link', { name }).click()
   await see(page, '10,000+ stored')
   await press(page, 'Send again…')
   await press(dialog(page), 'Send again')

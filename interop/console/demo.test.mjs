@@ -55,6 +55,8 @@ test('the page goes on without its node, and shows its return', async () => {
     await go(page, route)
     await see(page, text)
   }
+  await press(page, 'Help')
+  await dialog(page).getByRole('article').waitFor()
   await nodes[0].start()
   await see(page, 'Node 1 is back')
   await see(page, '1 node may fail')

@@ -1,11 +1,12 @@
 // Earlier values, the tree at an earlier moment, revert and undo.
 
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { afterEach, test } from 'node:test'
 
 import { becomes, range } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
-import { closePages, dialog, enter, openPage, press, see } from './support/browser.mjs'
+import { before, closePages, dialog, download, enter, go, openPage, press, see } from './support/browser.mjs'
 import { numbered, startNodes, stored, write } from './support/data.mjs'
 
 const [node] = await startNodes()
@@ -17,7 +18,24 @@ const payloads = async (filter) => (await stored(node, filter)).map(({ payload }
 const follow = (page, name) => page.getByRole('main').getByRole('link', { name, exact: true }).click()
 const rowWith = (page, hasText) => page.getByRole('row').filter({ hasText })
 const column = (page, title) => page.locator(`td[data-title="${title}"]`).allTextContents()
+const csv = async (page, button = 'Export CSV') =>
+  readFileSync(await download(page, button), 'utf8')
+    .split('\r\n')
+    .slice(0, -1)
+const series = (topic, count) =>
+  write(
+    node,
+    range(count).map((index) => ({ topic, payload: String(index) })),
+  )
+const horizon = async (name) => (await api('GET', `history?filter=${name}/%23&limit=1`)).horizon.revision
 afterEach(closePages)
+
+/** Lets a history drop all but its last ten changes. */
+async function trim(name) {
+  const former = await horizon(name)
+  await api('PUT', `histories/${name}`, { filter: `${name}/#`, keep_bytes: 32 << 20, keep_changes: 10 })
+  await becomes(async () => (await horizon(name)) > former, true)
+}
 
 test('a history states that it is not updated, and can be refreshed', async () => {
   await keep('still')
@@ -141,7 +159,7 @@ test('a history is created, and its tree is reverted to a local time', async () 
   await enter(page, { 'As of': 'noon' }, 'Show')
   await see(page, 'neither a revision nor a time')
   await enter(page, { 'As of': '2020-01-01 9:00' }, 'Show')
-  await page.locator('.note.bad').waitFor()
+  await see(page, 'This moment lies before the oldest kept value')
   await enter(page, { 'As of': new Date(second).toLocaleString('sv', { timeZone: 'Asia/Tokyo' }) }, 'Show')
   await becomes(() => column(page, 'Value'), ['value 0', 'value 1'])
   await press(page, 'Revert to this state…')
@@ -158,4 +176,83 @@ test('a history is created, and its tree is reverted to a local time', async () 
   await press(rowWith(page, 'hall/#'), 'Delete…')
   await press(dialog(page), 'Delete')
   await rowWith(page, 'hall/#').waitFor({ state: 'detached' })
+})
+
+test('a history is exported with all its pages, as banyanctl writes it', async () => {
+  await keep('sheet')
+  await series('sheet/many', 1200)
+  for (const payload of ['=1+1', '-5', 'say "a,b"']) await set('sheet/odd', payload)
+  await write(node, [{ topic: 'sheet/odd', payload_base64: 'AP8=' }])
+  await api('DELETE', 'topics/sheet/odd')
+  const plain = (line) => line.replace(/["\ufeff]/g, '')
+  const printed = async (selection) =>
+    String(await node.ctl(`history show ${selection} --csv`))
+      .trim()
+      .split(/\r?\n/)
+      .map(plain)
+
+  const page = await open('history/sheet/odd')
+  const lines = await csv(page)
+  assert.equal(plain(lines[0]), 'topic,timestamp,revision,writer,user,deleted,value')
+  const ends = lines.slice(1).map((line) => /,((true|false),.*)/.exec(line)[1])
+  assert.deepEqual(ends, [`false,"'=1+1"`, 'false,-5', 'false,"say ""a,b"""', 'false,"base64:AP8="', 'true,'])
+  await go(page, 'history/sheet?show=deletions')
+  await becomes(() => column(page, 'Change'), ['deleted'])
+  assert.deepEqual(await csv(page), [lines[0], lines.at(-1)])
+  await follow(page, 'Changes')
+  await see(page, 'Show more')
+  assert.deepEqual((await csv(page)).map(plain), await printed('sheet/#'))
+
+  await go(page, 'history/sheet/many')
+  const steps = (await csv(page, 'Export these steps as CSV')).map(plain)
+  assert.equal(steps[0], 'topic,from,count,min,mean,max,last,sum')
+  assert.equal(
+    steps.slice(1).reduce((sum, line) => sum + Number(line.split(',')[2]), 0),
+    1200,
+  )
+})
+
+test('a period or a moment before the oldest kept value gets a warning', async () => {
+  await keep('young')
+  await series('young/a', 3)
+  const page = await open('history/young/a')
+  await see(page, /This period begins before the oldest kept value. Values may be missing: .* only from 20/)
+  await page.getByLabel('Period before the last change').selectOption('All')
+  await see(page, 'Latest:')
+  assert.equal(await page.getByText('Values may be missing').count(), 0)
+  await enter(page, { 'As of': '2001-01-01 12:00' }, 'Show')
+  await see(page, 'This moment lies before the oldest kept value')
+
+  await go(page, 'topics/young/a')
+  await press(page, 'Chart')
+  await see(dialog(page), 'This period begins before the oldest kept value')
+  await set('young/a', '3')
+  await see(dialog(page), 'Latest:3')
+  assert.equal((await csv(page, 'Export this period as CSV')).length, 5)
+  await see(page, /Exported 4 changes. Values may be missing/)
+})
+
+test('later pages of a list and of an export say that the history has dropped changes', async () => {
+  for (const show of ['values', 'changes']) {
+    await keep(show)
+    for (const index of range(70)) await set(`${show}/a`, `text ${index}`)
+    const page = await open(`history/${show}/a?show=${show}`)
+    await see(page, 'Show more')
+    assert.equal(await page.getByText('Values may be missing').count(), 0)
+    await trim(show)
+    await press(page, 'Show more')
+    await see(page, 'The history has dropped old changes since this list was opened')
+  }
+
+  await keep('export')
+  await series('export/a', 1200)
+  const page = await open('history/export/a')
+  await see(page, 'Latest:')
+  await before(
+    page,
+    (request) => request.url().includes('cursor='),
+    () => trim('export'),
+  )
+  await csv(page)
+  await see(page, /Exported [\d,]+ changes. Values may be missing/)
 })

@@ -1,7 +1,7 @@
 // Finding the way: the search among users, links between topics and sessions, the manual, and the tabs of each user.
 
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { afterEach, test } from 'node:test'
 
 import mqtt from 'mqtt'
@@ -21,9 +21,90 @@ const open = (route) => openPage(`${node.url}/console/#/${route}`)
 const connect = (options) => mqtt.connectAsync({ port: node.ports.mqtt, protocolVersion: 5, reconnectPeriod: 0, ...options })
 const follow = (within, name) => within.getByRole('link', { name, exact: true }).click()
 const column = (page, title) => page.locator(`td[data-title="${title}"]`).allTextContents()
-const tabs = (page, name = 'Screens') => page.getByRole('navigation', { name }).getByRole('link').allTextContents()
+const tabs = (page, name = 'Tabs') => page.getByRole('navigation', { name }).getByRole('link').allTextContents()
 const seeTitle = (page, name) => page.getByRole('heading', { name, exact: true }).waitFor()
+const current = (page) => page.getByRole('banner').locator('[aria-current=page]:visible').allTextContents()
+/** By its address, each screen with its tab and its link in the second row. */
+const SCREENS = {
+  topics: ['Topics', 'Tree'],
+  search: ['Topics', 'Search'],
+  watch: ['Topics', 'Watch'],
+  table: ['Table'],
+  alerts: ['Alerts'],
+  history: ['History'],
+  sessions: ['Clients', 'Sessions'],
+  groups: ['Clients', 'Groups'],
+  keep: ['Data flow', 'Keep rules'],
+  views: ['Data flow', 'Views'],
+  sinks: ['Data flow', 'Sinks'],
+  sources: ['Data flow', 'Sources'],
+  sync: ['Data flow', 'Sync'],
+  security: ['Security'],
+  cluster: ['Cluster'],
+}
+const titleOf = (link) => (link === 'Tree' ? 'Topics' : link)
 afterEach(closePages)
+
+test('eight tabs lead to all screens, by their addresses and by the keyboard', async () => {
+  const page = await open('topics')
+  await becomes(() => tabs(page), ['Topics', 'Table', 'Alerts', 'History', 'Clients', 'Data flow', 'Security', 'Cluster'])
+  for (const [address, links] of Object.entries(SCREENS)) {
+    await go(page, address)
+    await seeTitle(page, titleOf(links.at(-1)))
+    assert.deepEqual(await current(page), links)
+  }
+  await page.getByRole('link', { name: 'Data flow' }).focus()
+  await page.keyboard.press('Enter')
+  await seeTitle(page, 'Keep rules')
+  // Security, Cluster, Keep rules, Views
+  for (const key of ['Tab', 'Tab', 'Tab', 'Tab', 'Enter']) await page.keyboard.press(key)
+  await seeTitle(page, 'Views')
+  assert.equal(await page.locator(':focus').textContent(), 'Views')
+})
+
+test('Back closes the dialogs of a screen, and loses no input in silence', async () => {
+  await write(node, [{ topic: 'back/oven', json: { heat: 7 } }])
+  const page = await open('sessions')
+  async function leave(route, action) {
+    await go(page, route)
+    await action()
+    await dialog(page).waitFor()
+    await page.goBack()
+    await seeTitle(page, 'Sessions')
+  }
+  const isClosed = () => page.getByRole('dialog').waitFor({ state: 'detached' })
+  await leave('topics/back/oven', () => press(page, 'Chart'))
+  await isClosed()
+
+  await leave('topics/back/oven', () => press(page, 'Edit').then(() => enter(dialog(page), { Payload: '{"heat":8}' })))
+  await isClosed()
+  await see(page, 'has unsaved input')
+  await press(page, 'Continue')
+  await press(dialog(page), 'Save')
+  await see(page, 'Saved back/oven.')
+
+  await leave('table?filter=back/%2B', async () => {
+    await page.getByRole('gridcell', { name: '8' }).dblclick()
+    await page.getByRole('form', { name: 'Edit the cell' }).getByRole('textbox').fill('9')
+    await press(page, 'Columns')
+    await press(page, 'Add a function…')
+    await enter(dialog(page), { Function: 'time($)' })
+  })
+  await isClosed()
+  await see(page, 'was closed, and its input discarded')
+  await see(page, 'Your edit of a cell was not saved')
+
+  await leave('cluster', () => press(page, 'Sign in'))
+  await see(dialog(page), 'Or a token')
+})
+
+test('the console speaks of workers, and of the list of nodes', async () => {
+  const page = await open('groups')
+  await see(page, 'each message goes to one worker')
+  await go(page, 'cluster')
+  await press(page, 'Add a node…')
+  await see(dialog(page), 'Add its peer address to the setting “nodes”')
+})
 
 test('a value leads to the session of its writer, and the session to its topics', async () => {
   const clientId = 'van "1"/a'
@@ -74,21 +155,38 @@ test('a value leads to the session of its writer, and the session to its topics'
   await api('DELETE', 'security/users/zed')
 })
 
-test('Help names a page of the manual for each screen, and opens the HTTP reference', async () => {
+test('Help shows a page of the manual for each screen, follows its links, and opens the HTTP reference', async () => {
   const page = await open('topics')
-  await page.getByRole('link', { name: 'Cluster' }).waitFor()
-  const named = new Set()
-  for (const screen of ['Search', ...(await tabs(page))]) {
-    await go(page, screen.toLowerCase())
+  const article = dialog(page).getByRole('article')
+  const title = () => article.getByRole('heading', { level: 1 }).textContent()
+  const titles = new Set()
+  for (const screen of Object.keys(SCREENS)) {
+    await go(page, screen)
     await press(page, 'Help')
-    const files = (await dialog(page).locator('pre').textContent()).split('\n')
-    for (const file of files) assert(existsSync(new URL(`../../${file}`, import.meta.url)), `${screen}: ${file} does not exist`)
-    assert(files.length > 1 && !named.has(files[0]), `${screen} has no page of its own`)
-    named.add(files[0])
+    assert(!titles.has(await title()), `${screen} has no page of its own`)
+    titles.add(await title())
+    assert.doesNotMatch(await article.textContent(), /<!--|\]\(\S+\.md|U\+000A/, `${screen} shows Markdown`)
     await press(page, 'Close')
   }
+
   await press(page, 'Help')
-  const [reference] = await Promise.all([page.context().waitForEvent('page'), follow(page, 'Open the HTTP reference')])
+  await follow(dialog(page).getByRole('navigation'), 'The console')
+  await becomes(title, 'The console')
+  const source = readFileSync(new URL('../../docs/operate/console.md', import.meta.url), 'utf8')
+  assert.deepEqual(await article.locator('h2').allTextContents(), source.match(/(?<=^## ).*/gm))
+  // The console lacks the page of that link.
+  await see(article, 'HTTP/2')
+  assert.equal(await article.getByRole('link', { name: 'HTTP/2' }).count(), 0)
+  await follow(article, 'condition')
+  await becomes(async () => (await title()) === 'The console', false)
+  await becomes(() => dialog(page).evaluate(({ scrollTop }) => scrollTop > 0), true)
+  assert.match(page.url(), /#\/cluster$/)
+  await follow(dialog(page), 'Shortcuts')
+  await see(dialog(page), 'Show this help')
+  await press(page, 'Close')
+
+  await press(page, 'Help')
+  const [reference] = await Promise.all([page.context().waitForEvent('page'), follow(page, 'HTTP reference')])
   await see(reference, '/v1/topics')
 })
 
@@ -134,15 +232,16 @@ test('users are found among 10,000 by name, role, attribute and tenant', async (
 })
 
 test('each user has the tabs of the screens that it may use', async () => {
-  const readable = ['Topics', 'Table', 'Alerts', 'Watch', 'History']
+  const readable = ['topics', 'search', 'watch', 'table', 'alerts', 'history']
+  const operable = ['sessions', 'groups', 'sinks', 'sources', 'sync', 'cluster']
   const users = {
     customer: [['allow read vans/#'], readable],
-    writer: [['allow write vans/#'], ['Topics']],
-    monitor: [['allow monitor'], ['Topics', 'Sync', 'Cluster']],
-    dispatcher: [['allow operate'], ['Topics', 'Alerts', 'Sync', 'Sinks', 'Sources', 'Sessions', 'Groups', 'Cluster']],
+    writer: [['allow write vans/#'], ['topics']],
+    monitor: [['allow monitor'], ['topics', 'sync', 'cluster']],
+    dispatcher: [['allow operate'], ['topics', 'alerts', ...operable]],
     operator: [
       ['allow operate', 'allow read #'],
-      [...readable, 'Sync', 'Sinks', 'Sources', 'Sessions', 'Groups', 'Cluster'],
+      [...readable, ...operable],
     ],
   }
   for (const [name, [rules]] of Object.entries(users)) {
@@ -162,20 +261,32 @@ test('each user has the tabs of the screens that it may use', async () => {
   }
   for (const [name, [, expected]] of Object.entries(users)) {
     const page = await signedIn(name)
-    assert.deepEqual(await tabs(page), expected)
-    for (const screen of expected.slice(1)) {
-      await follow(page.getByRole('banner'), screen)
-      await seeTitle(page, screen)
-      await becomes(() => page.getByLabel('Loading').count(), 0)
-      assert.equal(await page.getByRole('button', { name: 'Sign in as another user' }).count(), 0, `${name}: ${screen}`)
+    const groups = new Map(expected.map((screen) => [SCREENS[screen][0], []]))
+    for (const screen of expected) groups.get(SCREENS[screen][0]).push(screen)
+    assert.deepEqual(await tabs(page), [...groups.keys()])
+    for (const [tab, screens] of groups) {
+      await follow(page.getByRole('navigation', { name: 'Tabs' }), tab)
+      for (const screen of screens) {
+        const link = SCREENS[screen].at(-1)
+        // The tab itself leads to the first.
+        if (screen !== screens[0]) await follow(page.getByRole('navigation', { name: 'Screens' }), link)
+        await seeTitle(page, titleOf(link))
+        await becomes(() => page.getByLabel('Loading').count(), 0)
+        const isRefused = await page.getByRole('button', { name: 'Sign in as another user' }).count()
+        if (screen !== 'topics') assert.equal(isRefused, 0, `${name}: ${screen}`)
+      }
+      assert.deepEqual(
+        await tabs(page, 'Screens'),
+        screens.flatMap((screen) => SCREENS[screen].slice(1)),
+      )
     }
     await page.close()
   }
-  assert.equal((await tabs(await signedIn('root'))).length, 14)
+  assert.equal((await tabs(await signedIn('root'))).length, 8)
 
   const limited = await signedIn('operator', { 'Or a token': token })
-  assert.deepEqual(await tabs(limited), users.monitor[1])
-  await follow(limited, 'Sync')
+  assert.deepEqual(await tabs(limited), ['Topics', 'Data flow', 'Cluster'])
+  await follow(limited, 'Data flow')
   await becomes(() => tabs(limited, 'Sections'), ['Jobs', 'Conflicts'])
 
   const page = await signedIn('customer')

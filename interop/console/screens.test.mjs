@@ -67,6 +67,12 @@ test('loading and empty', async () => {
 test('topics', async () => {
   const page = await openPage(address)
   await visit(page, 'tree', 'topics', 'power_kw', 'Help')
+  await press(page, 'Help')
+  await dialog(page).getByRole('link', { name: 'The console' }).click()
+  await inspect(page, 'help-console', 'Every node serves')
+  await dialog(page).getByRole('link', { name: 'Shortcuts' }).click()
+  await inspect(page, 'help-shortcuts', 'Show this help')
+  await page.keyboard.press('Escape')
   await visit(page, 'record', `${PUMP}/state`, 'values seen', 'Compare', 'Chart', 'Edit')
   await go(page, `${PUMP}/config`)
   await see(page.getByRole('region'), 'target_flow')
@@ -102,6 +108,9 @@ test('the table', async () => {
   await inspect(page, 'table-function', 'Such as time(')
   await page.keyboard.press('Escape')
   await visit(page, 'table', 'table/sites', '12 objects')
+  await page.setViewportSize({ width: 360, height: 740 })
+  await press(page, 'Query and tools')
+  await inspect(page, 'table-unfolded', 'Export CSV')
   await page.getByRole('gridcell').first().dblclick()
   await inspect(page, 'table-edit', 'Changes the topic')
 })
@@ -167,7 +176,7 @@ test('a sink with a dead letter, a dropped message and a failing item', async ()
   await api('DELETE', 'sinks/alerts')
 })
 
-test('a group without members, with a dead letter', async () => {
+test('a group without workers, with a dead letter', async () => {
   await api('PUT', 'groups/billing/policy', { idle_timeout_s: 7200 })
   const hung = await mqtt.connectAsync(`${nodes[0].url.replace('http', 'ws')}/mqtt`, { reconnectPeriod: 0 })
   hung.handleMessage = () => {}
@@ -230,7 +239,7 @@ test('security', async () => {
 
 test('the cluster as its nodes fail', async () => {
   const page = await openPage(address)
-  await visit(page, 'cluster', 'cluster', '1 node may fail', 'Commands')
+  await visit(page, 'cluster', 'cluster', '1 node may fail', 'Commands', 'Add a node…')
   await see(page.locator('[data-title=Parts]').nth(2), /\d\sMiB, /)
   await nodes[2].kill()
   await inspect(page, 'alarm', 'What to do')

@@ -6,7 +6,7 @@ import { afterEach, test } from 'node:test'
 
 import mqtt from 'mqtt'
 
-import { becomes } from '../support/check.mjs'
+import { becomes, range } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { before, closePages, dialog, download, enter, fullyLoaded, go, openPage, press, row, see } from './support/browser.mjs'
 import { fleet, numbered, startNodes, stored, untilAcquainted, write } from './support/data.mjs'
@@ -52,6 +52,40 @@ async function edit(page, topic, title, text) {
   await page.keyboard.press('Enter')
   await see(page, `Saved ${title} of ${topic}.`)
 }
+
+test('the first rows fill the grid, however many columns appear with them', async () => {
+  for (const count of [8, 14, 20]) {
+    const json = Object.fromEntries(range(count).map((index) => [`field${index}`, index]))
+    await write(
+      node,
+      range(99).map((index) => ({ topic: `still${count}/${index}`, json })),
+    )
+    const page = await openTable(`still${count}/+`)
+    await see(page, '99 objects')
+    const [grid, last] = await Promise.all(
+      [page.locator('.objects'), page.getByRole('row').last()].map((each) => each.boundingBox()),
+    )
+    assert(last.y + last.height >= grid.y + grid.height, `${count} columns: only ${(await roots(page)).length} rows are drawn`)
+  }
+})
+
+test('on a phone, values come first, and the query and tools unfold', async () => {
+  await write(
+    node,
+    range(30).map((index) => ({
+      topic: `rooms/a-customer-with-a-long-name/cold-room-${index}`,
+      json: index ? { heat: 4 } : { alarm: 'door', heat: 4 },
+    })),
+  )
+  const page = await open('table?filter=rooms/%2B/%2B', { viewport: { width: 360, height: 740 } })
+  await see(page, '30 objects')
+  const { x, y, width } = await page.getByRole('gridcell', { name: '4' }).first().boundingBox()
+  assert(y < 740 / 2 && x < 360 / 2 && x + width < 360, `the first value is at ${x}, ${y}`)
+  await press(page, 'Query and tools')
+  await enter(page, { 'Search text': 'room-29' }, 'Show')
+  await see(page, /^1 object$/)
+  assert.equal((await csv(page)).length, 3)
+})
 
 test('a branch opens as a table, which is sorted and filtered, and has its state in the address', async () => {
   const page = await open('topics/fleet')
@@ -357,7 +391,7 @@ test('a function is a column that is sorted, filtered and exported', async () =>
   assert.deepEqual(await csv(page), lines)
 })
 
-test('beside a function, a plain value and a later member are columns', async () => {
+test('beside a function, a plain value and a later field are columns', async () => {
   await put({ 'whole/a': '5' })
   const page = await openTable('whole/+', { functions: 'bucket(topic)' })
   await see(await cell(page, 'whole/a', '(value)'), /^5$/)
@@ -366,7 +400,7 @@ test('beside a function, a plain value and a later member are columns', async ()
   await see(await cell(page, 'whole/b', 'late'), /^7$/)
 })
 
-test('a column finds a member of the own value, unless a child has its name', async () => {
+test('a column finds a field of the own value, unless a child has its name', async () => {
   const first = { 'own/a': '{"x":1}', 'own/a/on': '1', 'own/b': '{"x":2}', 'own/c': '{"x":3}', 'own/c/x': '4' }
   await put({ ...first, 'own/d': '{".value":{"x":5}}', 'own/e': '{}', 'own/e/on': '1' })
   const page = await openTable('own/+', { columns: '$.x,$[".value"].x' })
@@ -429,7 +463,7 @@ test('without its node the rows are stale, until another node continues', async 
 
   await nodes[1].kill()
   await see(page, 'No quorum.')
-  await see(page, 'Not current')
+  await see(page, 'May be stale')
   await Promise.all([nodes[1].start(), nodes[2].start()])
   await untilAcquainted(nodes)
   await put({ 'lost/c/level': '4' })

@@ -2,6 +2,7 @@
 
 import { keepLink, link, on } from './net/link.js'
 import { keepStatus } from './shell/status.js'
+import { showTabs } from './shell/tabs.js'
 import { theme } from './storage.js'
 import * as topics from './topics/screen.js'
 import { byId, h, render, visible } from './ui/dom.js'
@@ -46,7 +47,7 @@ async function showScreen({ isFresh = false } = {}) {
   current?.closed.abort()
   const closed = new AbortController()
   current = { name, closed }
-  for (const tab of byId('screens').querySelectorAll('a')) tab.ariaCurrent = tab.hash.split('/')[1] === name ? 'page' : null
+  showTabs(name)
 
   const root = h('div', { class: 'page', tabindex: 0 })
   byId('screen').replaceChildren(root)
@@ -104,7 +105,7 @@ showScreen()
 keepLink()
 keepStatus()
 
-// Scripts may come only from the node that served the page. So all but the CSV export are loaded after the first screen, before it can be lost.
+// Scripts may come only from the node that served the page. So all but the table's export are loaded after the first screen, before it can be lost.
 setTimeout(async () => {
   await Promise.allSettled([...Object.values({ ...topics.LATER, ...SCREENS }), account, help].map((load) => load()))
   document.body.dataset.loaded = ''

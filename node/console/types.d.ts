@@ -22,6 +22,9 @@ declare global {
   /** The children of an element. Strings become text. */
   type Content = Node | string | number | false | null | undefined | Content[]
 
+  /** A page of the manual, or a part of it. */
+  type Markup = string | [keyof HTMLElementTagNameMap, Record<string, string>, ...Markup[]]
+
   /** The address `#/SCREEN/PATH?QUERY`. */
   type Route = { path: string; query: URLSearchParams }
 

@@ -1,20 +1,15 @@
 // Exports all matches of a query as CSV (RFC 4180).
 
 import { getText, Problem, whileBusy } from '../net/api.js'
-import { pagesBy, saveFile } from '../net/lists.js'
-import { render } from '../ui/dom.js'
+import { pagesBy } from '../net/lists.js'
+import { exporting, quoted, saveCsv } from '../ui/csv.js'
 import { counted, number } from '../ui/format.js'
-import { button, notify } from '../ui/widgets.js'
+import { notify } from '../ui/widgets.js'
 import { cellAt, grouped, isFunction, parseAnswer, titleOf, TOPIC } from './columns.js'
 import { isNumber, plain } from './json.js'
 
 const PAGE_OBJECTS = 5000
 const COLUMNS_MAX = 1000
-/** A spreadsheet would run such a text as a formula, also after it has trimmed it. */
-const FORMULA = /^([\t\r\n]|\s*[=+\-@])/
-
-/** @type {(text: string) => string} */
-const quoted = (text) => `"${FORMULA.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`
 
 /** @type {(json?: string) => string} */
 const fieldOf = (json = '') => (isNumber(json) || /^(true|false|null|)$/.test(json) ? json : quoted(plain(json)))
@@ -49,19 +44,10 @@ async function readAll(selection, chosen, signal, progress) {
 
 /** @type {(selection: Query<'/v1/objects', 'get'>, chosen: string[], signal: AbortSignal) => Promise<void>} */
 export async function exportCsv(selection, chosen, signal) {
-  const stopped = new AbortController()
-  const notice = notify(
-    'plain',
-    'Exporting…',
-    button('Stop', () => stopped.abort()),
-  )
-  const progress = (/** @type {number} */ count) => render(notice.children[0], `Exporting… ${counted(count, 'object')} so far.`)
-  const reading = readAll(selection, chosen, AbortSignal.any([signal, stopped.signal]), progress)
-  const { paths, records, revision } = await reading.finally(() => notice.remove())
+  const { paths, records, revision } = await exporting('object', signal, (...rest) => readAll(selection, chosen, ...rest))
   const columns = [...grouped([...paths].filter((path) => !isFunction(path))), ...chosen.filter(isFunction)]
   const places = [0, ...columns.map((path) => [...paths].indexOf(path) + 1)]
-  const lines = records.map((fields) => `${places.map((place) => fields[place])}\r\n`)
-  // Without the byte order mark, Excel does not read UTF-8.
-  saveFile('objects.csv', 'text/csv', [`\ufeff${[TOPIC, ...columns].map(titleOf).map(quoted)}\r\n`, ...lines])
+  const ordered = records.map((fields) => places.map((place) => fields[place]))
+  saveCsv('objects.csv', [TOPIC, ...columns].map(titleOf), ordered)
   notify('good', `Exported all matches of revision ${revision}: ${counted(records.length, 'object')}, ordered by topic.`)
 }

@@ -138,14 +138,11 @@ export class Grid {
     this.#widths.set(path, Math.min(Math.max(this.#widths.get(path) ?? WIDTH_MIN, length), WIDTH_MAX))
   }
 
-  get #capacity() {
-    return Math.ceil((this.element.clientHeight - this.#head.offsetHeight) / ROW_HEIGHT)
-  }
-
   #draw() {
     const top = Math.min(Math.floor(this.element.scrollTop / ROW_HEIGHT), this.#rows.length)
     const first = Math.max(0, top - MARGIN_ROWS)
-    const drawn = this.#rows.slice(first, top + this.#capacity + MARGIN_ROWS)
+    // The head's height is of no use here: new titles wrap until `--columns` is set.
+    const drawn = this.#rows.slice(first, top + Math.ceil(this.element.clientHeight / ROW_HEIGHT) + MARGIN_ROWS)
     const rows = drawn.map((row, offset) => {
       const cells = this.#columns.map((path) => this.#cellOf(row, first + offset, path))
       return h('div', { role: 'row', 'aria-rowindex': first + offset + 2 }, cells)
@@ -220,7 +217,7 @@ export class Grid {
   #press(event) {
     const { key, ctrlKey, altKey, metaKey } = event
     if (event.target !== this.#grid || altKey || metaKey || !this.#rows.length || this.#editor) return
-    const page = this.#capacity - 1
+    const page = Math.ceil((this.element.clientHeight - this.#head.offsetHeight) / ROW_HEIGHT) - 1
     const end = { Home: -Infinity, End: Infinity }[key]
     const down = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page }[key] ?? (ctrlKey ? end : 0)
     const right = { ArrowRight: 1, ArrowLeft: -1 }[key] ?? (ctrlKey ? 0 : end)

@@ -5,12 +5,12 @@ import { alertsLast } from '../alerts/marks.js'
 import { get, getText, hasStatus, Problem, whileBusy } from '../net/api.js'
 import { hasRight, link, on } from '../net/link.js'
 import { showUndoable } from '../topics/undo.js'
-import { ask, inform } from '../ui/dialog.js'
+import { ask, guardInput, inform } from '../ui/dialog.js'
 import { h, render } from '../ui/dom.js'
 import { field, form, showError, submit } from '../ui/form.js'
 import { counted, href, number, time } from '../ui/format.js'
 import { heading, linkTo, loaded, pager } from '../ui/page.js'
-import { badge, button, empty, facts, failure, loading, menu, onKey } from '../ui/widgets.js'
+import { badge, button, empty, facts, failure, fold, isPhone, loading, menu, onKey } from '../ui/widgets.js'
 import { filterFor } from './branch.js'
 import { grouped, isFunction, parseAnswer, pathsIn, titleOf } from './columns.js'
 import { Grid } from './grid.js'
@@ -32,7 +32,7 @@ import {
 const DRAW_MS = 200
 /** The columns that are shown until the user chooses, and those that can be chosen. */
 const [COLUMNS_SHOWN, COLUMNS_MAX] = [30, 300]
-/** The objects that show which columns exist, for a search. */
+/** The objects that show which columns exist. */
 const SAMPLE_OBJECTS = 200
 const LIMITS = { 100: '100', 1000: '1,000', 10000: '10,000' }
 const HELP = [
@@ -118,7 +118,10 @@ class TableScreen {
     () => this.#change(Object.fromEntries(filteredColumns(this.#state).map((path) => [path, '']))),
     { class: 'link' },
   )
-  #actions = h('div', 'row')
+  #actions = h('div', 'row tools')
+  #fold = fold('Query and tools')
+  #subject = h('span', 'mono')
+  #summary = h('div', 'folded', this.#subject, this.#fold)
   /** Kept, because it is busy across updates. */
   #export = button('Export CSV', async () => {
     // Unlike the other modules, this one is loaded on demand.
@@ -150,11 +153,11 @@ class TableScreen {
     const search = h('a', { href: href('search') }, 'Search')
     const purpose = ['A live row for each object. ', search, ' finds single topics by their text.']
     root.classList.add('of-objects')
-    root.append(heading('Table', purpose), this.#criteria, this.#start, this.#table)
+    root.append(heading('Table', purpose), this.#summary, this.#criteria, this.#start, this.#table)
     this.#grid.element.append(this.#nothing)
     onKey('p', () => this.#state.filter && this.#togglePause(), signal)
     on('link', () => this.#drawSoon(), signal)
-    addEventListener('beforeunload', (event) => this.#grid.hasInput && event.preventDefault(), { signal })
+    guardInput('Your edit of a cell', () => this.#grid.hasInput, signal)
   }
 
   /** @param {Route} route */
@@ -165,7 +168,9 @@ class TableScreen {
       const name = control.name.slice(1)
       if (state[name] !== former[name]) control.value = state[name] ?? (name === 'limit' ? LIMIT_DEFAULT : '')
     }
-    this.#table.hidden = !state.filter
+    render(this.#subject, [state.filter, state.search, state.where].filter(Boolean).join(' · '))
+    this.#table.hidden = this.#summary.hidden = !state.filter
+    if (!state.filter) this.#fold.ariaExpanded = 'false'
     this.#start.hidden = Boolean(state.filter)
     if (state.filter !== former.filter) {
       ;[this.#result, this.#found, this.#texts, this.#ordered] = [new LiveResult(), new Set(), new Set(), []]
@@ -244,6 +249,7 @@ class TableScreen {
 
   #showMistake() {
     const [{ error }, { where }] = [this.#result, this.#state]
+    this.#fold.ariaExpanded = 'true'
     const [place] = /(?<=where: column )\d+/.exec(error?.message ?? '') ?? []
     if (!error || !where || !place) return showError(this.#criteria, error)
     // Beside filters, the condition of the user is in parentheses.
@@ -281,10 +287,17 @@ class TableScreen {
       .flatMap(pathsIn)
     this.#discover(this.#result.rows)
     if (this.#result.currentAt) for (const path of [...chosen, ...used]) found.add(path)
-    if (found.size !== this.#ordered.length) this.#ordered = grouped(alertsLast(found))
+    if (found.size !== this.#ordered.length) this.#ordered = this.#arrange(grouped(alertsLast(found)))
     const shown = new Set([...(chosen.length ? chosen : alertsLast(found).slice(0, COLUMNS_SHOWN)), ...used, ...functions])
     const all = [...new Set([...this.#ordered, ...shown])]
     return [all.filter((path) => shown.has(path)), all]
+  }
+
+  /** @type {(paths: string[]) => string[]} a phone shows only two columns, so there the fullest come first */
+  #arrange(paths) {
+    const sample = this.#result.rows.slice(0, SAMPLE_OBJECTS)
+    const count = (/** @type {string} */ path) => sample.filter(({ cells }) => cells.has(path)).length
+    return isPhone() ? paths.toSorted((a, b) => count(b) - count(a)) : paths
   }
 
   #toSearch() {
@@ -348,7 +361,7 @@ class TableScreen {
     if (state === 'loading') return badge('plain', 'Loading…')
     if (hasStatus(error, 429)) return badge('warn', 'Node busy…')
     if (state !== 'live') return state === 'stale' ? badge('warn', 'Reconnecting…') : badge('bad', 'Stopped')
-    if (link.state !== 'ready') return badge('warn', 'Not current')
+    if (link.state !== 'ready') return badge('warn', 'May be stale')
     return badge('good', this.#grid.isEditing ? 'Live; order held' : 'Live')
   }
 

@@ -89,7 +89,7 @@ function payloadWith({ topic, members, model }, record, value) {
   }
   const payload = withValue(jsonOf(record), members, value)
   if (payload) return payload
-  throw new Problem({ detail: `The value of ${topic} has no JSON object for this member. Edit it in Topics.` })
+  throw new Problem({ detail: `The value of ${topic} has no JSON object for this field. Edit it in Topics.` })
 }
 
 /**

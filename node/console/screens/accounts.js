@@ -3,7 +3,7 @@
 import { get, guardOf, send } from '../net/api.js'
 import { link, on } from '../net/link.js'
 import { pagesBy } from '../net/lists.js'
-import { ask, confirm, inform } from '../ui/dialog.js'
+import { ask, confirm, inform, outlast } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import { beside, checkbox, field, form, lines, pairs, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
@@ -339,7 +339,7 @@ function createToken() {
     }
     const created = await send('post', '/v1/security/tokens', {}, { body })
     reportChange(`Created the token ${created.id}.`, created)
-    inform('Your new token', [
+    const shown = inform('Your new token', [
       h('p', 'note warn', 'Copy it now. The cluster stores only its hash, and cannot show it again.'),
       code(created.token),
       h(
@@ -348,5 +348,6 @@ function createToken() {
         button('Copy the token', () => copyText(created.token), { class: 'primary' }),
       ),
     ])
+    outlast(shown)
   })
 }

@@ -17,9 +17,18 @@ const CHARTS = [
   ['Deliveries per second', (sample) => sample.deliveries_per_s],
   ['Clients', (sample) => sample.client_count],
   ['Write latency, p99', (sample) => sample.write_p99_us, format.micros],
-  ['Log sync time, p99', (sample) => sample.log_fsync_p99_us, format.micros],
+  ['Log flush time, p99', (sample) => sample.log_fsync_p99_us, format.micros],
   ['Memory in MiB', (sample) => sample.memory_bytes && Math.round(sample.memory_bytes / 2 ** 20)],
 ]
+
+const ADDING = [
+  'Add its peer address to the setting “nodes” of every node, and restart them one at a time.',
+  'Then start the new node with an empty data directory.',
+].join(' ')
+const CHANGING = [
+  'To replace this node, start one with an empty data directory at the same address.',
+  'To remove it, take its address out of the setting “nodes” of every node, and restart them one at a time.',
+].join(' ')
 
 /** @type {OpenScreen} */
 export function open(root, _route, signal) {
@@ -34,9 +43,7 @@ export function open(root, _route, signal) {
       section('The last 15 minutes', chartsOf(history)),
     ]
   })
-  const add = button('Add a node…', () =>
-    showCommands('Add a node', { 'With a vote': 'member add', 'Without a vote, as a learner': 'member add --learner' }),
-  )
+  const add = button('Add a node…', () => showCommands('Add a node', ADDING, { 'Follow its progress': 'member list' }))
   root.append(
     heading('Cluster', 'Every node holds all data. A write needs a majority of the voting nodes, the quorum.', add),
     content,
@@ -125,7 +132,11 @@ function membersOf({ members }) {
     ['Free disk', ({ disk_free_bytes }) => format.bytes(disk_free_bytes), 'number'],
     ['Memory', ({ memory, memory_bytes }) => format.bytes(memory?.used_bytes ?? memory_bytes), 'number'],
     ['Up for', ({ uptime_s }) => format.seconds(uptime_s), 'number'],
-    ['Actions', (member) => button('Commands', () => showCommands(`Change node ${member.id}`, commandsFor(member))), 'controls'],
+    [
+      'Actions',
+      (member) => button('Commands', () => showCommands(`Change node ${member.id}`, CHANGING, commandsFor(member))),
+      'controls',
+    ],
   ])
 }
 
@@ -170,27 +181,14 @@ function chartsOf({ members, step_s }) {
 const commandsFor = ({ id, role, reachable }) => ({
   'Move its clients away before a restart': reachable && `node drain ${id} --wait`,
   'Make it the leader': reachable && role === 'voter' && `leader transfer --to ${id}`,
-  'Give it a vote': role === 'learner' && `member promote ${id}`,
-  'Replace it by a new node': `member add --replace ${id}`,
-  'Remove it for good': `member remove ${id}`,
 })
 
-/** @type {(title: string, commands: Record<string, string | false>) => void} */
-function showCommands(title, commands) {
+/** @type {(title: string, advice: string, commands: Record<string, string | false>) => void} */
+function showCommands(title, advice, commands) {
   const start = `banyanctl --endpoint ${link.base.slice(0, -1)}`
   const lines = Object.entries(commands).map(
     ([effect, command]) => command && h('div', 'field', h('span', 'label', effect), code(`${start} ${command}`)),
   )
-  inform(
-    title,
-    [
-      h(
-        'p',
-        'muted',
-        'The console does not change members. Run one of these in a terminal; with --dry-run it only shows the effects.',
-      ),
-      lines,
-    ],
-    true,
-  )
+  const other = 'A cluster without the setting “nodes” uses the commands of “banyanctl member --help” instead.'
+  inform(title, [h('p', '', advice), h('p', 'muted', other), lines], true)
 }

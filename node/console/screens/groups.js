@@ -1,4 +1,4 @@
-// Groups: shared subscriptions with their members and their oldest messages.
+// Groups: shared subscriptions with their workers and their oldest messages.
 
 import { get, Problem, send } from '../net/api.js'
 import { confirm } from '../ui/dialog.js'
@@ -14,7 +14,7 @@ import { connection } from './sessions.js'
 
 /** @typedef {import('./counts.js').Letters} Letters */
 
-/** Each comes with up to 100 members. */
+/** Each comes with up to 100 workers. */
 const PAGE_GROUPS = 10
 
 /** @type {OpenScreen} */
@@ -35,7 +35,7 @@ export function open(root, { query }, signal) {
   )
   const fields = [field('Group or filter contains', 'contains', contains), field('Tenant', 'tenant', tenant)]
   root.append(
-    heading('Groups', 'Shared subscriptions: each message goes to one member of the group.', newPolicyButton()),
+    heading('Groups', 'Shared subscriptions: each message goes to one worker of the group.', newPolicyButton()),
     warningsOf(signal, 'policies'),
     form('inline', fields, submit('Find', { class: null }), (values) => location.assign(format.href('groups', '', values))),
     list,
@@ -67,7 +67,7 @@ async function lettersOf({ group: name, tenant: own }, signal) {
 function describe(item, letters) {
   const { group, tenant, filter, members, member_count, waiting_messages, waiting_is_partial, oldest, ends_in_s, ...order } = item
   const waiting = badge(waiting_messages ? 'warn' : 'good', `${format.atLeast(waiting_messages, waiting_is_partial)} waiting`)
-  const count = [format.counted(member_count, 'member'), member_count > members.length && `, ${members.length} shown`]
+  const count = [format.counted(member_count, 'worker'), member_count > members.length && `, ${members.length} shown`]
   const title = h(
     'div',
     'heading',
@@ -75,7 +75,7 @@ function describe(item, letters) {
     h('div', 'row', h('span', 'muted', count), order.handing_over && badge('warn', 'keys are moving'), waiting),
   )
   const rows = table(members, [
-    ['Member', ({ client_id }) => sessionLink(client_id, tenant), 'mono'],
+    ['Worker', ({ client_id }) => sessionLink(client_id, tenant), 'mono'],
     [
       'Connection',
       ({ node, client_id }) => [connection(node), client_id === order.waits_for && badge('warn', 'all wait for it')],
@@ -85,20 +85,20 @@ function describe(item, letters) {
   ])
   const ending =
     typeof ends_in_s === 'number' &&
-    h('p', 'note warn', `Unless a member joins, the group ends in ${format.seconds(ends_in_s)} and drops its waiting messages.`)
+    h('p', 'note warn', `Unless a worker joins, the group ends in ${format.seconds(ends_in_s)} and drops its waiting messages.`)
   const counts = h('div', 'card', facts(countFacts(item.counts, format.atLeast(waiting_messages, waiting_is_partial), letters)))
   return h('section', 'stack', title, ending, counts, oldest && message(group, tenant ?? undefined, oldest), rows)
 }
 
 /** @type {(name: string, tenant: string | undefined, oldest: Api['OldestMessage']) => HTMLElement} */
 function message(name, tenant, { cursor, topic, age_s, holder, deliveries, retry_in_s }) {
-  const effect = 'It becomes a dead letter. A member that has it is disconnected.'
+  const effect = 'It becomes a dead letter. A worker that has it is disconnected.'
   const skip = async () => {
     const { dead_letter } = await send('post', '/v1/groups/{name}/skip', { name, tenant, cursor })
     notify('good', `The dead letter is ${dead_letter}.`)
   }
   const question = () => confirm(`Skip the message ${cursor}?`, effect, 'Skip message', skip)
-  const waits = typeof retry_in_s === 'number' ? `pauses for ${format.seconds(retry_in_s)}` : 'waits for a member'
+  const waits = typeof retry_in_s === 'number' ? `pauses for ${format.seconds(retry_in_s)}` : 'waits for a worker'
   const details = facts([
     ['Oldest message', h('span', 'mono', topic ?? cursor)],
     ['Age', format.seconds(age_s)],

@@ -2,6 +2,7 @@
 
 import { get, Problem, send } from '../net/api.js'
 import { emit } from '../net/link.js'
+import { trimmedNote } from '../topics/past.js'
 import { ask, inform } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import { submit } from '../ui/form.js'
@@ -17,7 +18,7 @@ const ROWS = 50
 /** A range of revisions with more operations is narrowed rather than read. */
 const RANGE_OPERATIONS_MAX = 500
 /** No value meets this condition, and a feed does not apply it to deletions. */
-const NO_VALUES = '!topic'
+export const NO_VALUES = '!topic'
 
 /** @type {(item: Api['ChangeItem']) => Content} */
 export function changeOf(item) {
@@ -30,12 +31,14 @@ export function changeOf(item) {
  *
  * @type {(past: Past, where: string | undefined, since: number, until: number) => Promise<Operation[] | undefined>}
  */
-async function operationsIn({ filter, signal }, where, since, until) {
+async function operationsIn(past, where, since, until) {
+  const { filter, signal } = past
   /** @type {Operation[]} */
   const operations = []
   const query = { filter: [filter], where, every: true, since: String(since), limit: 1000, json: false, preview: 120 }
   for (;;) {
     const page = await get('/v1/changes', query, signal)
+    if (page.horizon && page.horizon.revision > past.horizon.revision) past.horizon = page.horizon
     for (const item of page.items) {
       if (item.revision > until) return operations
       const levels = item.topic.split('/')
@@ -91,9 +94,10 @@ export function changesOf(past, onlyDeletions) {
       deleted > 0 && badge('bad', `${counted(deleted, 'topic')} ${first.expired ? 'expired' : 'deleted'}`),
     ]
   }
+  const opened = past.horizon
   return morePages(
     (cursor) => latestOperations(past, onlyDeletions ? NO_VALUES : undefined, Number(cursor ?? past.revision)),
-    (operations) =>
+    (operations) => [
       table(
         operations,
         [
@@ -106,6 +110,8 @@ export function changesOf(past, onlyDeletions) {
         ],
         empty(onlyDeletions ? 'No deletions' : 'No changes'),
       ),
+      past.horizon.revision > opened.revision && trimmedNote(past.horizon),
+    ],
   )
 }
 

@@ -1,6 +1,7 @@
 // The stored values of one topic: a chart of a number in them, their writers, and their differences.
 
 import { get } from '../net/api.js'
+import { trimmedNote } from '../topics/past.js'
 import { chartOfPast } from '../topics/plot.js'
 import { inform } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
@@ -31,6 +32,8 @@ export async function valuesOfTopic(past) {
   /** @param {string} [cursor] */
   const load = (cursor) => read(past, { order: 'desc', limit: ROWS, cursor })
   const latest = await load()
+  /** @type {Api['Horizon'] | undefined} */
+  let trimmed
   /** @param {Api['ChangeItem']} item */
   function actions(item) {
     // The oldest value may have been written before the horizon.
@@ -43,8 +46,12 @@ export async function valuesOfTopic(past) {
     ]
   }
   const list = morePages(
-    async (cursor) => (cursor ? load(cursor) : latest),
-    (items) =>
+    async (cursor) => {
+      const page = cursor ? await load(cursor) : latest
+      if (page.truncated) trimmed = page.horizon
+      return page
+    },
+    (items) => [
       table(
         items,
         [
@@ -56,6 +63,8 @@ export async function valuesOfTopic(past) {
         ],
         empty('No values of this topic', 'Changes, Deletions and Tree include the topics beneath it.'),
       ),
+      trimmed && trimmedNote(trimmed),
+    ],
   )
   const chart = chartOfPast(past.topic, latest.items, past.revision, past.signal)
   return [chart && h('div', 'card stack tall', chart), list]

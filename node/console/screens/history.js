@@ -3,6 +3,7 @@
 
 import { get, guardOf, Problem, send } from '../net/api.js'
 import { on } from '../net/link.js'
+import { missingNote, saveHistory } from '../topics/past.js'
 import { ask, confirm, inform } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import { beside, field, form, lines, submit } from '../ui/form.js'
@@ -11,7 +12,7 @@ import { oneLine, payloadOf, propertiesOf, writerOf } from '../ui/message.js'
 import { heading, intro, live, loaded, morePages, PAGE_ROWS, table } from '../ui/page.js'
 import { warningsOf } from '../ui/warnings.js'
 import { button, empty, tab, WRITES } from '../ui/widgets.js'
-import { changesOf, previewRevert } from './history-changes.js'
+import { changesOf, NO_VALUES, previewRevert } from './history-changes.js'
 import { valuesOfTopic } from './history-values.js'
 
 /**
@@ -58,13 +59,17 @@ export function open(root, { path: topic, query }, signal) {
     const revision = earlier ? (await get('/v1/topics', { ...selection, ...earlier }, signal)).revision : latest
     const extent = `Complete from ${format.dateTime(horizon.time)}, shown up to revision ${revision}.`
     const refresh = !earlier && [' This page is not updated. ', button('Refresh', reopen, LINK)]
+    const shown = { filter: selection.filter, until: revision, where: current === 'Deletions' ? NO_VALUES : undefined }
+    const save = current !== 'Tree' && button('Export CSV', () => saveHistory(shown, signal))
     return [
-      h('p', 'hint', extent, partial && ' Topics without a history are absent.', refresh),
+      h('div', 'heading', h('p', 'hint', extent, partial && ' Topics without a history are absent.', refresh), save),
       await PARTS[current]({ topic, filter, revision, horizon, moment, signal }),
     ]
   }
   const content = load().catch((error) => {
     if (error instanceof Problem && error.body.type === '/problems/no-history') return noHistory(filter)
+    const horizon = error instanceof Problem && error.body.horizon
+    if (horizon) return missingNote('This moment lies before the oldest kept value. Enter a later one in “As of”.', horizon)
     throw error
   })
   root.append(chooser(topic, moment, current.toLowerCase()), loaded(content))

@@ -43,7 +43,7 @@ export function open(root, _, signal) {
   ])
   const create = button('New rule', () => edit(), { ...ADMIN, class: 'primary' })
   root.append(
-    heading('Keep', 'A rule stores matching messages as if they had retain and QoS 1.', create),
+    heading('Keep rules', 'A keep rule stores matching messages as if they had retain and QoS 1.', create),
     warningsOf(signal, 'keeps'),
     list,
   )

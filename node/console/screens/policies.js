@@ -42,7 +42,7 @@ export function policyTable(page) {
   const remove = (scoped) =>
     confirm(
       `Delete the policy of ${scoped.group}?`,
-      'A group with members keeps its messages. One without members ends, and drops them.',
+      'A group with workers keeps its messages. One without workers ends, and drops them.',
       'Delete',
       () => send('delete', '/v1/groups/{name}/policy', scopeOf(scoped)),
     )
@@ -85,7 +85,7 @@ function edit(former) {
       ...NUMBER,
       min: 0,
       placeholder: `${idleDefaultOf(former)}`,
-      hint: 'Messages wait for this long after the last member has left. 0 ends the group at once.',
+      hint: 'Messages wait for this long after the last worker has left. 0 ends the group at once.',
     }),
     field('Topic of dead letters', 'dead_letters', policy?.dead_letters, LETTERS_FIELD),
     checkbox('Meant for several users, who may read each other’s dead letters', 'shared', policy?.shared),

@@ -33,7 +33,7 @@ export function open(root, { path, query }, signal) {
     Check: check,
   }
   root.append(
-    heading('Security', 'Users have roles, roles have rules, and a token acts for a user.'),
+    heading('Security', 'Users have roles, roles have access rules, and a token acts for a user.'),
     tabs('security', path, parts),
   )
 }

@@ -3,7 +3,7 @@
 import { explain, hasStatus, Problem, request, send } from '../net/api.js'
 import { emit, link, on } from '../net/link.js'
 import { token } from '../storage.js'
-import { ask } from '../ui/dialog.js'
+import { ask, outlast } from '../ui/dialog.js'
 import { h } from '../ui/dom.js'
 import { field, submit } from '../ui/form.js'
 import * as format from '../ui/format.js'
@@ -37,7 +37,7 @@ export function signIn() {
     const user = values.token.trim() ? await userOf(next) : values.user
     replaceToken(next, Boolean(owner) && owner !== user)
   }
-  dialog = ask('Sign in', fields, submit('Sign in'), action, { keepsDraft: false })
+  dialog = outlast(ask('Sign in', fields, submit('Sign in'), action, { keepsDraft: false }))
 }
 
 /** @param {string} text */

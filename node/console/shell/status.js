@@ -106,8 +106,6 @@ function draw() {
   render(byId('health'), health())
   if (hasRight('monitor')) byId('health').setAttribute('href', '#/cluster')
   else byId('health').removeAttribute('href')
-  // The first section of Sync is for administrators.
-  byId('sync').setAttribute('href', hasRight('admin') ? '#/sync' : '#/sync/jobs')
   render(byId('account'), link.me?.user ?? 'Sign in')
   render(
     byId('bars'),

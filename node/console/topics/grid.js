@@ -4,7 +4,7 @@ import { columns as chosen } from '../storage.js'
 import { h, render } from '../ui/dom.js'
 import * as format from '../ui/format.js'
 import { oneLine, sizeOf } from '../ui/message.js'
-import { menu, notifyFailure } from '../ui/widgets.js'
+import { isPhone, menu, notifyFailure } from '../ui/widgets.js'
 
 /** @import { Entry, Row, Tree } from './tree.js' */
 
@@ -154,7 +154,7 @@ export class Grid {
     // On a narrow screen the panel covers the tree, so the first tap on a branch only opens it.
     const opens = entry.isBranch && !entry.window
     if (opens) this.#toggle(row)
-    if (entry.topic && !(opens && matchMedia('(width < 640px)').matches)) location.assign(format.href('topics', entry.topic))
+    if (entry.topic && !(opens && isPhone())) location.assign(format.href('topics', entry.topic))
   }
 
   /** @param {KeyboardEvent} event */

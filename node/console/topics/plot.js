@@ -8,7 +8,9 @@ import * as format from '../ui/format.js'
 import { parseJson, SHOWN_MAX } from '../ui/message.js'
 import { live, loaded } from '../ui/page.js'
 import { OUTAGE_FACTOR, sampleOf, timeline } from '../ui/timeline.js'
+import { button } from '../ui/widgets.js'
 import { isFollowed, SAMPLED, valuesSeen } from './live.js'
+import { missingNote, saveHistory } from './past.js'
 
 /** @import { Sample } from '../ui/timeline.js' */
 
@@ -24,6 +26,14 @@ const PERIODS = { 900: '15 minutes', 3600: '1 hour', 86400: '24 hours', 604800: 
 const PAYLOADS = { json: false, preview: SHOWN_MAX }
 
 /** @typedef {{ timestamp: number, payload?: string | null }} Value */
+/**
+ * @typedef {object} Period what a chart shows of a history
+ * @property {string} title
+ * @property {Sample[]} samples
+ * @property {number} revision
+ * @property {Query<'/v1/history', 'get'>} selection
+ * @property {Api['Horizon']} [horizon] if the period begins before it
+ */
 
 /**
  * The numbers in a JSON value, by their paths as in RFC 9535. `true` and `false` count as 1 and 0.
@@ -56,10 +66,10 @@ const isoTime = (at) => new Date(at / 1000).toJSON()
 async function readHistory(query, signal) {
   const all = await get('/v1/history', query, signal)
   while (all.next && (all.steps ?? all.items).length < query.limit) {
-    const { items, steps, next } = await get('/v1/history', { ...query, cursor: all.next }, signal)
+    const { items, steps, next, horizon, truncated } = await get('/v1/history', { ...query, cursor: all.next }, signal)
     all.items.push(...items)
     all.steps?.push(...(steps ?? []))
-    all.next = next
+    Object.assign(all, { next }, truncated && { horizon, truncated })
   }
   return all
 }
@@ -67,8 +77,7 @@ async function readHistory(query, signal) {
 /**
  * Reads the period that ends with the last change up to the revision `until`.
  *
- * @type {(selection: { topic: string, until?: number }, path: string, period_s: number, signal: AbortSignal) =>
- *   Promise<{ title: string, samples: Sample[], revision: number }>}
+ * @type {(selection: { topic: string, until?: number }, path: string, period_s: number, signal: AbortSignal) => Promise<Period>}
  */
 async function readPeriod(selection, path, period_s, signal) {
   const newest = await readHistory({ ...selection, order: 'desc', limit: 1, values: false }, signal)
@@ -77,13 +86,14 @@ async function readPeriod(selection, path, period_s, signal) {
   const period = { ...selection, until: revision, from: isoTime(Math.max(0, end - period_s * 1e6)) }
   const values = await readHistory({ ...period, order: 'desc', limit: STEPS, ...PAYLOADS }, signal)
   const samples = values.items.map((item) => sampleAt(item, path)).reverse()
-  if (!values.next) return { title: path, samples, revision }
+  const plain = { title: path, samples, revision, selection: period, horizon: values.truncated ? values.horizon : undefined }
+  if (!values.next) return plain
 
   const [oldest] = (await readHistory({ ...period, limit: 1, values: false }, signal)).items
   const step_s = Math.ceil((Math.min(period_s * 1e6, end - (oldest?.timestamp ?? end)) + 1) / 1e6 / STEPS)
-  const { steps } = await readHistory({ ...period, step_s, path, limit: 2 * STEPS }, signal)
+  const { steps, horizon, truncated } = await readHistory({ ...period, step_s, path, limit: 2 * STEPS }, signal)
   // Nodes make no steps of `true` and `false`.
-  if (!steps?.length) return { title: `${path} in the last ${samples.length} values`, samples, revision }
+  if (!steps?.length) return { ...plain, title: `${path} in the last ${samples.length} values` }
 
   const { items: changes } = await readHistory({ ...period, order: 'desc', limit: CHANGES_MAX, values: false }, signal)
   /** @param {number} [at] */
@@ -96,11 +106,27 @@ async function readPeriod(selection, path, period_s, signal) {
     ...steps.map((step) => ({ ...step, until: Math.min(step.at + step_s * 1e6, end) })),
     ...deletions.map(({ timestamp }) => sampleOf(timestamp)),
   ]
-  return { title: `${path} in steps of ${format.seconds(step_s)}`, samples: all.sort((a, b) => a.at - b.at), revision }
+  return {
+    title: `${path} in steps of ${format.seconds(step_s)}`,
+    samples: all.sort((a, b) => a.at - b.at),
+    revision,
+    selection: { ...period, step_s, path },
+    horizon: truncated ? horizon : plain.horizon,
+  }
 }
 
 /** @type {(samples: Sample[], period_s: number) => number} */
 const startOf = (samples, period_s) => (samples.at(-1)?.until ?? 0) - period_s * 1e6
+
+/** @type {(period: Period, period_s: number, signal: AbortSignal, now?: number) => Content} */
+function chartOf({ title, samples, revision, selection, horizon }, period_s, signal, now) {
+  const start = startOf(samples, period_s)
+  // A live chart has moved on since it was selected.
+  const shown = { ...selection, until: revision, from: isoTime(Math.max(0, start)) }
+  const save = button(`Export ${selection.step_s ? 'these steps' : 'this period'} as CSV`, () => saveHistory(shown, signal))
+  const warning = horizon && start < horizon.time && missingNote('This period begins before the oldest kept value.', horizon)
+  return h('div', 'stack', warning, timeline(title, samples, start, now), h('div', 'row', save))
+}
 
 /**
  * Returns a function that gives the present time by the clock that stamps the values. It assumes the browser's clock until it
@@ -128,21 +154,23 @@ function clockOfValues() {
  */
 function followHistory(topic, path, period_s, signal) {
   const clock = clockOfValues()
-  /** @type {Awaited<ReturnType<typeof readPeriod>> | undefined} */
+  /** @type {Period | undefined} */
   let shown
   async function extend() {
     if (!shown || shown.samples.length > 4 * STEPS) return readPeriod({ topic }, path, period_s, signal)
     const from = isoTime(shown.samples.at(-1)?.until ?? 0)
-    const { items, next, revision } = await readHistory({ topic, from, since: shown.revision, limit: STEPS, ...PAYLOADS }, signal)
-    if (next) return readPeriod({ topic }, path, period_s, signal)
+    const further = { topic, from, since: shown.revision, limit: STEPS, ...PAYLOADS }
+    const { items, next, revision, horizon } = await readHistory(further, signal)
+    // The history has dropped changes that the chart has not read.
+    if (next || horizon.revision > shown.revision) return readPeriod({ topic }, path, period_s, signal)
     const all = [...shown.samples, ...items.map((item) => sampleAt(item, path))].sort((a, b) => a.at - b.at)
     const start = startOf(all, period_s)
     // The last sample before the period may hold within it.
     return { ...shown, samples: all.filter((_, index) => (all[index + 1]?.at ?? Infinity) > start), revision }
   }
   async function draw() {
-    const { title, samples } = (shown = await extend())
-    return timeline(title, samples, startOf(samples, period_s), clock(samples.at(-1)?.until))
+    shown = await extend()
+    return chartOf(shown, period_s, signal, clock(shown.samples.at(-1)?.until))
   }
   return live(signal, draw, REDRAW_MS)
 }
@@ -202,11 +230,7 @@ function chooser(values, period_s, signal, show) {
  */
 export const chartOfPast = (topic, latest, until, signal) =>
   chooser(latest, 86_400, signal, (path, period_s, signal) =>
-    loaded(
-      readPeriod({ topic, until }, path, period_s, signal).then(({ title, samples }) =>
-        timeline(title, samples, startOf(samples, period_s)),
-      ),
-    ),
+    loaded(readPeriod({ topic, until }, path, period_s, signal).then((period) => chartOf(period, period_s, signal))),
   )
 
 /**
@@ -217,9 +241,11 @@ export const chartOfPast = (topic, latest, until, signal) =>
 export async function plot(topic) {
   const closed = new AbortController()
   const { signal } = closed
+  const address = location.hash
   const past = await readHistory({ topic, order: 'desc', limit: 50, ...PAYLOADS }, signal).catch((error) => {
     if (!(error instanceof Problem && error.body.type === '/problems/no-history')) throw error
   })
+  if (location.hash !== address) return
   const content = past
     ? chooser(past.items, 3600, signal, (path, period_s, signal) => followHistory(topic, path, period_s, signal))
     : chooser(valuesSeen(topic), undefined, signal, (path, _, signal) => followSeen(topic, path, signal))

@@ -1,4 +1,6 @@
 // Dialogs. Only Cancel discards input: a form that is closed in another way is kept as a draft.
+//
+// A dialog belongs to the address at which it was opened, and closes when the user leaves that, as by Back.
 
 import { on } from '../net/link.js'
 import { h } from './dom.js'
@@ -10,9 +12,18 @@ export const STAY = Symbol('stay')
 
 /** @type {Map<string, HTMLDialogElement>} the dialogs with unsaved input, open or not, by their keys */
 const drafts = new Map()
+/** @type {WeakMap<HTMLDialogElement, string>} */
+const addresses = new WeakMap()
+/** @type {WeakSet<HTMLDialogElement>} */
+const lasting = new WeakSet()
 
 addEventListener('beforeunload', (event) => {
   if (drafts.size) event.preventDefault()
+})
+addEventListener('hashchange', () => {
+  for (const element of document.querySelectorAll('dialog')) {
+    if (!lasting.has(element) && addresses.get(element) !== location.hash) element.close()
+  }
 })
 on('signed-out', () => {
   drafts.clear()
@@ -30,8 +41,29 @@ function frame(title, content, isWide) {
 
 /** @type {(element: HTMLDialogElement) => HTMLDialogElement} */
 function open(element) {
+  addresses.set(element, location.hash)
   if (!element.open) document.body.appendChild(element).showModal()
   return element
+}
+
+/**
+ * Lets a dialog stay open when the address changes, because its content would be lost.
+ *
+ * @type {(element: HTMLDialogElement) => HTMLDialogElement}
+ */
+export function outlast(element) {
+  lasting.add(element)
+  return element
+}
+
+/**
+ * For input outside of dialogs: asks before the page is closed, and reports its loss when `signal` ends its screen.
+ *
+ * @type {(subject: string, hasInput: () => boolean, signal: AbortSignal) => void}
+ */
+export function guardInput(subject, hasInput, signal) {
+  addEventListener('beforeunload', (event) => hasInput() && event.preventDefault(), { signal })
+  signal.addEventListener('abort', () => hasInput() && notify('warn', `${subject} was not saved.`))
 }
 
 /**
@@ -61,7 +93,9 @@ export function ask(title, fields, buttons, action, { isWide = false, keepsDraft
   const draft = drafts.get(key)
   if (draft) return open(draft)
 
+  let isFinished = false
   function finish() {
+    isFinished = true
     drafts.delete(key)
     element.close()
   }
@@ -77,9 +111,11 @@ export function ask(title, fields, buttons, action, { isWide = false, keepsDraft
   })
   const element = frame(title, content, isWide)
   const initial = JSON.stringify(valuesOf(content))
-  element.oninput = () =>
-    keepsDraft && JSON.stringify(valuesOf(content)) !== initial ? drafts.set(key, element) : drafts.delete(key)
+  const isChanged = () => JSON.stringify(valuesOf(content)) !== initial
+  element.oninput = () => (keepsDraft && isChanged() ? drafts.set(key, element) : drafts.delete(key))
   element.addEventListener('close', () => {
+    const wasLeft = !isFinished && !lasting.has(element) && addresses.get(element) !== location.hash
+    if (wasLeft && !keepsDraft && isChanged()) notify('warn', `“${title}” was closed, and its input discarded.`)
     if (!drafts.has(key) || element.open) return
     const notice = notify(
       'warn',

@@ -111,8 +111,7 @@ export const tab = (label, href, isCurrent, needs) =>
 
 on('link', () => {
   document.querySelectorAll('button').forEach(gate)
-  for (const each of document.querySelectorAll('a'))
-    if (each.dataset.needs) each.hidden = !each.dataset.needs.split(' ').some(hasRight)
+  for (const each of document.querySelectorAll('a')) if (each.dataset.needs) each.hidden = !hasRight(each.dataset.needs)
 })
 on('signed-out', () => byId('notices').replaceChildren())
 
@@ -129,6 +128,20 @@ export function menu(label, ...items) {
     h('button', { class: 'opens', popovertarget: id }, label),
     h('div', { id, class: 'menu', popover: 'auto' }, items),
   )
+}
+
+/** As the narrow screens of the style sheet. */
+export const isPhone = () => matchMedia('(width < 640px)').matches
+
+/**
+ * A button that toggles its `aria-expanded`, by which the style sheet folds other elements away on a phone.
+ *
+ * @type {(label: string) => HTMLElement}
+ */
+export function fold(label) {
+  const element = h('button', { type: 'button', class: 'opens', 'aria-expanded': false }, label)
+  element.onclick = () => void (element.ariaExpanded = String(element.ariaExpanded !== 'true'))
+  return element
 }
 
 /** @param {string} text */
