@@ -72,8 +72,11 @@ test('browse, edit, delete and undo by keyboard alone', async () => {
   await becomes(() => payloads('a/#'), ['dry', 'wet'])
 
   await keys('?')
+  await page.locator('.manual:focus article').waitFor()
+  // Back over the link to the HTTP reference.
+  await keys('Shift+Tab', 'Shift+Tab', 'Enter')
   await see(page, 'Use the single keys')
-  await keys('Shift+Tab', 'Space', 'Escape', '/')
+  await keys('Tab', 'Space', 'Escape', '/')
   assert.equal(await page.locator('#search input:focus').count(), 0)
 })
 

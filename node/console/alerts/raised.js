@@ -1,6 +1,6 @@
 // The oldest raised alerts. A node reads all that the user may read to find them, so a long list is read rarely.
 
-import { get, getText } from '../net/api.js'
+import { get, getText, hasStatus } from '../net/api.js'
 import { on } from '../net/link.js'
 import { cellsOf } from '../objects/columns.js'
 import { elementsOf, membersOf, plain } from '../objects/json.js'
@@ -53,7 +53,11 @@ export class Raised {
     // The feed has neither new definitions nor changed rights, so an idle list is read too.
     if (!this.#isForced && (rate > RATE_MAX || (rate > RATE_IDLE && !(await this.#hasChanged())))) return
     this.#isForced = false
-    const text = await getText('/v1/raised-alerts', this.query, this.signal)
+    const text = await getText('/v1/raised-alerts', this.query, this.signal).catch((error) => {
+      // No alert has the name.
+      if (!hasStatus(error, 404)) throw error
+    })
+    if (!text) return void Object.assign(this, { items: [], count: 0, filters: [] })
     const { items, count, filters, now, revision } = Object.fromEntries(membersOf(text))
     Object.assign(this, { items: elementsOf(items).map(parseItem), count: Number(count), filters: JSON.parse(filters) })
     this.#read = { now: Number(now), at: Date.now() }
