@@ -34,12 +34,8 @@ pub(super) fn write_values(items: &[ChangeItem], target: impl Write) -> Result<(
 }
 
 /// `zone_s`: the offset from UTC in which the times are written.
-pub(super) fn write_steps<'a>(
-    steps: impl Iterator<Item = &'a PastStep>,
-    zone_s: i64,
-    target: impl Write,
-) -> Result<(), CliError> {
-    let rows = steps.map(|step| {
+pub(super) fn write_steps(steps: &[PastStep], zone_s: i64, target: impl Write) -> Result<(), CliError> {
+    let rows = steps.iter().map(|step| {
         [
             mark(&step.topic).into_owned(),
             format_in_zone(step.at, zone_s),

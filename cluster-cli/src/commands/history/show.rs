@@ -30,13 +30,13 @@ pub(crate) struct Show {
     /// Only writes up to this revision
     #[arg(long, value_name = "REVISION")]
     until: Option<u64>,
-    /// Sum up the numbers by steps of this length, such as 5m
-    #[arg(long, value_name = "TIME", value_parser = times::seconds)]
-    step: Option<u64>,
+    /// Sum up the numbers by steps of this length, such as 5m; `all`: one step from --from to --to
+    #[arg(long, value_name = "TIME", value_parser = Step::parse, requires_if("all", "from"), requires_if("all", "to"))]
+    step: Option<Step>,
     /// Shift the steps: with -2h, days begin at midnight in UTC+2
     #[arg(long, value_name = "TIME", value_parser = offset_s, requires = "step", allow_hyphen_values = true)]
     step_offset: Option<i128>,
-    /// The path of those numbers, such as '$.celsius' [default: the whole value]
+    /// The path of those numbers within each topic's value, such as '$.celsius' [default: the whole value]
     #[arg(long, requires = "step")]
     path: Option<String>,
     /// Only values that meet a condition such as '$.temp > 30', and all deletions
@@ -55,19 +55,42 @@ pub(crate) struct Show {
     read: ReadOptions,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Step {
+    Seconds(u64),
+    /// The whole range. Months differ in length, so no fixed step fits them.
+    All,
+}
+
+impl Step {
+    fn parse(text: &str) -> Result<Self, String> {
+        match text {
+            "all" => Ok(Self::All),
+            _ => times::seconds(text)
+                .map(Self::Seconds)
+                .map_err(|advice| format!("{advice}, or `all`")),
+        }
+    }
+}
+
 impl Show {
     /// Reads all pages and prints them as one list.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         if self.csv && output.is_json() {
             return Err(CliError::Usage("give either --csv or -o json".to_owned()));
         }
+        if self.step == Some(Step::All) && self.step_offset.is_some() {
+            return Err(CliError::Usage(
+                "`--step all` begins at --from: omit --step-offset".to_owned(),
+            ));
+        }
         let limit = self.limit.unwrap_or(u64::MAX);
-        let mut whole: PastPage = client.fetch(&self.call(None, limit))?;
+        let mut whole = self.fetch(client, None, limit)?;
         while let count = whole.steps.as_ref().map_or(whole.items.len(), Vec::len) as u64
             && count < limit
             && whole.next.is_some()
         {
-            let page: PastPage = client.fetch(&self.call(whole.next, limit - count))?;
+            let page = self.fetch(client, whole.next, limit - count)?;
             whole.items.extend(page.items);
             if let Some(steps) = &mut whole.steps {
                 steps.extend(page.steps.into_iter().flatten());
@@ -77,11 +100,16 @@ impl Show {
         }
         warn_if_partial(whole.partial);
         let printed = self.print(&whole, output);
+        if whole.steps.as_ref().is_some_and(Vec::is_empty) {
+            let path = self.path.as_deref().unwrap_or("$");
+            complain(&format_args!(
+                "no value in this range has a number at {path}; --path begins at the value of each topic, as in '$.celsius'"
+            ));
+        }
         // After the rows, where a long list does not hide it.
         if whole.truncated {
             complain(&format_args!(
-                "warning: values may be missing, because the history is complete only from {} (revision {}); \
-                 `banyanctl history list` shows its bounds",
+                "warning: values may be missing, because the history is complete only from {} (revision {})",
                 format_utc(whole.horizon.time),
                 whole.horizon.revision
             ));
@@ -92,10 +120,7 @@ impl Show {
     fn print(&self, whole: &PastPage, output: &mut Output<'_>) -> Result<(), CliError> {
         match &whole.steps {
             _ if output.is_json() => output.json(whole),
-            Some(steps) if self.csv => {
-                let steps = steps.iter().filter(|step| !self.ends_before_range(step));
-                csv_rows::write_steps(steps, self.zone_s(), output)
-            }
+            Some(steps) if self.csv => csv_rows::write_steps(steps, self.zone_s(), output),
             None if self.csv => csv_rows::write_values(&whole.items, output),
             Some(steps) => output.table(
                 ["TOPIC", "FROM", "COUNT", "MIN", "MEAN", "MAX", "LAST"],
@@ -108,16 +133,34 @@ impl Show {
         }
     }
 
-    /// Such a step has only the value that held at `--from`. A chart needs that value, but it would falsify a report.
-    fn ends_before_range(&self, step: &PastStep) -> bool {
-        let end_s = (step.at / 1_000_000).saturating_add(self.step.unwrap_or(0));
-        let from_s = self.from.as_deref().and_then(|from| from.parse::<f64>().ok());
-        from_s.is_some_and(|from_s| end_s as f64 <= from_s)
+    fn fetch(&self, client: &Client, cursor: Option<String>, remaining: u64) -> Result<PastPage, CliError> {
+        let mut page: PastPage = client.fetch(&self.call(cursor, remaining))?;
+        // A step before the range has only the value that held at `--from`. A chart needs it, but it would falsify a report.
+        if let (Some(steps), Some(length_s)) = (&mut page.steps, self.step_s())
+            && (self.csv || self.step == Some(Step::All))
+        {
+            steps.retain(|step| (step.at / 1_000_000).saturating_add(length_s) > whole_seconds(self.from.as_deref()));
+        }
+        Ok(page)
+    }
+
+    fn step_s(&self) -> Option<u64> {
+        self.step.map(|step| match step {
+            Step::Seconds(seconds) => seconds,
+            Step::All => whole_seconds(self.to.as_deref()).saturating_sub(whole_seconds(self.from.as_deref())) + 1,
+        })
+    }
+
+    fn step_offset_s(&self) -> Option<i128> {
+        match self.step? {
+            Step::Seconds(_) => self.step_offset,
+            Step::All => Some((whole_seconds(self.from.as_deref()) % self.step_s()?).into()),
+        }
     }
 
     /// The offset from UTC of the time zone in which steps of whole days begin at midnight; otherwise 0.
     fn zone_s(&self) -> i64 {
-        let has_days = self.step.is_some_and(|step| step.is_multiple_of(86_400));
+        let has_days = self.step_s().is_some_and(|step| step.is_multiple_of(86_400));
         let is_zone = |offset: &i128| has_days && offset % 60 == 0 && offset.abs() <= 14 * 3_600;
         self.step_offset.filter(is_zone).map_or(0, |offset| -offset as i64)
     }
@@ -130,8 +173,8 @@ impl Show {
             ("to", self.to.clone()),
             ("since", text(self.since)),
             ("until", text(self.until)),
-            ("step_s", text(self.step)),
-            ("step_offset_s", self.step_offset.map(|offset| offset.to_string())),
+            ("step_s", text(self.step_s())),
+            ("step_offset_s", self.step_offset_s().map(|offset| offset.to_string())),
             ("path", self.path.clone()),
             ("where", self.condition.clone()),
             ("order", self.reverse.then(|| "desc".to_owned())),
@@ -144,6 +187,12 @@ impl Show {
             ..Call::get("/v1/history")
         }
     }
+}
+
+/// Rounds a result of [`times::time`] down; 0 without one.
+fn whole_seconds(time: Option<&str>) -> u64 {
+    let seconds = time.and_then(|time| time.split('.').next()?.parse().ok());
+    seconds.unwrap_or(0)
 }
 
 fn value_row(item: &ChangeItem) -> [String; 6] {

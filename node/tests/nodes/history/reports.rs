@@ -131,6 +131,26 @@ fn csv_of_days_has_local_dates_and_no_day_before_the_range() {
 }
 
 #[test]
+fn one_step_covers_exactly_the_range() {
+    let cluster = start(1, &[]);
+    for (value, second) in [(9, 119), (1, 121), (2, 419), (9, 420)] {
+        write(&cluster, &format!("put plant/a {value} --timestamp {second}"));
+    }
+    let line = "history show plant/a --from 1970-01-01T00:02Z --to 1970-01-01T00:07Z --step all";
+    let step =
+        json!({"topic": "plant/a", "at": 120_000_000, "count": 2, "min": 1.0, "max": 2.0, "sum": 3.0, "last": 2.0});
+    assert_eq!(run(&cluster, line)["steps"], json!([step]));
+    assert_eq!(run(&cluster, &format!("{line} --limit 1"))["steps"], json!([step]));
+    let wrong_path = banyanctl::run(&cluster, &[0], &format!("{line} --path $.state.bar"));
+    assert!(
+        wrong_path.stderr.contains("has a number at $.state.bar"),
+        "{wrong_path:?}"
+    );
+    assert_refused(&cluster, "history show plant/a --from -1d --step all", "--to");
+    assert_refused(&cluster, &format!("{line} --step-offset 1m"), "omit --step-offset");
+}
+
+#[test]
 fn set_creates_a_history_and_changes_its_bounds() {
     let cluster = start(1, &[]);
     assert_refused(&cluster, "history set yard --keep 1d", "write its filter");
