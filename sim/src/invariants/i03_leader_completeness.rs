@@ -9,7 +9,8 @@ const ID: &str = "I-3";
 /// See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct LeaderCompleteness {
-    /// The last committed entry of each leader id (term, leader).
+    /// For each leader id (term, leader), the last entry that a node with this vote knew to be committed. The entry's own leader
+    /// id would be too early: a later leader can commit the entries of an earlier one (Raft, section 5.4.2).
     committed: BTreeMap<(u64, u64), LogIdSeen>,
 }
 
@@ -19,8 +20,10 @@ impl Invariant for LeaderCompleteness {
     }
 
     fn observe(&mut self, observation: &Observation<'_>) -> Result<(), Violation> {
-        for id in observation.nodes.iter().filter_map(|node| node.committed) {
-            let last = self.committed.entry((id.term, id.leader)).or_insert(id);
+        for node in observation.nodes {
+            let Some(id) = node.committed else { continue };
+            let vote = (node.term, node.vote_for.unwrap_or(0)).max((id.term, id.leader));
+            let last = self.committed.entry(vote).or_insert(id);
             if last.index < id.index {
                 *last = id;
             }
@@ -60,6 +63,14 @@ mod tests {
     fn a_later_leader_lacks_an_entry() {
         let moments = [vec![leader(1, 1, 5)], vec![leader(2, 2, 4)]];
         assert!(observe(&mut LeaderCompleteness::default(), &moments).is_err());
+    }
+
+    #[test]
+    fn a_deposed_leader_may_lack_an_old_entry_that_its_successor_has_committed() {
+        let mut successor = leader(3, 2, 9);
+        successor.committed = Some(id(1, 6));
+        let moments = [vec![leader(2, 2, 5), successor]];
+        assert!(observe(&mut LeaderCompleteness::default(), &moments).is_ok());
     }
 
     #[test]
