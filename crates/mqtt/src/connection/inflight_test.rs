@@ -163,7 +163,7 @@ fn restored_messages_are_due_within_the_window() {
     assert_eq!(inflight.due(8), Err(NotDue::Unknown));
     assert_eq!(inflight.puback(7), Ok(()));
     assert_eq!((inflight.len(), inflight.sent_count), (1, 1));
-    assert_eq!(inflight.reserve(AtLeastOnce), Some(9));
+    assert_eq!(inflight.reserve(AtLeastOnce), Some(1));
 }
 
 #[test]

@@ -260,8 +260,9 @@ fn resuming() {
             (DeliverResult::NotReserved, None)
         );
         // New messages do not reuse packet identifiers in flight.
-        assert_eq!(harness.connection.reserve(AtLeastOnce), Some(8));
-        assert_eq!(harness.connection.reserve(AtLeastOnce), Some(10));
+        for packet_id in [1, 2, 3, 4, 8, 10] {
+            assert_eq!(harness.connection.reserve(AtLeastOnce), Some(packet_id));
+        }
         assert_eq!(harness.pubcomp(9), [done(9)]);
         assert_eq!(harness.pubrec(6), [acknowledged(6, AckKind::Received)]);
     }
