@@ -13,21 +13,23 @@ pub const VALUES_BYTES_MAX: usize = 16 * 1024;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AlertSettings {
-    /// The roots of the objects: a topic filter without `#`.
+    /// Selects the root topic of each device, such as `cold/+/+`. It must not contain `#`.
     pub filter: String,
-    /// The condition that raises the alert, as in a query of objects.
+    /// The condition that raises the alert, written as in a query.
     #[serde(rename = "where")]
     pub condition: String,
-    /// Seconds for which the condition must hold before the alert is raised.
+    /// The time for which `where` must hold before the alert is raised.
+    ///
+    /// In seconds.
     #[serde(default)]
     pub for_s: u32,
-    /// A condition that must hold as well before a raised alert is cleared.
+    /// A raised alert is cleared only once this condition holds, and `where` no longer does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Up to 32 paths or functions, whose values are copied into the alert topic when it is written.
+    /// Up to 32 paths or functions. When the alert is raised, their values are copied into the alert topic.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub select: Vec<String>,
-    /// The alert topic below the root of each object; `alerts/NAME` by default.
+    /// The name of the alert topic, relative to the device's root topic. The default is `alerts/NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
 }

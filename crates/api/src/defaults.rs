@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 #[schemars(extend("required" = ["expiry_s"]))]
 pub struct Defaults {
-    /// The time after which a value expires. Without a limit, values of this subtree do not expire, despite a default above it.
+    /// The time after which a value in this subtree expires, unless its writer has set an expiry. An unlimited time overrides the
+    /// default of a parent subtree.
     ///
-    /// In seconds; `null` means no limit.
+    /// In seconds; `null` means unlimited.
     // Required: an empty body must not switch the expiry off.
     #[serde(deserialize_with = "Option::deserialize")]
     #[schemars(range(min = 1))]

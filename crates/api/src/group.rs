@@ -89,29 +89,32 @@ pub struct NamedGroups {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct GroupPolicy {
-    /// This many levels of a topic are its key; with 32, the whole topic. The messages of a key go to one worker at a time, in
-    /// order.
+    /// The number of topic levels that form a message's ordering key; 32 means the whole topic. Messages with the same key go to
+    /// one worker at a time, in order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_levels: Option<NonZeroU8>,
-    /// A worker that holds messages and acknowledges none for this long is disconnected. With a key, the default is 60.
+    /// A worker is disconnected if it has messages and acknowledges none for this long. With `key_levels`, the default is 60 s.
+    ///
+    /// In seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ack_timeout_s: Option<NonZeroU32>,
-    /// A message becomes a dead letter after this many failed deliveries, and at least three.
+    /// A message becomes a dead letter after this many failed deliveries. If it crashes its workers, it gets at least three.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_deliveries: Option<NonZeroU32>,
-    /// Dead letters are written to `TOPIC/GROUP/CURSOR`. The default is `dead-letters`.
+    /// The topic beneath which dead letters are written, as `TOPIC/GROUP/CURSOR`. The default is `dead-letters`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<String>,
     /// Messages wait for this long after the last worker has left; 0 ends the group at once. The default is a day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_timeout_s: Option<u32>,
-    /// Confirms that the policy is meant for the groups of several users, and that the readers of its dead letters may see the
-    /// messages of all of them.
+    /// Confirms that the policy is meant for the groups of several users. A reader of the dead letters then sees the messages of
+    /// all these users.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
-    /// The version whose behaviour applies. If it is omitted, a policy keeps its own.
+    /// The version of Banyan whose behaviour the policy has. Omit this key unless you have upgraded from 0.4.
     ///
-    /// Answers have it beside the policy, because earlier versions of `banyanctl` refuse a policy with an unknown field.
+    /// If it is omitted, a policy keeps its own. Answers have it beside the policy, because earlier versions of `banyanctl` refuse
+    /// a policy with an unknown field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meaning: Option<Meaning>,
 }

@@ -10,29 +10,29 @@ pub const PENDING_MAX: usize = 10_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobSettings {
-    /// A created database of this cluster.
+    /// The name of an existing database of this cluster.
     pub database: String,
-    /// The URL of a created database on the other side, without credentials.
+    /// The URL of an existing remote database, without credentials.
     pub remote: String,
-    /// Which way revisions go.
+    /// Whether the job sends documents to the remote database, fetches them from there, or does both.
     #[serde(default)]
     pub direction: JobDirection,
-    /// Only the documents that match this topic filter, which is relative to the database.
+    /// A topic filter, relative to the database. The job copies only the matching documents.
     pub filter: Option<String>,
-    /// `false`: the job is done once it has caught up.
+    /// Whether the job keeps running after it has caught up.
     #[serde(default = "yes")]
     pub continuous: bool,
     /// Whether the job is paused.
     #[serde(default)]
     pub paused: bool,
-    /// The user on the other side.
+    /// The user name for the remote database.
     pub user: Option<String>,
     /// The password of `user`.
     ///
     /// It is never shown again; if omitted, the former secret stays as long as `remote` and `user` do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// A token of the other side, instead of user and password.
+    /// A token for the remote database, instead of `user` and `password`.
     ///
     /// An empty one removes the secret.
     #[serde(skip_serializing_if = "Option::is_none")]

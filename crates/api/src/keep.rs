@@ -10,25 +10,29 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeepSettings {
-    /// The topics of the messages.
+    /// The topic filter that selects the messages.
     pub filter: String,
-    /// Up to 16 filters within it that the rule leaves alone.
+    /// Up to 16 filters of topics to leave out.
     #[serde(default)]
     pub skip: Vec<String>,
-    /// Leaves the message as it is, and writes a copy to this topic. A level may be `%1` to `%32` for a level of the message's topic,
-    /// `%t` for all of them, or `%u`, `%c` or `%{NAME}` as in access rules.
+    /// The topic to which the rule writes a copy; the message itself stays unchanged. `%1` to `%32` stand for one level of the
+    /// message's topic, and `%t` for that whole topic. `%u`, `%c` and `%{NAME}` work as in access rules.
     #[serde(default)]
     pub to: Option<String>,
-    /// Whether a JSON object is applied to the value as a merge patch.
+    /// Whether a JSON object is merged into the stored value, instead of replacing that value.
     #[serde(default)]
     pub merge: bool,
-    /// Whether the message stays an event, and only gets QoS 1.
+    /// Whether a message only gets QoS 1, and is not stored as a value.
     #[serde(default)]
     pub events: bool,
-    /// The expiry of a message that has none, seconds.
+    /// The expiry for messages that have none of their own.
+    ///
+    /// In seconds.
     #[serde(default)]
     pub expiry_s: Option<NonZeroU32>,
-    /// With `to`: whether the deletion of an original, or an empty retained message, deletes its copy.
+    /// Whether a deletion of the message's topic also deletes the copy that `to` has written.
+    ///
+    /// An empty retained message counts as a deletion.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub follow_deletes: bool,
 }

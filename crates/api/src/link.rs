@@ -12,27 +12,27 @@ pub struct LinkSettings {
     /// The user name at the other broker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// The client identifier there. The default is a random one that stays.
+    /// The client identifier at the other broker. By default, the link chooses a random one and keeps it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_id: Option<String>,
     /// The version of MQTT. The default is 5 if the broker supports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<MqttVersion>,
-    /// First levels that are removed from each topic. Each filter must begin with them.
+    /// Levels to remove from the start of each topic, such as `sites/7`. Each filter must begin with them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strip: Option<String>,
-    /// Levels that are then put before each topic.
+    /// Levels to put before each topic, after `strip` has been removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// Whether messages lose their retain flag.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub clear_retain: bool,
-    /// For a sink: the most messages per second.
+    /// For a sink: the largest number of messages per second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate: Option<NonZeroU32>,
-    /// The seconds without traffic after which the link sends a ping. The default is 60.
+    /// The time without traffic after which the link sends a ping. The default is 60 s.
     ///
-    /// For a link that version 0.5 has added, it is 30.
+    /// In seconds. For a link that version 0.5 has added, it is 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_alive_s: Option<u16>,
     /// The protocol that the link names in the TLS handshake, such as `x-amzn-mqtt-ca`.
@@ -41,7 +41,7 @@ pub struct LinkSettings {
     /// A value at the other broker that shows whether the link is connected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub will: Option<LinkWill>,
-    /// For a sink in the mode `messages`: whether it also sends the current values after each connect, as in the mode `state`.
+    /// For a sink in the mode `messages`: whether it also sends all current values after each connect.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub resend_values: bool,
     /// The client certificate with its chain, as PEM.

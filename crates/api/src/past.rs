@@ -14,7 +14,7 @@ pub const KEEP_BYTES_DEFAULT: u64 = 1 << 30;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HistorySettings {
-    /// The topics of the history. A node cannot change this filter later.
+    /// The topic filter of the history. To change it, you must delete the history.
     pub filter: String,
     /// Up to 32 filters of topics to leave out. The list can only grow.
     #[serde(default)]
@@ -24,12 +24,12 @@ pub struct HistorySettings {
     /// In seconds; `null`: no limit.
     #[serde(default = "default_keep_s")]
     pub keep_s: Option<u64>,
-    /// The largest number of changes.
+    /// The largest number of changes that the history keeps.
     ///
     /// `null`: no limit.
     #[serde(default)]
     pub keep_changes: Option<u64>,
-    /// The largest size before compression.
+    /// The largest size of the history, before compression.
     ///
     /// In bytes.
     #[serde(default = "default_keep_bytes")]

@@ -7,9 +7,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PresenceSettings {
-    /// A topic name in which levels after the first are `%c` (the client identifier), `%u` (the user) or `%{NAME}` (an attribute of the user).
+    /// The name of each client's presence topic. `%c` stands for the client identifier, `%u` for the user, and `%{NAME}` for an
+    /// attribute of the user.
+    ///
+    /// Only `%{tenant}` can be the first level.
     pub topic: String,
-    /// Seconds after which the value of a disconnected client expires.
+    /// The time after which the presence topic of a disconnected client expires.
+    ///
+    /// In seconds.
     #[serde(default = "one_day")]
     pub keep_s: u32,
 }

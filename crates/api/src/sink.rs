@@ -18,11 +18,14 @@ use crate::messages::MessageItem;
 pub struct SinkSettings {
     /// 1 to 16 topic filters.
     pub filters: Vec<String>,
-    /// The URL of a webhook, one of libpq such as `postgres://USER@HOST/DATABASE`, or `mqtt[s]://HOST[:PORT]`; without credentials.
+    /// The URL of the target, without a password. It begins with `http://`, `https://`, `postgres://`, `mqtt://` or `mqtts://`.
+    ///
+    /// For PostgreSQL it is a URL of libpq, such as `postgres://USER@HOST/DATABASE`.
     pub to: String,
     /// For PostgreSQL: `TABLE` or `SCHEMA.TABLE`. The table is created if it is missing.
     pub table: Option<String>,
-    /// Whether the sink sends every message, or all values and then the latest change of each topic.
+    /// With `messages`, the sink sends every message. With `state`, it sends all current values, and then the latest change of each
+    /// topic.
     ///
     /// It cannot be changed later.
     #[serde(default)]
@@ -30,16 +33,18 @@ pub struct SinkSettings {
     /// Whether an item that the target refuses becomes a dead letter at once; otherwise the sink waits.
     #[serde(default)]
     pub skip_refused: bool,
-    /// Dead letters are written to `TOPIC/sink:NAME/CURSOR`. The default is `dead-letters`.
+    /// The topic beneath which dead letters are written, as `TOPIC/sink:NAME/CURSOR`. The default is `dead-letters`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<String>,
-    /// Whether writes that lose by their timestamp are sent too, marked as `late`; otherwise they are counted as dropped.
+    /// Whether the sink also sends writes whose timestamp is older than that of the current value. It marks them as `late`.
+    ///
+    /// Otherwise they are counted as dropped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub send_late: bool,
-    /// The most items of a batch: 1 to 500, which is the default.
+    /// The largest number of items in a batch, from 1 to 500. The default is 500.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch_items: Option<NonZeroU16>,
-    /// For a webhook: whether each request has one item, as an object, in place of an array.
+    /// For a webhook: whether each request contains one item instead of an array.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub single: bool,
     /// For a webhook: further headers of its requests.
@@ -50,18 +55,20 @@ pub struct SinkSettings {
     /// For a broker: user, version, topics and client certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mqtt: Option<LinkSettings>,
-    /// The CA certificates that the sink trusts, or the server's own, as PEM. The default is `sync_ca`, or else those of the system.
+    /// The certificates that the sink trusts, as PEM. The default is the setting `sync_ca`, or else the system's certificates.
+    ///
+    /// The server's own certificate works too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The version whose behaviour applies. If it is omitted, a sink keeps its own.
+    /// The version of Banyan whose behaviour the sink has. Omit this key unless you have upgraded from 0.4.
     ///
-    /// It is not shown if that version is unknown.
+    /// If it is omitted, a sink keeps its own. It is not shown if that version is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meaning: Option<Meaning>,
     /// Whether the sink is paused. Its messages wait.
     #[serde(default)]
     pub paused: bool,
-    /// For a webhook: the key of signatures, `whsec_` and base64.
+    /// For a webhook: the key that signs requests. It is `whsec_`, followed by base64.
     ///
     /// Like `token` and `password` it is never shown again. If all three are omitted, the former one stays as long as `to` does; an
     /// empty one removes it.

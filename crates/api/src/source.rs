@@ -10,14 +10,16 @@ use crate::link::{Displacement, LinkSettings, MqttVersion};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SourceSettings {
-    /// 1 to 16 topic filters, as the other broker has its topics.
+    /// 1 to 16 topic filters to subscribe to at the other broker.
     pub filters: Vec<String>,
     /// `mqtt://HOST[:PORT]` or `mqtts://HOST[:PORT]`.
     pub from: String,
     /// User, version, topics and client certificate.
     #[serde(default)]
     pub mqtt: LinkSettings,
-    /// The CA certificates that the source trusts, or the broker's own, as PEM. The default is `sync_ca`, or else those of the system.
+    /// The certificates that the source trusts, as PEM. The default is the setting `sync_ca`, or else the system's certificates.
+    ///
+    /// The broker's own certificate works too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
     /// Whether the source is paused. Its messages wait at the other broker.

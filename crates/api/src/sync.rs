@@ -14,14 +14,19 @@ pub struct DatabaseSettings {
     /// Filters of topics that are not documents, such as `home/+/debug`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub skip: Option<Vec<String>>,
-    /// Seconds between the document revisions of a topic that changes all the time; 0: no limit. At first 120.
+    /// If a topic changes all the time, its document gets a new revision only this often. The default is 120 s, and 0 means no
+    /// limit.
+    ///
+    /// In seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pace: Option<u32>,
-    /// Seconds for which deletions are stored for clients that are offline. At first 365 days.
+    /// The time for which deletions are stored for clients that are offline. The default is 365 days.
+    ///
+    /// In seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub keep_deletions: Option<u32>,
-    /// Whether all users have the same `_local` documents, except for checkpoints. At first false.
+    /// Whether all users share the `_local` documents, except for checkpoints. The default is false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared_local: Option<bool>,
 }

@@ -18,7 +18,9 @@ pub fn is_view_name(name: &str) -> bool {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ViewDefinition {
-    /// A database, or a subtree of one. Records then have the form of its documents, and design documents have no rows.
+    /// The name of a synced database whose documents the view indexes, with their CouchDB ids.
+    ///
+    /// It may also be a subtree of one. Design documents have no rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
     /// The topics to index. Required without `database`.
@@ -30,10 +32,12 @@ pub struct ViewDefinition {
     /// A condition such as `$.temp > 30`. Records that do not meet it have no rows.
     #[serde(default, rename = "where", skip_serializing_if = "Option::is_none")]
     pub condition: Option<String>,
-    /// A path such as `$.country` or `topic[1]`, or an array of paths. One may contain `[*]`, for a row per element.
+    /// The key of each row: a path such as `$.country`, or an array of paths. If one path contains `[*]`, each element gets a row.
+    ///
+    /// `topic[1]` is a path too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Value>,
-    /// A path, or an object or array of paths.
+    /// The value of each row: a path, or an object or array of paths.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
     /// A JavaScript `function (doc, meta)` that calls `emit(key, value)`.

@@ -14,8 +14,8 @@ use super::settings::Form;
 
 const INTRODUCTION: &str = "# Keys of the file of definitions
 
-[Definitions](../operate/definitions.md) explains the file, and how to write durations, sizes and secrets. Each table is
-also the body of a `PUT` in the HTTP API.
+[Definitions](../operate/definitions.md) explains the file, and how to write durations, sizes and secrets. Each section
+below describes one TOML table. The HTTP API takes the same keys as JSON.
 ";
 
 /// The header of the table, its command, and the page that explains it.

@@ -13,39 +13,39 @@ pub const LOGIN_GRACE_S_DEFAULT: u64 = 3600;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IssuerSettings {
-    /// The claim `iss` of its tokens.
+    /// The value that a token's claim `iss` must have.
     #[serde(default)]
     pub issuer: String,
-    /// The value that their claim `aud` must contain.
+    /// The value that a token's claim `aud` must contain.
     #[serde(default)]
     pub audience: String,
-    /// Its public keys, as it publishes them.
+    /// The public keys that verify tokens, as a JSON Web Key Set.
     #[serde(default)]
     pub keys: Jwks,
-    /// The URL of its keys, or of its OpenID discovery document. The cluster then fetches `keys`, and keeps them current.
+    /// The URL of the key set, or of an OpenID discovery document. The cluster fetches the keys, and keeps them current.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys_url: Option<String>,
-    /// The claims of which one must contain `audience`; by default `aud`. Dots lead into objects: `realm_access.roles`.
+    /// The claims in which to look for `audience`, by default `aud`. Write a nested claim with dots, as in `realm_access.roles`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub audience_from: Vec<String>,
     /// The claims that contain roles; by default `roles`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles_from: Vec<String>,
-    /// Whether spaces separate the roles in a claim that is a text.
+    /// Whether a claim that is one string may contain several roles, separated by spaces.
     ///
-    /// By default they do in `scope`, `scp` and `roles`, and in other claims only if each word is one of `claim_roles`.
+    /// By default it may in `scope`, `scp` and `roles`, and in other claims only if each word is one of `claim_roles`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_roles: Option<bool>,
-    /// Maps a value of the claims in `roles_from`, such as the id of a group, to one of `claim_roles`.
+    /// Maps a value in a token, such as the id of a group, to one of `claim_roles`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub role_values: BTreeMap<String, String>,
-    /// Maps each placeholder of the access rules to a claim.
+    /// Maps the name of each attribute to the claim that contains its value.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attributes: BTreeMap<String, String>,
-    /// The certificates of its CAs, as PEM. The listeners must trust them too (`tls_client_ca`).
+    /// The CA certificates that sign the clients' certificates, as PEM. The setting `tls_client_ca` must contain them too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The URL of a service that checks the passwords of users that the cluster does not store.
+    /// The URL of a login service. That service checks the passwords of users who are not stored in the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_url: Option<String>,
     /// The secret with which requests to `login_url` are signed, as for a webhook.
@@ -53,13 +53,12 @@ pub struct IssuerSettings {
     /// It is never shown; a `PUT` without it keeps it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_secret: Option<String>,
-    /// While the login service fails, its last answer for a client stays valid for this many seconds after its expiry; by default
-    /// 3600.
+    /// If the login service fails, an expired answer in the cache stays valid for this much longer. The default is an hour.
     ///
-    /// With 0, no earlier answer counts then.
+    /// In seconds. With 0, no earlier answer counts then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_grace_s: Option<u64>,
-    /// Permits a `login_url` without TLS on another machine.
+    /// Whether `login_url` may use plain HTTP to another machine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub login_insecure: bool,
     /// Whether the login service also checks user names without an issuer's prefix. Only one issuer can have this setting.
@@ -73,18 +72,18 @@ pub struct IssuerSettings {
     /// A `PUT` without this field keeps the list, so that an older program accepts nobody by accident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deny: Option<Vec<String>>,
-    /// The tenant of all its users.
+    /// The tenant of all users of this issuer.
     ///
     /// A `PUT` without this field and `tenant_from` keeps the tenants; the empty text removes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
-    /// Instead of `tenant`: the claim that names the tenant of each user. A token without it is refused.
+    /// The claim that names the tenant of each user, instead of `tenant`. A token without that claim is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant_from: Option<String>,
-    /// The roles of all its users.
+    /// The roles that all users of this issuer have.
     #[serde(default)]
     pub roles: Vec<String>,
-    /// The roles that its tokens can claim.
+    /// The roles that a token may request in its claims.
     #[serde(default)]
     pub claim_roles: Vec<String>,
     /// Tokens and certificates that were issued before this time are refused.

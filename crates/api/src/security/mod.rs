@@ -58,33 +58,33 @@ pub struct SecurityChanged {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct UserSettings {
-    /// Its roles.
+    /// The user's roles.
     pub roles: Vec<String>,
-    /// Its tenant, whose users have their own client identifiers and groups.
+    /// The user's tenant. Each tenant has its own client identifiers and groups of workers.
     ///
     /// Left out: it stays as it is; `null`: it is removed.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     pub tenant: Option<Option<String>>,
     /// Values for the placeholders in access rules.
     pub attributes: BTreeMap<String, String>,
-    /// Client identifiers that it may use, exact or ending in `*`; by default any.
+    /// The client identifiers that the user may use; by default any. A final `*` matches any text.
     ///
     /// `null` means any too.
     pub client_ids: Option<Vec<String>>,
-    /// Networks from which it may connect; by default any.
+    /// The networks from which the user may connect; by default any.
     ///
     /// `null` means any too.
     pub networks: Option<Vec<String>>,
-    /// Whether it may log in with a client certificate.
+    /// Whether the user may log in with a client certificate.
     pub certificate: bool,
-    /// Whether its credentials are refused.
+    /// Whether the user's credentials are refused.
     pub disabled: bool,
     /// The password.
     ///
     /// Left out: it stays as it is; `null`: it is removed.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     pub password: Option<Option<String>>,
-    /// Instead of `password`: its hash as Mosquitto writes it, beginning with `$6$`, `$7$` or `$argon2id$`.
+    /// The password's hash as Mosquitto writes it, instead of `password`. It begins with `$6$`, `$7$` or `$argon2id$`.
     ///
     /// It is never returned.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -122,7 +122,7 @@ pub struct User {
 pub struct RoleSettings {
     /// Access rules such as `allow read plant/#`.
     pub rules: Vec<String>,
-    /// The limits of its users.
+    /// The limits for each user that has this role.
     ///
     /// They replace all former ones. Without this field, those stay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -136,10 +136,10 @@ pub struct RoleLimits {
     /// MQTT sessions in the whole cluster, with or without a connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sessions: Option<NonZeroU64>,
-    /// Writes and events a second, at each node.
+    /// Writes and events per second at each node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writes_per_s: Option<NonZeroU64>,
-    /// Bytes of their topics, payloads and properties a second, at each node.
+    /// Written bytes per second at each node, counting topics, payloads and properties.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_s: Option<NonZeroU64>,
     /// Subscriptions of each session.
@@ -148,10 +148,10 @@ pub struct RoleLimits {
     /// Shared subscriptions of each session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<NonZeroU64>,
-    /// MQTT connections that begin in a second, at each node.
+    /// New MQTT connections per second at each node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connects_per_s: Option<NonZeroU64>,
-    /// Filters of SUBSCRIBE packets a second, at each node.
+    /// Filters in SUBSCRIBE packets per second at each node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subscribes_per_s: Option<NonZeroU64>,
 }
