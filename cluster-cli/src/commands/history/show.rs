@@ -136,10 +136,13 @@ impl Show {
     fn fetch(&self, client: &Client, cursor: Option<String>, remaining: u64) -> Result<PastPage, CliError> {
         let mut page: PastPage = client.fetch(&self.call(cursor, remaining))?;
         // A step before the range has only the value that held at `--from`. A chart needs it, but it would falsify a report.
-        if let (Some(steps), Some(length_s)) = (&mut page.steps, self.step_s())
-            && (self.csv || self.step == Some(Step::All))
-        {
-            steps.retain(|step| (step.at / 1_000_000).saturating_add(length_s) > whole_seconds(self.from.as_deref()));
+        if let Some(steps) = &mut page.steps {
+            let from_s = whole_seconds(self.from.as_deref());
+            steps.retain(|step| match self.step {
+                Some(Step::All) => step.at / 1_000_000 >= from_s,
+                Some(Step::Seconds(length_s)) if self.csv => (step.at / 1_000_000).saturating_add(length_s) > from_s,
+                _ => true,
+            });
         }
         Ok(page)
     }
