@@ -275,8 +275,10 @@ impl Bench {
             }
             let mut outcome = self.flip(kind, is_running);
             // The node may have replaced the file by itself before its scrub came to it.
-            if is_running && need != Need::Harmless && outcome == Outcome::Unnoticed {
-                outcome = self.flip(kind, is_running);
+            for _ in 0..3 {
+                if is_running && need != Need::Harmless && outcome == Outcome::Unnoticed {
+                    outcome = self.flip(kind, is_running);
+                }
             }
             let (nodes, absent) = (self.cluster.size(), usize::from(self.has_maintenance));
             let state = if is_running { "running" } else { "stopped" };
