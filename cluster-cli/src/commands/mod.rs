@@ -60,7 +60,7 @@ use crate::output::Output;
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show the members of the cluster and how far each has come; exit code 4 without a quorum
+    /// Show the members of the cluster and their progress; exit code 4 without a quorum
     Status,
     /// Show alarms and their remedies; exit code 0 healthy, 1 alarms, 4 unavailable
     Health,
@@ -83,11 +83,11 @@ pub(crate) enum Command {
     Patch(patch::Patch),
     /// Delete a topic, or all topics that match a filter
     Delete(delete::Delete),
-    /// List topics, at one revision
+    /// List the topics that match a filter
     List(list::List),
     /// List the next level below a topic, with the number of topics beneath each
     Children(children::Children),
-    /// Find, order or count subtrees, such as devices, by their values
+    /// Find, sort or count devices by their values
     Query(Box<query::Query>),
     /// Send a transaction; exit code 1 if its conditions do not hold
     Txn(txn::Txn),
@@ -100,7 +100,7 @@ pub(crate) enum Command {
     /// Share subtrees with PouchDB, CouchDB and other clusters, and resolve conflicts
     #[command(subcommand)]
     Sync(Box<sync::Commands>),
-    /// Store the messages of devices that set neither retain nor a QoS
+    /// Store messages as values, for devices that cannot set the retain flag or a QoS
     #[command(subcommand)]
     Keep(keep::Commands),
     /// Show and change the default expiry of subtrees
@@ -111,7 +111,7 @@ pub(crate) enum Command {
     Quota(quota::Commands),
     /// Print all definitions as one file: roles, users, views, histories, sinks and so on
     Dump(definitions::Dump),
-    /// Create and change definitions until they are those of a file
+    /// Make the cluster's definitions match a file
     Apply(definitions::Apply),
     /// Write values to a file or standard output: as JSON lines, a table or a tree
     Export(export::Export),
@@ -141,13 +141,13 @@ pub(crate) enum Command {
     /// Send messages, or the latest values, to a webhook, a PostgreSQL table or another broker
     #[command(subcommand)]
     Sink(sink::Commands),
-    /// Keep a topic below each object that meets a condition, such as "too warm for ten minutes"
+    /// Report the devices that meet a condition, such as "too warm for ten minutes"
     #[command(subcommand)]
     Alert(alert::Commands),
     /// Receive the messages of another MQTT broker
     #[command(subcommand)]
     Source(source::Commands),
-    /// Keep a topic for each MQTT client that shows whether it is connected
+    /// Let the cluster write a topic for each MQTT client, which shows whether the client is online
     #[command(subcommand)]
     Presence(presence::Commands),
     /// Show and change whether the access rules apply

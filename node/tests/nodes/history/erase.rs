@@ -12,7 +12,7 @@ fn earlier_values_are_erased_any_number_of_times_and_later_ones_are_kept() {
     }
     let then = write(&cluster, "delete plant/1") - 1;
     assert_refused(&cluster, "history erase plant/1/#", "--yes");
-    assert_refused(&cluster, "history erase office/# --yes", "history create");
+    assert_refused(&cluster, "history erase office/# --yes", "history set");
     run(&cluster, "history erase plant/1/# --yes");
     for number in 100..200 {
         let url = cluster.url(0, &format!("/v1/history?filter=plant/{number}"));

@@ -144,7 +144,7 @@ fn each_read_as_of_a_revision_equals_the_read_at_that_revision() {
         list["items"]
     );
 
-    assert_refused(&cluster, &format!("get office --as-of {revision}"), "history create");
+    assert_refused(&cluster, &format!("get office --as-of {revision}"), "history set");
     assert_refused(&cluster, &format!("list --as-of {}", revision + 99), "future");
     assert_refused(&cluster, "list --as-of -1h", "choose a later moment");
     assert_refused(&cluster, "history create plant hall/#", "history set");
@@ -161,7 +161,7 @@ fn each_read_as_of_a_revision_equals_the_read_at_that_revision() {
         "choose a later moment",
     );
     run(&cluster, "history delete plant --yes");
-    assert_refused(&cluster, "history show plant/a", "history create");
+    assert_refused(&cluster, "history show plant/a", "history set");
     cluster.wait_until_equal();
 }
 

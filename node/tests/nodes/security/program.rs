@@ -46,14 +46,14 @@ fn user_set_creates_a_user_only_with_a_choice_of_password() {
     let node = Node::start();
     let shell = Shell::of(&node);
     let set = |options: &[&str], input| shell.run(&[&["user", "set", "ann"], options].concat(), input);
-    let logs_in = |password: &str| shell.run(&["--login", "ann", "status"], password).code == 0;
+    let logs_in = |password: &str| shell.run(&["--login", "ann", "list"], password).code == 0;
 
-    let mistyped = set(&["--role", "monitor"], "");
+    let mistyped = set(&["--disable"], "");
     assert!(
         mistyped.code == 3 && mistyped.stderr.contains("--generate"),
         "{mistyped:?}"
     );
-    let generated = set(&["--generate", "--role", "monitor"], "").stdout;
+    let generated = set(&["--generate"], "").stdout;
     assert!(logs_in(&generated));
     assert_eq!(set(&["--attribute", "city=berlin"], "").code, 0);
     assert!(logs_in(&generated));

@@ -65,7 +65,7 @@ fn completion_and_man_pages_need_no_node() {
         );
     }
     run(&stopped, &format!("man {}", folder.path().display()), "", 0);
-    for page in ["banyanctl.1", "banyanctl-import.1", "banyanctl-member-add.1"] {
+    for page in ["banyanctl.1", "banyanctl-import.1", "banyanctl-sink-set.1"] {
         assert!(folder.path().join(page).exists(), "{page}");
     }
     assert_eq!(run_with_input(&stopped.url(0, ""), ["txn"], "{}").code, 4);

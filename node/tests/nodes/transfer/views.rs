@@ -150,7 +150,7 @@ fn imported_views_see_the_documents_of_their_database() {
     ok("view import --database shop --design orders");
     ok("view put ids --database shop --key $._id");
     assert_eq!(keys("ids"), json!(["order:1+", "order:2", "user"]));
-    for (options, advice) in [("shops", "sync create"), ("shop --filter +", "begin it with shop/")] {
+    for (options, advice) in [("shops", "sync set"), ("shop --filter +", "begin it with shop/")] {
         assert_contains(
             &run(&cluster, &format!("view put ids --key $ --database {options}"), "", 2).stderr,
             advice,
