@@ -235,7 +235,7 @@ export function roles(signal) {
       [
         ['Role', ({ name }) => h('strong', '', name)],
         ['Rules', rulesOf],
-        ['Each user may have', ({ limits }) => limits && allowance(limits)],
+        ['User limits', ({ limits }) => limits && allowance(limits)],
         ['Actions', actions, 'controls'],
       ],
       empty('No roles'),
