@@ -189,6 +189,6 @@ function showCommands(title, advice, commands) {
   const lines = Object.entries(commands).map(
     ([effect, command]) => command && h('div', 'field', h('span', 'label', effect), code(`${start} ${command}`)),
   )
-  const other = 'A cluster without the setting “nodes” uses the commands of “banyanctl member --help” instead.'
+  const other = 'A cluster without the setting “nodes” is changed with “banyanctl member add” and “banyanctl member remove”.'
   inform(title, [h('p', '', advice), h('p', 'muted', other), lines], true)
 }

@@ -19,7 +19,7 @@ pub(crate) struct Bounds {
     keep: Option<Limit>,
     /// Keep at most this many changes [at first: unlimited]
     #[arg(long, alias = "max-changes", value_name = "COUNT")]
-    #[arg( value_parser = |text: &str| Limit::parse(text, str::parse))]
+    #[arg(value_parser = |text: &str| Limit::parse(text, str::parse))]
     keep_changes: Option<Limit>,
     /// Keep at most this size, such as 500M [at first: 1G]
     #[arg(long, alias = "max-bytes", value_name = "BYTES", value_parser = parse_bytes)]
