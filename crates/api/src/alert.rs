@@ -23,7 +23,7 @@ pub struct AlertSettings {
     /// In seconds.
     #[serde(default)]
     pub for_s: u32,
-    /// A raised alert is cleared only once this condition holds, and `where` no longer does.
+    /// A further condition for clearing: the alert is cleared when `until` is true and `where` is false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
     /// Up to 32 paths or functions. When the alert is raised, their values are copied into the alert topic.

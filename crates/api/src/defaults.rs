@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 #[schemars(extend("required" = ["expiry_s"]))]
 pub struct Defaults {
-    /// The time after which a value in this subtree expires, unless its writer has set an expiry. An unlimited time overrides the
-    /// default of a parent subtree.
+    /// The time after which a value in this subtree expires, unless its writer has set an expiry. Set an unlimited time to exempt
+    /// this subtree from its parent's default.
     ///
     /// In seconds; `null` means unlimited.
     // Required: an empty body must not switch the expiry off.

@@ -98,7 +98,8 @@ pub struct GroupPolicy {
     /// In seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ack_timeout_s: Option<NonZeroU32>,
-    /// A message becomes a dead letter after this many failed deliveries. If it crashes its workers, it gets at least three.
+    /// A message becomes a dead letter after this many failed deliveries. A message that crashes its workers is delivered at least
+    /// three times.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_deliveries: Option<NonZeroU32>,
     /// The topic beneath which dead letters are written, as `TOPIC/GROUP/CURSOR`. The default is `dead-letters`.
@@ -111,7 +112,7 @@ pub struct GroupPolicy {
     /// all these users.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
-    /// The version of Banyan whose behaviour the policy has. Omit this key unless you have upgraded from 0.4.
+    /// Selects the behaviour of Banyan 0.4 or 0.5 for this policy. Omit this key unless you have upgraded from 0.4.
     ///
     /// If it is omitted, a policy keeps its own. Answers have it beside the policy, because earlier versions of `banyanctl` refuse
     /// a policy with an unknown field.

@@ -22,7 +22,7 @@ pub struct KeepSettings {
     /// Whether a JSON object is merged into the stored value, instead of replacing that value.
     #[serde(default)]
     pub merge: bool,
-    /// Whether a message only gets QoS 1, and is not stored as a value.
+    /// If true, the rule raises messages to QoS 1, but does not store them as values.
     #[serde(default)]
     pub events: bool,
     /// The expiry for messages that have none of their own.
@@ -30,7 +30,7 @@ pub struct KeepSettings {
     /// In seconds.
     #[serde(default)]
     pub expiry_s: Option<NonZeroU32>,
-    /// Whether a deletion of the message's topic also deletes the copy that `to` has written.
+    /// Whether deleting the original topic also deletes its copy at `to`.
     ///
     /// An empty retained message counts as a deletion.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -16,7 +16,7 @@ pub const KEEP_BYTES_DEFAULT: u64 = 1 << 30;
 pub struct HistorySettings {
     /// The topic filter of the history. To change it, you must delete the history.
     pub filter: String,
-    /// Up to 32 filters of topics to leave out. The list can only grow.
+    /// Up to 32 filters of topics to leave out. You can add filters later, but not remove them.
     #[serde(default)]
     pub skip: Vec<String>,
     /// The time for which a value is kept after it was replaced.

@@ -60,7 +60,7 @@ pub struct SinkSettings {
     /// The server's own certificate works too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The version of Banyan whose behaviour the sink has. Omit this key unless you have upgraded from 0.4.
+    /// Selects the behaviour of Banyan 0.4 or 0.5 for this sink. Omit this key unless you have upgraded from 0.4.
     ///
     /// If it is omitted, a sink keeps its own. It is not shown if that version is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -14,7 +14,7 @@ pub struct DatabaseSettings {
     /// Filters of topics that are not documents, such as `home/+/debug`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub skip: Option<Vec<String>>,
-    /// If a topic changes all the time, its document gets a new revision only this often. The default is 120 s, and 0 means no
+    /// The shortest time between two revisions of a document whose topic changes constantly. The default is 120 s, and 0 means no
     /// limit.
     ///
     /// In seconds.

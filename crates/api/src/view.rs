@@ -32,7 +32,8 @@ pub struct ViewDefinition {
     /// A condition such as `$.temp > 30`. Records that do not meet it have no rows.
     #[serde(default, rename = "where", skip_serializing_if = "Option::is_none")]
     pub condition: Option<String>,
-    /// The key of each row: a path such as `$.country`, or an array of paths. If one path contains `[*]`, each element gets a row.
+    /// The key of each row: a path such as `$.country`, or an array of paths. If a path contains `[*]`, each element of that array
+    /// gets its own row.
     ///
     /// `topic[1]` is a path too.
     #[serde(default, skip_serializing_if = "Option::is_none")]

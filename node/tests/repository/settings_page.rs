@@ -10,7 +10,7 @@ use banyan_testing::page;
 
 const INTRODUCTION: &str = r#"# Settings
 
-Each setting can be given in three ways. A flag wins over a variable, and a variable over the file.
+Each setting can be given in three ways. A flag overrides an environment variable, and a variable overrides the file.
 
 | | example |
 |---|---|
@@ -18,7 +18,8 @@ Each setting can be given in three ways. A flag wins over a variable, and a vari
 | environment variable | `BANYAN_WRITE_TIMEOUT_MS=5000` |
 | TOML file, named with `--config` | `write_timeout_ms = 5000` |
 
-A list is an array in the file, and is separated by commas elsewhere. A size is a number of bytes, or text such as `"64 MiB"`.
+In the file, write a list as an array. In a flag or variable, separate its items with commas.
+A size is a number of bytes, or text such as `"64 MiB"`.
 A node reads its settings when it starts. `banyan config check FILE` reports the mistakes in a file without starting a node.
 
 A usual production cluster needs only the settings in bold, which `banyan -h` shows too.

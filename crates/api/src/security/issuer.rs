@@ -53,7 +53,7 @@ pub struct IssuerSettings {
     /// It is never shown; a `PUT` without it keeps it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_secret: Option<String>,
-    /// If the login service fails, an expired answer in the cache stays valid for this much longer. The default is an hour.
+    /// How long a node keeps using an expired, cached answer while the login service fails. The default is an hour.
     ///
     /// In seconds. With 0, no earlier answer counts then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
