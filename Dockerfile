@@ -6,7 +6,7 @@
 
 # ops/release replaces this stage with programs that are already built: see ops/packaging/image.sh.
 # Debian 12, like the build that the tests and the packages use.
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \

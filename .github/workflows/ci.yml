@@ -14,7 +14,7 @@ jobs:
       matrix: { stage: [lint, test, interop] }
     runs-on: ubuntu-24.04
     # The scripts install packages of Debian 12.
-    container: { image: "rust:1.95.0-bookworm", options: --init --shm-size=2g }
+    container: { image: "rust:1.100.1-bookworm", options: --init --shm-size=2g }
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5

@@ -25,7 +25,7 @@ jobs:
         stage: ${{ fromJSON(needs.list.outputs.stages) }}
     runs-on: ubuntu-24.04
     # Some stages create namespaces and mounts.
-    container: { image: "rust:1.95.0-bookworm", options: --init --privileged --shm-size=2g }
+    container: { image: "rust:1.100.1-bookworm", options: --init --privileged --shm-size=2g }
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
@@ -37,7 +37,7 @@ jobs:
 
   advisories:
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: rust:1.100.1-bookworm
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v5

@@ -21,7 +21,7 @@ jobs:
     needs: version
     runs-on: ubuntu-24.04
     # Debian 12 determines the oldest glibc that runs the programs. Buildah needs the privileges.
-    container: { image: "rust:1.95.0-bookworm", options: --init --privileged }
+    container: { image: "rust:1.100.1-bookworm", options: --init --privileged }
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5

@@ -26,6 +26,10 @@
     reason = "a load generator measures real time, and never runs in the simulator"
 )]
 
+// Only the programs in `benches` call it.
+#[cfg(feature = "criterion")]
+use criterion as _;
+
 mod client;
 mod compare;
 mod connect;

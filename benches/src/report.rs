@@ -104,7 +104,7 @@ impl Report {
 
     pub(crate) fn table(&self) -> String {
         let mut table = Table::new();
-        table.load_preset(NOTHING);
+        table.load_style(NOTHING);
         let mut row = |name: &str, value: String| {
             table.add_row([name, &value]);
         };

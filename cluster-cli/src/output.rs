@@ -109,7 +109,7 @@ impl<'a> Output<'a> {
         let columns = Vec::from_iter((0..header.len()).filter(is_shown));
         let mut table = Table::new();
         table
-            .load_preset(presets::NOTHING)
+            .load_style(presets::NOTHING)
             .set_content_arrangement(ContentArrangement::Disabled);
         table.set_header(columns.iter().map(|column| header[*column]));
         for row in &rows {

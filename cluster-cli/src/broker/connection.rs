@@ -8,8 +8,6 @@ use banyan_mqtt::codec::encode;
 use banyan_mqtt::packet::{Connect, Disconnect, Publish, RetainHandling, Subscribe, SubscribeFilter};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
 use bytes::BytesMut;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
 
 use super::Broker;
 use super::packets::Packets;
@@ -153,7 +151,7 @@ fn with_tls(broker: &Broker<'_>, mut socket: TcpStream) -> io::Result<Box<dyn St
 
 fn connect_packet(broker: &Broker<'_>, version: ProtocolVersion) -> Packet {
     // Every broker accepts up to 23 letters and digits [MQTT-3.1.3-5].
-    let random = || format!("banyanctl{:08x}", StdRng::from_os_rng().random::<u32>());
+    let random = || format!("banyanctl{:08x}", rand::random::<u32>());
     Packet::Connect(Box::new(Connect {
         version,
         is_bridge: false,

@@ -3,8 +3,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use ureq::http::Method;
@@ -43,7 +41,7 @@ struct Outcome {
 impl Txn {
     /// Sends the transaction until its outcome is known, and prints it.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
-        let random = || format!("{:032x}", StdRng::from_os_rng().random::<u128>());
+        let random = || format!("{:032x}", rand::random::<u128>());
         let key = self.idempotency_key.clone().unwrap_or_else(random);
         let text = ask::text(self.file.as_deref())?;
         if let Some(mistake) = json_mistake(&text) {

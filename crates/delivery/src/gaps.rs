@@ -52,7 +52,7 @@ impl Driver {
             if notice.packet_id.is_none() {
                 return Some(Collected::Blocked);
             }
-            self.next.progress.gap = Some(gap).filter(|_| !planted(Bug::Notice));
+            self.next.progress.gap = (!planted(Bug::Notice)).then_some(gap);
             QoS::AtLeastOnce
         } else {
             // The client has not agreed to acknowledge anything.

@@ -26,7 +26,7 @@ struct Shared {
 #[derive(Debug, Default)]
 pub struct News {
     /// In the order of their arrival. A device usually waits for one.
-    pub results: SmallVec<[(RequestId, Reply); 1]>,
+    pub results: SmallVec<(RequestId, Reply), 1>,
     /// Whether the waker was used.
     pub has_rung: bool,
 }

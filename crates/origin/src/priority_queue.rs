@@ -17,7 +17,7 @@ use banyan_consensus::Replica;
 use banyan_core::command::{Operation, Step};
 use banyan_core::limits::{BATCH_BYTES_TARGET, LARGE_BATCH_COMMANDS_MAX};
 use banyan_core::topic::TopicName;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tokio::task;
 use tokio::time::Instant;
 
@@ -81,7 +81,7 @@ pub enum Class {
 struct Held {
     queued: Queued,
     weight: usize,
-    keys: SmallVec<[OrderingKey; 2]>,
+    keys: SmallVec<OrderingKey, 2>,
 }
 
 /// The commands that wait to be packed.
@@ -146,11 +146,9 @@ impl PriorityQueue {
         if weight < HEAVY_BYTES_MIN && self.heavy.is_empty() {
             return self.push_light(queued);
         }
-        let mut keys: SmallVec<[OrderingKey; 2]> = smallvec![
-            queued
-                .fence()
-                .map_or(OrderingKey::Task(queued.task), OrderingKey::Connection)
-        ];
+        let mut keys: SmallVec<OrderingKey, 2> = SmallVec::from([queued
+            .fence()
+            .map_or(OrderingKey::Task(queued.task), OrderingKey::Connection)]);
         for_each_target(operation, &mut |topic, _| keys.push(OrderingKey::Topic(topic.clone())));
         if let Operation::Connect(connect) = operation {
             keys.extend(

@@ -101,7 +101,7 @@ impl Room {
     /// Takes `bytes` within the limit, or else from the share of `party` in the reserve.
     pub fn try_take(&self, bytes: usize, party: impl FnOnce() -> Party) -> Option<Reserved> {
         let grow = |waiting: usize| waiting.checked_add(bytes).filter(|sum| *sum <= self.bytes_max);
-        let source = match self.total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow) {
+        let source = match self.total.try_update(Ordering::Relaxed, Ordering::Relaxed, grow) {
             Ok(_) => Source::Limit(Arc::clone(&self.total)),
             Err(_) => Source::Reserve {
                 _permit: Box::new(self.reserve.try_take_many(&party(), bytes)?),

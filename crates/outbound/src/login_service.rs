@@ -45,7 +45,6 @@ struct Pool {
 }
 
 /// The function with which `service` calls login services.
-#[must_use]
 pub fn caller(service: Service) -> CallService {
     let (pools, routes) = Default::default();
     let caller = Arc::new(Caller { service, pools, routes });

@@ -34,7 +34,6 @@ enum Document {
 }
 
 /// The function with which `service` fetches keys.
-#[must_use]
 pub fn fetcher(service: Service) -> FetchKeys {
     let routes = Arc::<KeptRoutes>::default();
     Box::new(move |issuer: Arc<Issuer>| {

@@ -88,7 +88,7 @@ static READER_COUNT: AtomicUsize = AtomicUsize::new(0);
 impl Reader {
     fn begin() -> Option<Self> {
         let add = |count: usize| (count < processors::readers_max()).then_some(count + 1);
-        let counted = READER_COUNT.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let counted = READER_COUNT.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
         counted.ok().map(|_| Self)
     }
 }

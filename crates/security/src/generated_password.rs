@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use argon2::password_hash::Output;
+use argon2::password_hash::phc::Output;
 use banyan_core::security::User;
 use banyan_runtime::random::Random;
 use ring::digest::{SHA256, digest};
@@ -44,7 +44,7 @@ pub(crate) fn matches_fast_hash(password: &[u8], hash: &str) -> bool {
     let parts = hash
         .strip_prefix(User::FAST_HASH_PREFIX)
         .and_then(|rest| rest.split_once('$'));
-    parts.is_some_and(|(salt, stored)| Output::b64_decode(stored) == Ok(salted(password, salt)))
+    parts.is_some_and(|(salt, stored)| Output::decode(stored) == Ok(salted(password, salt)))
 }
 
 /// The result compares in constant time.

@@ -8,7 +8,7 @@
 
 use std::num::NonZeroU32;
 
-use argon2::password_hash::{Output, PasswordHash};
+use argon2::password_hash::phc::{Output, PasswordHash};
 use argon2::{Argon2, Params};
 use banyan_core::limits::SECURITY_TEXT_BYTES_MAX;
 use banyan_core::security::is_imported_hash;
@@ -48,17 +48,22 @@ impl ImportedHash {
     }
 
     pub(crate) fn is_of(&self, password: &[u8]) -> bool {
-        let computed = Output::init_with(HASH_BYTES, |out| {
-            match &self.kind {
-                Kind::Sha512 => {
-                    out.copy_from_slice(digest::digest(&digest::SHA512, &[password, &self.salt].concat()).as_ref());
-                }
-                Kind::Pbkdf2(count) => pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA512, *count, &self.salt, password, out),
-                Kind::Argon2(params) => Argon2::from(params).hash_password_into(password, &self.salt, out)?,
+        let out = &mut [0; HASH_BYTES];
+        match &self.kind {
+            Kind::Sha512 => {
+                out.copy_from_slice(digest::digest(&digest::SHA512, &[password, &self.salt].concat()).as_ref());
             }
-            Ok(())
-        });
-        computed == Ok(self.hash)
+            Kind::Pbkdf2(count) => pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA512, *count, &self.salt, password, out),
+            Kind::Argon2(params) => {
+                if Argon2::from(params)
+                    .hash_password_into(password, &self.salt, out)
+                    .is_err()
+                {
+                    return false;
+                }
+            }
+        }
+        Output::new(out) == Ok(self.hash)
     }
 }
 

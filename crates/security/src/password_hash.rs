@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use argon2::password_hash::{PasswordHash, PasswordHasher, PasswordVerifier, SaltString};
-use argon2::{Algorithm, Argon2, Params, Version};
+use argon2::password_hash::phc::{self, PasswordHash, SaltString};
+use argon2::{Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version};
 use banyan_core::feature::{FeatureLevel, HAS_GENERATED_PASSWORDS};
 use banyan_core::security::{User, is_imported_hash, password_series};
 use banyan_runtime::random::Random;
@@ -49,9 +49,9 @@ impl HashKind {
     /// The hash as text in the PHC format.
     pub(crate) fn hash(self, password: &[u8], Salt(salt): &Salt) -> Arc<str> {
         if self == Self::Fast {
-            return fast_hash(password, salt.as_str());
+            return fast_hash(password, salt);
         }
-        let hash = argon2().hash_password(password, salt);
+        let hash = argon2().hash_password_with_salt(password, &salt.to_salt());
         hash.expect("the parameters are valid").to_string().into()
     }
 }
@@ -72,7 +72,7 @@ impl Salt {
     }
 
     fn of(bytes: &[u8; 16]) -> Self {
-        Self(SaltString::encode_b64(bytes).expect("16 bytes are a salt"))
+        Self(phc::Salt::new(bytes).expect("16 bytes are a salt").into())
     }
 
     /// For another password in the series of the hash `former`.
@@ -101,7 +101,7 @@ fn salt_in(hash: &str) -> &str {
 
 /// Whether `stored` is the hash `imported`, or has superseded it.
 pub(crate) fn stands_for(stored: &str, imported: &str) -> bool {
-    stored == imported || Salt::superseding(imported).is_some_and(|Salt(salt)| salt.as_str() == salt_in(stored))
+    stored == imported || Salt::superseding(imported).is_some_and(|Salt(salt)| &*salt == salt_in(stored))
 }
 
 /// Whether `stored` continues the series of the hash `imported` with a random salt. Versions up to 0.5 have superseded imported hashes

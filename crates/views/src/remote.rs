@@ -70,7 +70,6 @@ impl Views {
     }
 
     /// Answers [`kinds::CHUNK`]. The request fails if this node does not have the snapshot.
-    #[must_use]
     pub fn answer_chunk(self: Arc<Self>, body: &Bytes) -> Response {
         CHUNK.answer(body, async move |request| {
             self.read_for_member(request).await.map_err(|error| error.to_string())

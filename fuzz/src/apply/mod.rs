@@ -294,7 +294,7 @@ impl Run {
         match kind & 7 {
             0..4 => Operation::Put(Put {
                 topic,
-                payload: Bytes::copy_from_slice(&[b'a', b'b', b'c'][..1 + choices.below(3)]),
+                payload: Bytes::copy_from_slice(&b"abc"[..1 + choices.below(3)]),
                 metadata,
                 publisher,
                 timestamp_us,

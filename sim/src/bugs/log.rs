@@ -2,7 +2,7 @@
 //! such a recovery would leave: valid, but shorter.
 
 use banyan_storage::disk::MemoryDisk;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::cluster::node::SimNode;

@@ -133,7 +133,6 @@ fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 /// Runs the program.
-#[must_use]
 pub fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Command::Run(arguments) => run::run(&arguments),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::Publish;
-use rand::Rng;
+use rand::RngExt;
 
 use super::mqtt::{MqttClient, MqttError};
 
@@ -23,7 +23,7 @@ pub(crate) struct LateAcks {
 
 impl LateAcks {
     /// Begins a connection. It is cut only while there is traffic.
-    pub(crate) fn begin(&mut self, has_traffic: bool, random: &mut impl Rng) {
+    pub(crate) fn begin(&mut self, has_traffic: bool, random: &mut impl RngExt) {
         self.owed.take_if(|_| !has_traffic);
         self.is_cut = has_traffic && random.random_ratio(1, 6);
     }
@@ -49,7 +49,7 @@ impl LateAcks {
         &mut self,
         mqtt: &mut MqttClient,
         packet_id: u16,
-        random: &mut impl Rng,
+        random: &mut impl RngExt,
     ) -> Result<(), MqttError> {
         if !self.is_cut || random.random_bool(0.5) {
             mqtt.acknowledge(packet_id);

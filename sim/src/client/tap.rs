@@ -126,7 +126,7 @@ fn decode_base64(text: &[u8]) -> Vec<u8> {
         b'+' | b'-' => 62,
         _ => 63,
     };
-    let groups = text.chunks_exact(4);
+    let groups = text.as_chunks::<4>().0.iter();
     let bytes = groups.flat_map(|group| {
         let bits = group
             .iter()

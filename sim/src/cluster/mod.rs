@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_settings::join_token::JoinToken;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
 

@@ -7,7 +7,7 @@ use banyan_core::keyspace::meta::{MEMBERSHIP_KEY, POSITION_KEY};
 use banyan_core::state::{ImageSum, StateSnapshot, founding_id, founding_position, push_indexed};
 use banyan_core::store::{Store, WriteBatch};
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 
 use super::Cluster;
 use super::node::peer_address;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use banyan_core::command::Operation;
 use banyan_core::state::Outcome;
 use banyan_mqtt::QoS;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::Instant;
 
 use super::account::{Account, Key};

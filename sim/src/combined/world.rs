@@ -9,7 +9,7 @@ use std::time::Duration;
 use banyan_core::feature::FeatureLevel;
 use banyan_runtime::net::{BoxStream, Net};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};

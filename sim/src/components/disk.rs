@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use banyan_storage::disk::{Disk, DiskFile, DiskLock, MemoryDisk, Space};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::clock::simulated_us;

@@ -2,7 +2,7 @@
 
 use banyan_function::{Engine, EngineError, Function, InPlace, Input, Output, Purpose};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// Most calls that one process survives.

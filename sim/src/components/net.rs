@@ -13,7 +13,7 @@ use banyan_runtime::net::{BoxStream, Listener, Net, Peer};
 use banyan_testing::slow_link::PeerConnection;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep_until};

@@ -3,7 +3,7 @@
 use banyan_runtime::random::Random;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 /// Derives an independent stream for each `purpose` from one seed, so that draws for one purpose do not change those of
 /// the others.

@@ -1,6 +1,6 @@
 //! C1 and C2: wall clocks that are off, drift, jump and stop.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::episode::{Episode, World};
 use super::plan::Plan;

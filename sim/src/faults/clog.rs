@@ -1,6 +1,6 @@
 //! N7: links stall one after another for up to some seconds, and continue in another order.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::episode::{Episode, World};
 

@@ -1,7 +1,7 @@
 //! P1 and P3: power failures. N8: peers are not notified of ended connections. D1, D2: part of the unsynced data is
 //! lost, and the last write is torn.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::episode::{Episode, World};
 use super::plan::{Class, Plan};

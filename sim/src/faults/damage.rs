@@ -10,7 +10,7 @@
 
 use std::path::PathBuf;
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::episode::{Episode, World};
 use crate::bugs::{Part, log};

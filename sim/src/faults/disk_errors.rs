@@ -1,7 +1,7 @@
 //! D3 and D4: syncs and writes of one node fail. A node must stop at the first error, and restart with the data on
 //! disk.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::episode::{Episode, World};

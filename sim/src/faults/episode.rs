@@ -1,6 +1,6 @@
 //! The interface of faults: they begin, last, and end.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::damage_budget::DamageBudget;

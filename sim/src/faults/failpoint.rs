@@ -3,7 +3,7 @@
 //! The steps are those of the simulated disk and store: the node contains no code for them. What follows such a step
 //! (an answer, a callback) happens within the same millisecond, which other crashes cover.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::episode::{Episode, World};
 use crate::components::failpoint::{Edge, Point};

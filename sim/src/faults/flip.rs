@@ -1,7 +1,7 @@
 //! N9: bits flip between nodes. Every frame has a checksum: a damaged frame closes its connection and is never
 //! processed.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::episode::{Episode, World};
 

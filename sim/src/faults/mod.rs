@@ -45,7 +45,7 @@ pub mod slow;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use self::damage_budget::DamageBudget;

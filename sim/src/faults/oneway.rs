@@ -1,6 +1,6 @@
 //! N6: data in one direction is lost; or two nodes are separated that a third node still reaches.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::episode::{Episode, World};
 use crate::cluster::links::host;

@@ -1,6 +1,6 @@
 //! N5: groups of nodes cannot reach each other.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::episode::{Episode, World};

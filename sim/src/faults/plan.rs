@@ -6,7 +6,7 @@ use std::time::Duration;
 use banyan_consensus::timing::timings::Timings;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::state::TombstoneBounds;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::cluster::node::Knobs;
 use crate::combined;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::counts::Counts;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::Value;
 use tokio::time::sleep;
 

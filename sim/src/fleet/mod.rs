@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use banyan_mqtt::QoS;
 use futures_util::future::{join, join_all, join3};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::Value;
 use tokio::time::sleep;

@@ -3,7 +3,7 @@
 use banyan_core::metadata::MetadataBuilder;
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Ack, Packet, Publish};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
 

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Ack, Packet, Publish, RetainHandling, Subscribe, SubscribeFilter};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until};

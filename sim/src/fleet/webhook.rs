@@ -7,7 +7,7 @@ use std::pin::pin;
 
 use banyan_runtime::net::{BoxStream, Net};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};

@@ -2,7 +2,7 @@
 
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Packet, Publish, Unsubscribe};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};

@@ -209,7 +209,7 @@ impl<'a> Search<'a> {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::super::topic::Action;
     use super::*;

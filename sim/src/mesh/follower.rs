@@ -1,6 +1,6 @@
 //! Reads the feed of one cluster in pages, each from any node, and resumes at any row.
 
-use rand::Rng;
+use rand::RngExt;
 use serde_json::json;
 
 use super::client::{Client, couch, text};

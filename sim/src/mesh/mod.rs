@@ -35,7 +35,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::{join_all, join5};
-use rand::Rng;
+use rand::RngExt;
 use tokio_util::sync::CancellationToken;
 
 use self::client::Client;

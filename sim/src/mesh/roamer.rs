@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use banyan_api::record::encode_base64;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use serde_json::{Value, json};
 

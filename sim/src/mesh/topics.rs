@@ -1,6 +1,6 @@
 //! The documents. The fewer kinds of writes a document gets, the more the checks can require of it.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::components::clock::simulated_us;

@@ -1,7 +1,7 @@
 //! The clients that write at one cluster.
 
 use banyan_core::limits::HISTORY_REVS;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 
@@ -18,7 +18,7 @@ use crate::invariants::coverage::{
 
 /// Puts and deletes topics, as a device does.
 pub(super) async fn write_values(mut client: Client<'_>) {
-    for number in 0.. {
+    for number in 0..=u64::MAX {
         client.pause(350).await;
         let kinds = [Writes::Values, Writes::Merges, Writes::Edits, Writes::All];
         let (kind, id) = topics::draw(&kinds, &mut client.rng);

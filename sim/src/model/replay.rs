@@ -538,7 +538,7 @@ impl Replay {
         self.revision += 1;
         for (ordinal, (expired_at_us, key, timestamp_us)) in (0..).zip(due) {
             self.change(index, ordinal, &topic_of(&key), What::Expired { timestamp_us });
-            let expired_at_us = Some(expired_at_us).filter(|_| self.feature_level >= MARKS_EXPIRIES);
+            let expired_at_us = (self.feature_level >= MARKS_EXPIRIES).then_some(expired_at_us);
             self.bury(key, ordinal, timestamp_us, expired_at_us);
         }
     }

@@ -12,7 +12,7 @@ use banyan_core::state::{AppliedId, State, TombstoneBounds};
 use banyan_core::topic::{SubscriptionFilter, TopicName};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::testing::*;
 use super::*;

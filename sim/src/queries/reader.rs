@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use banyan_api::object::{ObjectPage, ObjectUpdate, QueryFailed};
 use banyan_mqtt::ReasonCode;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
 

@@ -93,7 +93,6 @@ pub struct Options {
 }
 
 /// Runs `banyan-sim real`: returns 0 without violations, 1 with violations, 2 if the run itself failed.
-#[must_use]
 pub fn main(options: &Options) -> ExitCode {
     let outcome = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

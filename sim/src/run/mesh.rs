@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use banyan_core::state::StateSnapshot;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{FAULTS_US, LIVENESS_US, Run};
 use crate::cluster::node::Image;

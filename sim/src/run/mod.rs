@@ -16,7 +16,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use banyan_runtime::simulation;
-use rand::Rng;
+use rand::RngExt;
 
 use self::clients::Clients;
 pub(crate) use self::thread::PANIC_MARK;

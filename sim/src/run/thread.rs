@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use banyan_runtime::simulation;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::components::random::stream;
 use crate::faults::plan::{Class, Plan};

@@ -9,7 +9,7 @@ use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Ack, Packet, Publish};
 use banyan_mqtt::reason::ReasonCode;
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use tokio::time::Instant;

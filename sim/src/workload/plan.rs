@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use banyan_mqtt::QoS;
-use rand::Rng;
+use rand::RngExt;
 
 use super::topics::Topics;
 
@@ -209,7 +209,7 @@ pub struct Subscriber {
 impl WorkloadPlan {
     /// The clients of the bank test: eight tellers with this mean `pause`.
     #[must_use]
-    pub fn bank(pause: Duration, rng: &mut impl Rng) -> Self {
+    pub fn bank(pause: Duration, rng: &mut impl RngExt) -> Self {
         // Tellers have topics of their own.
         let topics = Topics {
             hot_count: 0,
@@ -231,7 +231,7 @@ impl WorkloadPlan {
     /// over another's connection. Each special behaviour is on or off for the whole run, so that rare combinations
     /// occur.
     #[must_use]
-    pub fn draw(rng: &mut impl Rng) -> Self {
+    pub fn draw(rng: &mut impl RngExt) -> Self {
         let topics = Topics {
             hot_count: rng.random_range(2..=5),
             cold_count: rng.random_range(3..=12),
@@ -318,7 +318,7 @@ impl WorkloadPlan {
 }
 
 /// Adds two clients with limited rights over MQTT, two over HTTP, and their administrator.
-fn add_limited(clients: &mut Vec<ClientPlan>, topics: Topics, writes: &Writes, rng: &mut impl Rng) {
+fn add_limited(clients: &mut Vec<ClientPlan>, topics: Topics, writes: &Writes, rng: &mut impl RngExt) {
     let steward = clients.len() as u32 + 1;
     let mut behaviours = vec![Behaviour::Steward(Steward {
         guests: (steward + 1..).take(4).collect(),
@@ -351,7 +351,7 @@ fn add_limited(clients: &mut Vec<ClientPlan>, topics: Topics, writes: &Writes, r
 }
 
 impl Writes {
-    fn draw(rng: &mut impl Rng) -> Self {
+    fn draw(rng: &mut impl RngExt) -> Self {
         let mut sometimes = |percent: u32| if rng.random_bool(0.7) { percent } else { 0 };
         Self {
             delete_percent: sometimes(12),
@@ -366,7 +366,7 @@ impl Writes {
 }
 
 impl Publisher {
-    fn draw(rng: &mut impl Rng, pause: Duration, kills: bool, bursts: bool, writes: &Writes) -> Self {
+    fn draw(rng: &mut impl RngExt, pause: Duration, kills: bool, bursts: bool, writes: &Writes) -> Self {
         Self {
             window: rng.random_range(1..=16),
             pause,
@@ -380,7 +380,7 @@ impl Publisher {
 }
 
 impl Subscriber {
-    fn draw(rng: &mut impl Rng, slow: bool) -> Self {
+    fn draw(rng: &mut impl RngExt, slow: bool) -> Self {
         Self {
             stay: seconds(rng, 5..=25),
             resume_percent: 60,
@@ -396,12 +396,12 @@ impl Subscriber {
     }
 }
 
-fn seconds(rng: &mut impl Rng, range: std::ops::RangeInclusive<u64>) -> Duration {
+fn seconds(rng: &mut impl RngExt, range: std::ops::RangeInclusive<u64>) -> Duration {
     Duration::from_secs(rng.random_range(range))
 }
 
 /// Draws a time around `mean`: often shorter, sometimes much longer.
-pub(crate) fn around(mean: Duration, rng: &mut impl Rng) -> Duration {
+pub(crate) fn around(mean: Duration, rng: &mut impl RngExt) -> Duration {
     // Exponential, limited to six times the mean so that no client sleeps through its run.
     let factor = -f64::ln(1.0 - rng.random::<f64>());
     // Whole microseconds: the last bits of a logarithm may differ between machines.

@@ -4,7 +4,7 @@ use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Ack, Packet, Publish, RetainHandling, Subscribe, SubscribeFilter, Will};
 use banyan_mqtt::reason::ReasonCode;
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::subscriber::CONNECT_TIMEOUT;

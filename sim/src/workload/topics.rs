@@ -1,6 +1,6 @@
 //! Topics and filters: a few hot topics, and many that are rarely used.
 
-use rand::Rng;
+use rand::RngExt;
 
 /// The topics of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub struct Topics {
 
 impl Topics {
     /// A topic for state.
-    pub fn state(&self, rng: &mut impl Rng) -> String {
+    pub fn state(&self, rng: &mut impl RngExt) -> String {
         if rng.random_range(0..100) < self.hot_percent {
             return self.hot(rng);
         }
@@ -27,7 +27,7 @@ impl Topics {
     }
 
     /// A topic for an event. Some of them also hold state.
-    pub fn event(&self, rng: &mut impl Rng) -> String {
+    pub fn event(&self, rng: &mut impl RngExt) -> String {
         match rng.random_range(0..4) {
             0 => self.hot(rng),
             number => format!("event/{number}"),
@@ -35,7 +35,7 @@ impl Topics {
     }
 
     /// A filter for a list or a subscription.
-    pub fn filter(&self, rng: &mut impl Rng) -> String {
+    pub fn filter(&self, rng: &mut impl RngExt) -> String {
         let cold = rng.random_range(0..self.cold_count);
         match rng.random_range(0..8) {
             0 | 1 => "#".to_owned(),
@@ -49,7 +49,7 @@ impl Topics {
     }
 
     /// A filter for a delete: rarely a wide one.
-    pub fn filter_to_delete(&self, rng: &mut impl Rng) -> String {
+    pub fn filter_to_delete(&self, rng: &mut impl RngExt) -> String {
         let cold = rng.random_range(0..self.cold_count);
         match rng.random_range(0..10) {
             0 => "hot/+".to_owned(),
@@ -59,7 +59,7 @@ impl Topics {
         }
     }
 
-    fn hot(&self, rng: &mut impl Rng) -> String {
+    fn hot(&self, rng: &mut impl RngExt) -> String {
         format!("hot/{}", rng.random_range(0..self.hot_count))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use banyan_mqtt::QoS;
 use banyan_mqtt::reason::ReasonCode;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use tokio::time::{Instant, timeout};

@@ -49,7 +49,7 @@ mod tests {
     /// The result for a system that bears these rates.
     async fn found(short: f64, long: f64, rate_max: f64) -> Option<f64> {
         let trial =
-            async |rate, length| Ok(Some(rate).filter(|_| rate <= if length == Length::Long { long } else { short }));
+            async |rate, length| Ok((rate <= if length == Length::Long { long } else { short }).then_some(rate));
         highest(rate_max, trial).await.unwrap()
     }
 

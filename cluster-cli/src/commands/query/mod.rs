@@ -146,7 +146,7 @@ impl Query {
             ("where", self.condition.clone()),
             (
                 "params",
-                Some(serde_json::to_string(&parameters)?).filter(|_| !parameters.is_empty()),
+                (!parameters.is_empty()).then_some(serde_json::to_string(&parameters)?),
             ),
             ("after", self.after.clone()),
             ("order", self.reverse.then(|| "desc".to_owned())),

@@ -86,7 +86,7 @@ impl StateLock {
     pub(crate) async fn apply<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.lock().await;
         let counted =
-            (self.wanted_count).fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1));
+            (self.wanted_count).try_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1));
         self.begin_entry(&mut state, counted.is_ok());
         let result = work(&mut state);
         self.end_entry(state);

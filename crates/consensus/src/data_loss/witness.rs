@@ -38,7 +38,8 @@ pub(super) fn encode_row(node_id: NodeId, progress: Progress) -> Vec<u8> {
 
 /// The intact rows in `bytes`.
 pub fn decode(bytes: &[u8]) -> impl Iterator<Item = (NodeId, Progress)> {
-    bytes.chunks_exact(ROW_BYTES).filter_map(|mut row| {
+    bytes.as_chunks::<ROW_BYTES>().0.iter().filter_map(|row| {
+        let mut row = row.as_slice();
         let check = crc32c::crc32c(&row[..CHECKED_BYTES]);
         let fields = (row.get_u64(), Progress::take(&mut row)?);
         (row.get_u64() == u64::from(check)).then_some(fields)

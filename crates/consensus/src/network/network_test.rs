@@ -729,7 +729,7 @@ async fn a_snapshot_that_broke_off_goes_on_where_it_was() {
 
     let (mut broken, held) = begin_snapshot(&sender, &begin).await;
     assert!(held.is_empty());
-    for key in [b'a', b'b'] {
+    for key in *b"ab" {
         broken.sender.send(chunk(key)).unwrap();
         assert_eq!(broken.receiver.recv().await, taken);
     }
@@ -766,7 +766,7 @@ async fn a_snapshot_that_broke_off_goes_on_where_it_was() {
     };
     let (mut other, held) = begin_snapshot(&sender, &begin_of(&other)).await;
     assert!(held.is_empty());
-    for key in [b'x', b'y'] {
+    for key in *b"xy" {
         other.sender.send(chunk(key)).unwrap();
         assert_eq!(other.receiver.recv().await, taken);
     }

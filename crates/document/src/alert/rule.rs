@@ -93,7 +93,7 @@ impl Rule {
             raises,
             clears,
             inputs,
-            values: Some(values?).filter(|_| !select.is_empty()),
+            values: (!select.is_empty()).then_some(values?),
             copied_paths,
         })
     }

@@ -282,7 +282,7 @@ impl Evaluation {
         let groups = self.groups.iter().map(|(key, group)| group.totals().render(key));
         let rows = self.rows.held.values().take(self.query.limit());
         Ok(ObjectPage {
-            count: Some(self.counts.matches).filter(|_| !self.is_paged()),
+            count: (!self.is_paged()).then_some(self.counts.matches),
             mismatched: self.counts.mismatched,
             doubts: self.doubts().cloned().collect(),
             items: rows.map(|row| row.render(None)).collect(),

@@ -8,7 +8,7 @@ use banyan_document::query::{ClientCopy, Evaluation, Field, Goal, Order, Query, 
 use banyan_document::{Condition, Fields, Object, Parameters, Part};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 const SECOND_US: u64 = 1_000_000;

@@ -38,7 +38,7 @@ impl Endpoint {
     }
 
     fn secrets_if_working(&self, definitions: &Definitions, link: &Link) -> Option<Secrets> {
-        let state = Some(self.node.snapshot()).filter(|_| !link.is_paused)?;
+        let state = (!link.is_paused).then(|| self.node.snapshot())?;
         match &link.name {
             LinkName::Source(name) => {
                 let (_, report) = SourceKind::shown(definitions.sources.get(name)?);

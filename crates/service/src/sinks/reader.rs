@@ -214,7 +214,7 @@ impl ItemReader {
         if read.pass < self.first_pass || !snapshot.has_deletions_after(needs_deletions_after) {
             let owed_after = match read.pass < self.first_pass {
                 true => self.deletions_after,
-                false => Some(needs_deletions_after).filter(|_| self.is_broker),
+                false => self.is_broker.then_some(needs_deletions_after),
             };
             let end = ItemKey::new(0, MessagePosition::end_of(snapshot.revision));
             let lost_after = owed_after.filter(|after| !snapshot.has_deletions_after(*after));

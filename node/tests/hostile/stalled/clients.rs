@@ -200,7 +200,7 @@ impl Kind {
                 )
             }
             Transfer::Get(path, header) => {
-                let header = Some(header.join(": ") + "\r\n").filter(|_| !header[0].is_empty());
+                let header = (!header[0].is_empty()).then(|| header.join(": ") + "\r\n");
                 let head = format!(
                     "GET {path} HTTP/1.1\r\nhost: localhost\r\n{}\r\n",
                     header.unwrap_or_default()

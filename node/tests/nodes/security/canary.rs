@@ -21,7 +21,7 @@ use banyan_testing::{OnDrop, number_from_environment};
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use ureq::Agent;
 

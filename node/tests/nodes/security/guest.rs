@@ -15,7 +15,7 @@ use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptio
 use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{ack, number, payload_of, puback, topic_of, with_properties};
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde_json::json;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use banyan_mqtt::packet::ProtocolVersion;
 use banyan_testing::client::{Client, SubscribeOptions};
 use banyan_testing::packets::topic_of;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde_json::Value;

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use banyan_core::feature::COUNTS_UNSTORED;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Feature, Kind};
 use crate::cluster::Cluster;

@@ -1,7 +1,7 @@
 //! The subtree of each customer has a history. Its lists of the past, its feed and its reverts agree with the journal.
 
 use futures_util::future::{LocalBoxFuture, join_all};
-use rand::Rng;
+use rand::RngExt;
 use serde_json::{Value, json};
 
 use super::writes::{read_list, summary};

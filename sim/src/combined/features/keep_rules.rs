@@ -8,7 +8,7 @@ use banyan_core::command::Operation;
 use banyan_core::feature::MARKS_KEPT_VALUES;
 use banyan_core::state::Outcome;
 use futures_util::future::LocalBoxFuture;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::{Value, json};
 
 use super::{Feature, Kind};

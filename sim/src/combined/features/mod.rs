@@ -28,7 +28,7 @@ mod webhook;
 mod writes;
 
 use futures_util::future::LocalBoxFuture;
-use rand::Rng;
+use rand::RngExt;
 
 use super::Breach;
 use super::journal::Entry;

@@ -3,7 +3,7 @@
 
 use banyan_core::state::Outcome;
 use futures_util::future::LocalBoxFuture;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::{Value, json};
 
 use super::presence::PRESENCE;

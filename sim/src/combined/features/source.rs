@@ -10,7 +10,7 @@ use banyan_mqtt::packet::{Packet, Publish, SubAck};
 use banyan_mqtt::{QoS, ReasonCode};
 use banyan_runtime::net::BoxStream;
 use futures_util::future::{LocalBoxFuture, join};
-use rand::Rng;
+use rand::RngExt;
 use serde_json::{Value, json};
 
 use super::{Feature, Kind};

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use banyan_core::feature::{FeatureLevel, HAS_SINKS};
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Feature, Kind};
 use crate::cluster::Cluster;

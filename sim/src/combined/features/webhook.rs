@@ -5,7 +5,7 @@ use std::io;
 
 use banyan_runtime::net::BoxStream;
 use futures_util::future::{LocalBoxFuture, join3};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 use tokio::io::{AsyncWriteExt, BufReader};

@@ -11,7 +11,7 @@ use banyan_core::state::Outcome;
 use banyan_mqtt::packet::{Ack, Packet, Publish, Will};
 use banyan_mqtt::{QoS, ReasonCode};
 use futures_util::future::{LocalBoxFuture, join_all, join3};
-use rand::Rng;
+use rand::RngExt;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use banyan_core::state::Members;
 use banyan_service::members::MemberRequest;
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 
 use self::effect::{Effect, reachable};
 use self::newcomers::{Newcomer, others, purge};

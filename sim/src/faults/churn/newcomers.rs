@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use banyan_service::members::MemberRequest;
 use banyan_settings::join_token::JoinToken;
-use rand::Rng;
+use rand::RngExt;
 
 use super::effect::Effect;
 use super::requests::Job;

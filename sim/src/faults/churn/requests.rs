@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use banyan_service::members::{MemberRequest, MemberRequestError};
-use rand::Rng;
+use rand::RngExt;
 
 use super::effect::Effect;
 use super::{Churn, ExpectedChange, any};

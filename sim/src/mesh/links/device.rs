@@ -11,7 +11,7 @@ use std::time::Duration;
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Packet, Publish};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use tokio::time::{Instant, sleep};

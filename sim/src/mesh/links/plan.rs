@@ -1,6 +1,6 @@
 //! The variant of the scenario that a seed runs, and the hops that its links form.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use crate::components::random::stream;

@@ -1,6 +1,6 @@
 //! Incorrect clocks.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::{Kind, Nemesis, seconds};

@@ -68,7 +68,7 @@ impl NodeClients {
 
     async fn write(&self, net: &SimNet, node: u64) {
         let mut http = HttpClient::new(Arc::new(net.clone()), &http_address(node), &Login::default());
-        for number in 0_u64.. {
+        for number in 0..=u64::MAX {
             let (level, bytes) = self
                 .next_bytes
                 .take()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use banyan_peer::Channel;
 use banyan_runtime::simulation;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::Clients;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::{HOSTS, INVARIANT, LIVENESS_US, Platform, ROUND_US};

@@ -1,6 +1,6 @@
 //! The parts that all clients of views have in common.
 
-use rand::Rng;
+use rand::RngExt;
 use serde_json::Value;
 
 use super::ELEMENT_END;

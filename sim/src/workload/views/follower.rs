@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rand::Rng;
+use rand::RngExt;
 use serde_json::Value;
 
 use super::client::{Client, parse_item, revision};

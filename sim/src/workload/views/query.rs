@@ -1,7 +1,7 @@
 //! Reads rows and groups, page by page.
 
 use futures_util::future::join;
-use rand::Rng;
+use rand::RngExt;
 
 use super::client::{Client, parse_item, revision};
 use crate::client::http::{consistency_query, elements};

@@ -1,6 +1,6 @@
 //! Writes documents and definitions.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::index::sample;
 use serde_json::{Value, json};

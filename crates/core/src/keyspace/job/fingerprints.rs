@@ -30,7 +30,7 @@ pub(crate) fn bucket_keys(name: &str) -> impl Iterator<Item = Bytes> {
 }
 
 pub(crate) fn find(bucket: &[u8], topic: u64) -> Option<NonZeroU64> {
-    let mut entries = bucket.chunks_exact(ENTRY_BYTES);
+    let mut entries = bucket.as_chunks::<ENTRY_BYTES>().0.iter();
     let fingerprint = entries.find_map(|entry| entry.strip_prefix(&topic.to_be_bytes()))?;
     NonZeroU64::new(u64::from_be_bytes(*fingerprint.first_chunk()?))
 }
@@ -38,9 +38,8 @@ pub(crate) fn find(bucket: &[u8], topic: u64) -> Option<NonZeroU64> {
 /// `bucket` with another fingerprint of `topic`; `None` if no entry remains.
 pub(crate) fn changed(bucket: &[u8], topic: u64, fingerprint: Option<NonZeroU64>) -> Option<Bytes> {
     let topic = topic.to_be_bytes();
-    let others = bucket
-        .chunks_exact(ENTRY_BYTES)
-        .filter(|entry| !entry.starts_with(&topic));
+    let (entries, _) = bucket.as_chunks::<ENTRY_BYTES>();
+    let others = entries.iter().filter(|entry| !entry.starts_with(&topic));
     let mut bytes = Vec::with_capacity(bucket.len() + ENTRY_BYTES);
     others.for_each(|entry| bytes.extend_from_slice(entry));
     if let Some(fingerprint) = fingerprint {

@@ -9,7 +9,7 @@ mod model;
 use std::cell::RefCell;
 
 use futures_util::future::{LocalBoxFuture, join_all, join3};
-use rand::Rng;
+use rand::RngExt;
 use serde_json::{Value, json};
 
 use self::model::{Model, NAMES, ROOMS, SILENCE_S};

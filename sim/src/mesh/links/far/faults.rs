@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use banyan_mqtt::packet::Publish;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use tokio::time::sleep;
 
