@@ -7,6 +7,7 @@ import { callbackify } from 'node:util'
 import { Database } from './database.mjs'
 
 const require = createRequire(import.meta.url)
+// PouchDB's tests are written for chai 3, so package.json keeps that version.
 const chai = require('chai').use(require('chai-as-promised'))
 
 let callsInProgress = 0

@@ -4,6 +4,7 @@
 interop=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # Debian installs mosquitto and nginx there.
 PATH=$PATH:/usr/sbin
+node_version=26
 
 fail() {
     echo "$*" >&2
@@ -44,14 +45,20 @@ conda_install_missing() { # PROGRAM:PACKAGE...
     done
 }
 
-has_node_sqlite() {
-    node --eval 'require("node:sqlite")' 2> /dev/null
+has_current_node() {
+    node --eval "process.exit(parseInt(process.versions.node) >= $node_version ? 0 : 1)" 2> /dev/null
+}
+
+# Debian's Node.js is too old. Only CI calls this.
+install_node() {
+    has_current_node || conda_install node "nodejs=$node_version"
 }
 
 # Does nothing if the manifests have not changed since the last call. Only interop has a lock file: the library and the examples
 # get the versions that their users would get.
 npm_install() { # FOLDER
-    need npm 'Node.js 22 and npm'
+    has_current_node || fail "Node.js $node_version or later is not first in PATH: install it"
+    need npm
     local command=(install --no-package-lock) manifests=("$1/package.json")
     if [ "$1" -ef "$interop" ]; then
         command=(ci)

@@ -6,7 +6,7 @@ runs:
     - shell: bash
       env:
         # Pinned, because warnings are errors and a new compiler has new ones.
-        RUST: 1.95.0
+        RUST: 1.100.1
       run: |
         rustup toolchain install "$RUST" --no-self-update --profile minimal --component clippy,rustfmt \
           --target aarch64-unknown-linux-gnu,aarch64-apple-darwin
@@ -20,7 +20,7 @@ runs:
         apt-get install -y -qq python3-venv
     - if: runner.os == 'Linux'
       uses: actions/setup-node@v6
-      with: { node-version: 24, package-manager-cache: false }
+      with: { node-version: 26, package-manager-cache: false }
     - if: runner.os == 'Linux'
       uses: mamba-org/setup-micromamba@v3
       with: { init-shell: none, micromamba-binary-path: /usr/local/bin/micromamba }

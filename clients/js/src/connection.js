@@ -73,7 +73,9 @@ function reasonOf(text) {
 /** @type {(token: any) => IClientOptions['properties']} */
 const methodOf = (token) => ({ authenticationMethod: 'token', authenticationData: token })
 
-/** @extends {Emitter<{ open: Session, message: IPublishPacket, end: { code: number, reason: string } }>} */
+/** @typedef {{ open: Session, message: IPublishPacket, end: { code: number, reason: string } }} ConnectionEvents */
+
+/** @extends {Emitter<ConnectionEvents>} */
 export class Connection extends Emitter {
   isEnded = false
   /** @type {Session | undefined} */

@@ -21,7 +21,9 @@ const DELIVERY_MS = 100
 let lastIdentifier = 0
 export const nextIdentifier = () => (lastIdentifier = (lastIdentifier % IDENTIFIER_MAX) + 1)
 
-/** @extends {Emitter<{ step: string[] }>} `step` follows every change of its fields, and has the changed topics */
+/** @typedef {{ step: string[] }} CopyEvents `step` follows every change of its fields, and has the changed topics */
+
+/** @extends {Emitter<CopyEvents>} */
 export class Copy extends Emitter {
   /** @type {Map<string, TopicRecord>} */
   records = new Map()

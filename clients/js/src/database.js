@@ -249,7 +249,7 @@ export class Database extends Emitter {
     return this.queue.inTurn([draft.topic], options, () => this.#write(draft, options, controls))
   }
 
-  /** @type {(draft: Draft, options: api.CallOptions, controls: ReturnType<controlsOf>) => Promise<api.Written>} */
+  /** @type {(draft: Draft, options: api.CallOptions, controls: ReturnType<typeof controlsOf>) => Promise<api.Written>} */
   async #write(draft, options, controls) {
     if (draft.doubt) this.#warn(draft.doubt)
     const written = await this.#writer.write(draft, true, controls, options)

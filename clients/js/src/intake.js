@@ -33,7 +33,9 @@ const BAD_PASSWORD = 0x86
 const JOINED = 'a service shares this connection: reconnecting as a worker'
 const LEFT = 'a service has left its group: reconnecting to return its messages'
 
-/** @extends {Emitter<{ message: IPublishPacket, step: void }>} `step` follows every change of its fields, and of the link's state */
+/** @typedef {{ message: IPublishPacket, step: void }} IntakeEvents `step` follows every change of its fields, and of the link's state */
+
+/** @extends {Emitter<IntakeEvents>} */
 export class Intake extends Emitter {
   isSubscribed = false
   /** @type {Error | undefined} present once it is refused */

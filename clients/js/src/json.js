@@ -14,7 +14,7 @@ const LONG_NUMBER = /[\d.]{16}/
 
 /** @type {(value: unknown) => string} */
 const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1)
-/** @type {(value: unknown) => value is Record<string, any>} */
+/** @param {unknown} value @returns {value is Record<string, any>} */
 export const isObject = (value) => kindOf(value) === 'Object'
 
 /** @param {unknown} value */

@@ -29,7 +29,9 @@ export const randomName = () => crypto.getRandomValues(new Uint32Array(4)).join(
  */
 export const unnamedClientId = (kind) => `${kind}-${randomName()}-banyan-unnamed`
 
-/** @extends {Emitter<{ state: DatabaseState, message: IPublishPacket, disconnect: Disconnect }>} */
+/** @typedef {{ state: DatabaseState, message: IPublishPacket, disconnect: Disconnect }} LinkEvents */
+
+/** @extends {Emitter<LinkEvents>} */
 export class Link extends Emitter {
   /** @type {DatabaseState} */
   state = 'connecting'

@@ -44,7 +44,9 @@ const RETRY_MS_MAX = 10_000
 /** @type {(id: string, queued?: Queued) => [string, Queued | undefined]} */
 const rowOf = (id, queued) => [id, queued && { ...queued, steady: undefined }]
 
-/** @extends {Emitter<{ step: string[] }>} */
+/** @typedef {{ step: string[] }} QueueEvents */
+
+/** @extends {Emitter<QueueEvents>} */
 export class Queue extends Emitter {
   /** @type {Map<string, Entry>} */
   entries = new Map()

@@ -46,7 +46,9 @@ function problemOf(error) {
   }
 }
 
-/** @extends {Emitter<{ step: void }>} */
+/** @typedef {{ step: void }} ServiceEvents */
+
+/** @extends {Emitter<ServiceEvents>} */
 export class Service extends Emitter {
   /** @type {Error | undefined} present once it takes no more messages */
   error

@@ -51,11 +51,13 @@ export class Emitter {
   }
 }
 
+/** @typedef {{ moved: void }} StreamEvents */
+
 /**
  * Buffers items from its creation on.
  *
  * @template T
- * @extends {Emitter<{ moved: void }>}
+ * @extends {Emitter<StreamEvents>}
  */
 export class Stream extends Emitter {
   /** @type {Map<unknown, T>} */

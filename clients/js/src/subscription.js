@@ -28,10 +28,12 @@ export const EMPTY = Object.freeze({
   revision: 0,
 })
 
+/** @typedef {{ step: void }} SubscriptionEvents `step` follows every change of `result`, `isCurrent` and `error` */
+
 /**
  * A subclass implements `request`, `answered` and `receive`.
  *
- * @extends {Emitter<{ step: void }>} `step` follows every change of `result`, `isCurrent` and `error`
+ * @extends {Emitter<SubscriptionEvents>}
  */
 export class Subscription extends Emitter {
   /** @type {Result<any> | undefined} present once it is complete */

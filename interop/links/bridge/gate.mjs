@@ -66,9 +66,9 @@ export async function startGate(stage, broker, { judge, announces, tls }) {
     answers.on('packet', (packet) =>
       answer(packet.cmd === 'connack' && announces ? { ...packet, properties: announces } : packet),
     )
-    client.on('data', (bytes) => requests.parse(bytes))
+    client.on('data', (/** @type {Buffer} */ bytes) => requests.parse(bytes))
     client.on('error', () => {}).on('close', () => inner.end())
-    inner.on('data', (bytes) => answers.parse(bytes))
+    inner.on('data', (/** @type {Buffer} */ bytes) => answers.parse(bytes))
     inner.on('error', () => {}).on('close', () => isRefused || client.end())
   }
 

@@ -61,7 +61,7 @@ const NODE_PROGRAM = `import { createInterface } from 'node:readline'
   for await (const line of createInterface(process.stdin)) console.log(await perform(line))`
 
 const STARTS = {
-  node: () => inProcess('node', '--disable-warning=ExperimentalWarning', '--input-type=module', '--eval', NODE_PROGRAM),
+  node: () => inProcess('node', '--input-type=module', '--eval', NODE_PROGRAM),
   chromium: inChromium,
   python: () => inProcess(...python, `${here}/driver.py`),
 }

@@ -38,7 +38,7 @@ class Wire {
   forward(from, to) {
     let delivered = Promise.resolve()
     from.on('close', () => delivered.then(() => to.destroySoon()))
-    from.on('data', async (chunk) => {
+    from.on('data', async (/** @type {Buffer} */ chunk) => {
       from.pause()
       for (let offset = 0; offset < chunk.length && to.writable; offset += SEGMENT_BYTES) {
         const segment = new Uint8Array(chunk.subarray(offset, offset + SEGMENT_BYTES))

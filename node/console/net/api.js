@@ -187,7 +187,8 @@ export async function getRecord(topic, signal) {
  * @type {(signal: AbortSignal, ms: number, task: () => Promise<unknown>, report: (error?: unknown) => void) => Promise<void>}
  */
 export async function poll(signal, ms, task, report) {
-  let isOutdated = false
+  /** @type {boolean} */
+  let isOutdated
   on('written', () => (isOutdated = true), signal)
   while (!signal.aborted) {
     isOutdated = false
