@@ -2,14 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-/// The folder of the programs, such as `target/debug`. cargo puts test programs into `deps` below it.
+/// The folder of the programs, such as `target/debug`. cargo puts test programs into `build/PACKAGE/HASH/out` below it.
 ///
 /// # Panics
 /// If the running program was not started from such a folder.
 pub fn folder() -> PathBuf {
     let test = std::env::current_exe().expect("the path of the test program");
-    let folder = test.parent().and_then(Path::parent);
-    folder.expect("a test program in `deps`").to_path_buf()
+    let build = test.ancestors().find(|folder| folder.ends_with("build"));
+    let folder = build.and_then(Path::parent);
+    folder.expect("a test program below `build`").to_path_buf()
 }
 
 /// The node under test. cargo builds it before the integration tests of its package.
