@@ -31,6 +31,8 @@ function precedes(a, b) {
 
 /** A topic that holds a value or has others beneath it; or the root, which has no parent. */
 export class Entry {
+  topic = ''
+  level = 0
   /** @type {Api['Record'] | null} */
   record = null
   /** When the feed last set `record`, and when that last changed; ms since the page was opened. */
@@ -53,9 +55,7 @@ export class Entry {
   constructor(parent, name = '') {
     this.parent = parent
     this.name = name
-    /** @type {string} */
     this.topic = parent?.parent ? `${parent.topic}/${name}` : name
-    /** @type {number} */
     this.level = parent ? parent.level + 1 : 0
   }
 
