@@ -224,7 +224,7 @@ impl Webhook {
         let request = Request::post(&self.url.path)
             .header(CONTENT_TYPE, "application/json")
             .header(USER_AGENT, "banyan")
-            .header("banyan-sink", &self.sink_name);
+            .header("banyan-sink", self.sink_name.as_bytes());
         let (request, key) = match &self.proof {
             Proof::None => (request, None),
             Proof::Token(token) => (request.header(AUTHORIZATION, format!("Bearer {token}")), None),
@@ -246,8 +246,8 @@ fn headers_of(secrets: &Secrets, proof: &Proof) -> Result<HeaderMap, String> {
         if RESERVED_HEADERS.contains(&name.as_str()) || name == AUTHORIZATION && matches!(proof, Proof::Token(_)) {
             return Err(format!("headers: {name} is set by the sink, or not supported; omit it"));
         }
-        let value =
-            HeaderValue::from_str(value).map_err(|_| format!("headers: write the value of {name} on one line"))?;
+        let value = HeaderValue::from_bytes(value.as_bytes())
+            .map_err(|_| format!("headers: write the value of {name} on one line"))?;
         if headers.insert(&name, value).is_some() {
             return Err(format!("headers: {name} is given twice; join its values with a comma"));
         }

@@ -124,6 +124,19 @@ fn sync_remotes_applies_to_the_trial_and_to_the_runner() {
 }
 
 #[test]
+fn a_header_may_have_letters_beyond_ascii() {
+    let (node, hook) = (Node::start(), Hook::start());
+    hook.answer(|headers, _| match headers["x-site"].as_bytes() == "Köln".as_bytes() {
+        true => StatusCode::OK,
+        false => StatusCode::FORBIDDEN,
+    });
+    let (status, answer) = put(&node, &hook, &json!({ "headers": { "X-Site": "Köln" } }));
+    assert!(status < 300, "{answer}");
+    publish(&node, [event("a/1", "1")]);
+    hook.take_through("topic", "a/1");
+}
+
+#[test]
 fn a_token_goes_only_to_its_server_and_is_never_shown() {
     let (node, hook, other) = (Node::start(), Hook::start(), Hook::start());
     hook.answer(|headers, items| {

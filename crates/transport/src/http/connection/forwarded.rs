@@ -103,7 +103,7 @@ mod tests {
     fn client(peer: &str, lines: &'static str) -> String {
         let mut headers = HeaderMap::new();
         for (name, value) in lines.lines().filter_map(|line| line.split_once(": ")) {
-            headers.append(name, value.parse().unwrap());
+            headers.append(name, value.as_bytes().try_into().unwrap());
         }
         client_of(peer.parse().unwrap(), &headers, &["10.0.0.0/8".parse().unwrap()]).to_string()
     }

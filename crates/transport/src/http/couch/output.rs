@@ -64,7 +64,11 @@ where
         }
     });
     let whole = decided.recv().await.ok_or_else(CouchError::stopping)??;
-    Ok(([(CONTENT_TYPE, content_type)], whole.map_or(stream, Body::from)).into_response())
+    Ok((
+        [(CONTENT_TYPE, content_type.as_bytes())],
+        whole.map_or(stream, Body::from),
+    )
+        .into_response())
 }
 
 impl Output {
