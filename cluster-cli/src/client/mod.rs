@@ -194,7 +194,7 @@ impl Client {
         }
         let form = self.authorization.load(Ordering::Relaxed);
         if let Some(authorization) = self.authorizations.get(form) {
-            request = request.header("Authorization", authorization);
+            request = request.header("Authorization", authorization.as_bytes());
         }
         let usage = |error: ureq::http::Error| CliError::Usage(format!("{endpoint}: {error}"));
         let has_body = call.method == Method::PUT || !call.body.is_empty();
@@ -221,7 +221,7 @@ fn run(
     let Some(proxy) = Proxy::of(endpoint) else {
         return Ok(agent.run(request));
     };
-    let parsed = ureq::Proxy::new(&proxy.url);
+    let parsed = proxy.tunnel();
     let parsed = parsed.map_err(|error| CliError::Usage(format!("{endpoint}: {error}, {proxy}")))?;
     let response = agent.run(agent.configure_request(request).proxy(Some(parsed)).build());
     Ok(response.map_err(|error| match error {

@@ -37,6 +37,22 @@ impl Proxy {
         let (variable, url) = variable(&format!("{}_proxy", target.scheme_str()?)).or_else(|| variable("all_proxy"))?;
         (!url.to_ascii_lowercase().starts_with("socks")).then_some(Self { url, variable })
     }
+
+    /// The proxy for ureq. Plain HTTP uses a tunnel too, so a refusal by the proxy cannot be taken for an answer of the server.
+    ///
+    /// # Errors
+    /// If its address is invalid.
+    pub fn tunnel(&self) -> Result<ureq::Proxy, ureq::Error> {
+        let parsed = ureq::Proxy::new(&self.url)?;
+        let mut builder = ureq::Proxy::builder(parsed.protocol()).force_tunnel(true);
+        if let Some(user) = parsed.username() {
+            builder = builder.username(user);
+        }
+        if let Some(password) = parsed.password() {
+            builder = builder.password(password);
+        }
+        builder.host(parsed.host()).port(parsed.port()).build()
+    }
 }
 
 /// Names the proxy and its variable, without credentials.

@@ -39,8 +39,8 @@ impl Exporter {
         let dropped = Arc::new(AtomicU64::new(0));
         let proxy = Proxy::of(endpoint);
         let parsed = proxy.as_ref().and_then(|proxy| {
-            let parsed = ureq::Proxy::new(&proxy.url);
-            parsed
+            proxy
+                .tunnel()
                 .inspect_err(|error| tracing::warn!(%error, "cannot send spans {proxy}"))
                 .ok()
         });
