@@ -7,6 +7,7 @@
 //! | [`replica`] | one replica in memory with a paused clock, for the tests of single crates |
 //! | [`page`] | generated pages of the documentation |
 //! | [`ports`] | ports that stay free while their node is down |
+//! | [`preload`] | libraries that change the clock or the disk of a node |
 //! | [`programs`] | the programs built with the test |
 //! | [`banyanctl`] | the program, run as a user does |
 //! | [`client`] | one MQTT connection, packet by packet |
@@ -39,6 +40,7 @@ pub mod observer;
 pub mod packets;
 pub mod page;
 pub mod ports;
+pub mod preload;
 pub mod programs;
 pub mod publisher;
 pub mod replica;

@@ -394,17 +394,7 @@ int fdatasync(int fd) {
     return next(fd);
 }
 "#;
-    let dir = cluster.data_dir(0).parent().expect("a directory").to_path_buf();
-    let (source, library) = (dir.join("shim.c"), dir.join("shim.so"));
-    fs::write(&source, SOURCE).expect("written");
-    let built = Command::new("cc")
-        .args(["-shared", "-fPIC", "-O2", "-o"])
-        .arg(&library)
-        .arg(&source)
-        .arg("-ldl")
-        .status();
-    assert!(built.expect("a C compiler").success());
-    library.display().to_string()
+    banyan_testing::preload::build(cluster, SOURCE)
 }
 
 /// Three listed nodes with 40 MiB of data each.

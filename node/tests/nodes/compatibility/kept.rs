@@ -4,10 +4,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
+use std::time::Duration;
 
 use banyan_backup::offline::recover::Recovery;
 use banyan_consensus::apply::checkpoint_mark;
 use banyan_testing::cluster::Cluster;
+use banyan_testing::preload;
 
 use super::{KEPT_FOLDER, SETTINGS, archive, contents, level_3, level_4, level_5, level_6};
 
@@ -27,6 +29,15 @@ const KEPT: &[(&str, &str)] = &[
     ("level-6-stopped", "1b15f3efb178ae947a1e72ef5de06d86"),
     ("level-6-killed", "98c85f38d23dfb1c7102ba1daedc9061"),
 ];
+
+/// The node's clock shows this much after the writing of an archive, whatever the date: a history keeps its values only for a week.
+const TIME_AT_REST: Duration = Duration::from_secs(3_600);
+
+/// The time since the last change of an unpacked directory.
+fn age_of(data_dir: &Path) -> Duration {
+    let changed_at = fs::metadata(data_dir).and_then(|metadata| metadata.modified());
+    changed_at.expect("a directory").elapsed().unwrap_or_default()
+}
 
 fn unpack(archive: &Path, data_dir: &Path) {
     fs::create_dir_all(data_dir).expect("a directory");
@@ -80,10 +91,16 @@ fn check_each(ending: &str) {
     for (name, _) in KEPT.iter().filter(|(name, _)| name.ends_with(ending)) {
         let cluster = Cluster::new(1, SETTINGS);
         unpack(&archive(name), &cluster.data_dir(0));
-        cluster.start_all();
+        let clock = preload::earlier_clock(&cluster, age_of(&cluster.data_dir(0)).saturating_sub(TIME_AT_REST));
+        let start = || {
+            cluster.spawn_in(0, &[("LD_PRELOAD", &clock)]);
+            cluster.wait_until_ready(0);
+        };
+        start();
         contents::check(&cluster);
         // The current program can also reopen the data after it has written to it.
-        cluster.restart(0);
+        assert!(cluster.stop(0).success());
+        start();
         cluster.wait_until_equal();
         if *name >= "level-6" {
             level_6::check(&cluster);
