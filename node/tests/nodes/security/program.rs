@@ -3,11 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use banyan_api::record::encode_base64;
 use banyan_testing::banyanctl::{Ran, run_with_input};
 use banyan_testing::cluster::Cluster;
 use banyan_testing::wait::until;
+use serde_json::Value;
 
-use super::{By, Node, PASSWORD, get, put};
+use super::{By, Node, PASSWORD, ask, get, put};
 
 pub(crate) struct Shell {
     endpoint: String,
@@ -46,7 +48,13 @@ fn user_set_creates_a_user_only_with_a_choice_of_password() {
     let node = Node::start();
     let shell = Shell::of(&node);
     let set = |options: &[&str], input| shell.run(&[&["user", "set", "ann"], options].concat(), input);
-    let logs_in = |password: &str| shell.run(&["--login", "ann", "list"], password).code == 0;
+    // An open cluster serves a client with a wrong password too, but not as that user.
+    let logs_in = |password: &str| {
+        let basic = format!("Basic {}", encode_base64(format!("ann:{}", password.trim()).as_bytes()));
+        let headers = [("authorization", basic.as_str())];
+        let me = ask(&node, By::Nobody, "GET", "/v1/security/me", &headers, &Value::Null);
+        me.text.contains(r#""user":"ann""#)
+    };
 
     let mistyped = set(&["--disable"], "");
     assert!(
