@@ -67,7 +67,7 @@ def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, 
 
 def is_over_quota(response: Any) -> bool:
     """Whether a quota, which an earlier request has set, refuses a write. Any other 507 is a failure."""
-    return response.status_code == 507 and response.json().get("type") == "/problems/quota-exceeded"
+    return bool(response.status_code == 507 and response.json().get("type") == "/problems/quota-exceeded")
 
 
 def filter_failure(context: schemathesis.HookContext, failure: Any, case: Any, response: Any) -> bool:
