@@ -76,7 +76,11 @@ for (const [name, server] of Object.entries({ couchdb: couchDb, banyan })) {
       const database = (await openNano(server)).use('nano')
       const followed = new Map()
       database.changesReader.start({ since: '0', includeDocs: true, timeout: 1000 }).on('change', ({ id, doc }) => followed.set(id, doc.n))
-      context.after(() => database.changesReader.stop())
+      context.after(() => {
+        // nano reports the request that it aborts as an error.
+        database.changesReader.ee.on('error', () => {})
+        database.changesReader.stop()
+      })
       const [lamp, fan] = await database.bulk({ docs: ['hall/lamp', 'fan', 'hall-door'].map((_id) => ({ _id, n: 1 })) })
       await database.insert({ _id: lamp.id, _rev: lamp.rev, n: 2 })
       await assert.rejects(database.insert({ _id: lamp.id, _rev: lamp.rev }), { statusCode: 409 })
