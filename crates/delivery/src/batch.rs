@@ -19,7 +19,7 @@ const MESSAGE_BYTES: usize = 256;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Recording {
     /// A persistent session: every message that went through the log, so that the session can continue on any node. Most messages of
-    /// QoS 1 are exempt: its own are [recorded later](crate::unrecorded), and those of groups are sent as to any other session.
+    /// QoS 1 are exempt: its own are recorded later (`unrecorded`), and those of groups are sent as to any other session.
     All,
     /// A session that ends with its connection: those of QoS 2 that a shared subscription has assigned to it, so that no
     /// other member ever receives them as well [MQTT-4.8.2-5]. Those of QoS 1 are recorded when they are acknowledged, so

@@ -40,7 +40,7 @@ pub struct SinkDefinition {
     /// The route of a webhook, if it was known when this definition was stored. Otherwise the report gets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route: Option<Route>,
-    /// [`SinkReport::was_run_by_0_5`] when this definition was stored.
+    /// `SinkReport::was_run_by_0_5` when this definition was stored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_run_by_0_5: bool,
     /// For a broker: a former pass has sent the deletions only up to here. MQTT has no `complete` that would replace the others.
