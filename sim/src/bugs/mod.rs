@@ -268,7 +268,8 @@ pub const BUGS: &[PlantedBug] = &[
         id: "P12",
         planted_in: &[PlantedIn::Entries(entries::sent_messages_dropped)],
         what: "a session's cursor passes messages that are not acknowledged",
-        invariants: &["I-23"],
+        // A message of a shared subscription is then in flight for no member, and goes to a second one.
+        invariants: &["I-23", "I-27"],
         budget: 50,
         needs: &[],
     },
