@@ -238,7 +238,8 @@ fn only_founder_of_a_grown_cluster_founds_no_second_one() {
     cluster.start_node(0);
     wait_for_feature_level(&cluster);
     start_new(&cluster, 1, &banyanctl::ok(&cluster, &[0], "member add --no-wait"));
-    wait_for_role(&cluster, 0, 1, "voter");
+    // The new node contacts the founder only if it has received the membership itself.
+    wait_for_role(&cluster, 1, 1, "voter");
     wait::until("the advice to the founder", READY_TIMEOUT, || {
         cluster
             .log(0)

@@ -47,7 +47,6 @@ fn membership_change_continues_after_leader_failure() {
     let added = banyanctl::ok(&cluster, &[0], "member add --learner --no-wait");
     start_new(&cluster, 3, &added);
     wait_for_role(&cluster, 0, 3, "learner");
-    cluster.wait_until_ready(3);
     let dies = leader(&cluster, 0);
     let stays: Vec<usize> = (0..3).filter(|index| *index != dies).collect();
     let (leaves, asked) = (stays[0], [stays[1]]);

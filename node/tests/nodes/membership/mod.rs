@@ -71,7 +71,8 @@ fn wait_for_feature_level(cluster: &Cluster) {
     });
 }
 
-/// Waits until node `index` has `role`, as reported by node `asked`.
+/// Waits until node `index` has `role`, as reported by node `asked`, and is ready. A new node can become a voter before it has
+/// applied anything.
 fn wait_for_role(cluster: &Cluster, asked: usize, index: usize, role: &str) {
     wait::until(&format!("{role} {}", cluster.id(index)), READY_TIMEOUT, || {
         cluster.assert_running(index);
@@ -81,6 +82,7 @@ fn wait_for_role(cluster: &Cluster, asked: usize, index: usize, role: &str) {
             .any(|member| member.id == cluster.id(index) && member.role == role)
             .then_some(())
     });
+    cluster.wait_until_ready(index);
 }
 
 fn leader(cluster: &Cluster, asked: usize) -> usize {
