@@ -117,7 +117,8 @@ fn a_refusal_counts_after_the_call_has_been_reported_as_failed() {
 #[test]
 fn no_answer_counts_after_a_newer_one_with_another_tenant() {
     let (node, service) = with_service();
-    let attempt = |client_id, user, password| connect_as(node.mqtt(), client_id, user, password).err();
+    // Users share no identifier: the node would refuse it until it has noticed the end of the other user's connection.
+    let attempt = |client, user, password| connect_as(node.mqtt(), &format!("{user}-{client}"), user, password).err();
     let tenant_of = |user| get(&node, By::User(user), ME).ok().json()["tenant"].clone();
     for user in ["moved", "stays", "same-password"] {
         service.answer(user, 200, r#"{"tenant":"one"}"#);
