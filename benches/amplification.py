@@ -4,6 +4,7 @@ import time
 from pathlib import Path
 
 from cluster import Cluster, call, metric, started, until
+from lockstep import settle
 from script import report, sized
 
 from clients import write
@@ -39,11 +40,13 @@ def count(has_history: bool, has_view: bool) -> dict[str, float]:
     with started(SETTINGS, size=1) as cluster:
 
         def put_and_index(writes: int) -> None:
-            # A view that falls behind indexes several writes of a topic as one. In rounds of all topics it cannot.
+            # A view or a checkpoint that falls behind stores several writes of a topic as one. So each round of all
+            # topics waits for both.
             for _ in range(writes // TOPICS):
                 put_all()
                 if has_view:
                     call("/v1/views/names/rows?limit=1")
+                settle(cluster)
 
         if has_history:
             call("/v1/histories/all?force=true", "PUT", {"filter": "bench/#", "keep_changes": HISTORY_CHANGES})
