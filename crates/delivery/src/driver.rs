@@ -379,14 +379,10 @@ impl Driver {
 
     /// Sends the next messages of a persistent session as long as groups have assigned them, and they need no record.
     fn send_assigned(&mut self, connection: &mut Connection, out: &mut BytesMut, bytes_target: usize) {
-        while out.len() < bytes_target
-            && self.may_skip_batch()
-            && self.is_up_to_date()
-            && !self.room.is_waiting()
-            && !self.owes_gap_notice()
-        {
+        while out.len() < bytes_target && self.may_skip_batch() && !self.room.is_waiting() && !self.owes_gap_notice() {
             let may_send = |delivery: &Delivery| {
                 needs_no_record(delivery)
+                    && self.authorization.is_current(self.outbox.access())
                     && connection.can_deliver(delivery.qos)
                     && self.room.admit(delivery.message.bytes(), None)
             };
@@ -409,8 +405,11 @@ impl Driver {
             return collected;
         }
         let (room, tested_for) = (&mut self.room, self.conditions.as_ref().map(|_| self.outbox.access()));
+        // Since the caller's check, the rules may have changed, and a later message may have arrived.
         let may_send = |delivery: &Delivery| {
-            connection.can_deliver(delivery.qos) && room.admit(delivery.message.bytes(), tested_for)
+            self.authorization.is_current(self.outbox.access())
+                && connection.can_deliver(delivery.qos)
+                && room.admit(delivery.message.bytes(), tested_for)
         };
         let workload = self.member.as_deref().map_or(Workload::Idle, Member::workload);
         match self.outbox.pop(workload, may_send) {

@@ -6,7 +6,7 @@ use banyan_core::planted::{Bug, planted};
 use banyan_core::security::Credential;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter};
 use banyan_mqtt::connection::NewSubscription;
-use banyan_security::Permissions;
+use banyan_security::{Access, Permissions};
 
 use crate::{Driver, Recording};
 
@@ -47,6 +47,11 @@ impl Authorization {
     /// Whether the subscriptions are authorized by the rules of `revision`.
     pub(crate) fn is_at(&self, revision: u64) -> bool {
         self.rules == AppliedRules::Revision(revision)
+    }
+
+    /// Whether the subscriptions are authorized by the present rules of `access`, or no rules apply to them.
+    pub(crate) fn is_current(&self, access: &Access) -> bool {
+        self.is_at(0) || self.is_at(access.revision())
     }
 
     /// Whether the client may not receive anything.
@@ -106,7 +111,7 @@ impl Driver {
 
     /// Whether no rules have changed since [`follow_rules`](Self::follow_rules).
     pub(crate) fn is_up_to_date(&self) -> bool {
-        self.authorization.is_at(0) || self.authorization.is_at(self.outbox.access().revision())
+        self.authorization.is_current(self.outbox.access())
     }
 
     /// Applies the rules as of now. Returns `None` if the client may not receive anything, because its connection ends; and
@@ -137,6 +142,10 @@ impl Driver {
                 .extend(outdated.map(|(filter, options)| options.subscribe_anew(filter)));
             self.reset_views(false);
             self.replays.narrow(self.outbox.access());
+            if self.recording != Recording::All {
+                // The outbox may already contain later changes, which must not precede the reset.
+                self.reset_copies();
+            }
         }
         let is_checked = std::mem::replace(&mut self.authorization.shared_are_checked, true);
         let Some(rights) = rights.filter(|_| is_changed || !is_checked) else {

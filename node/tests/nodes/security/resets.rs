@@ -1,7 +1,7 @@
 //! A subscriber's copy is replaced when the subscriber may read other topics than before.
 
-use banyan_mqtt::packet::RetainHandling;
-use banyan_testing::client::{Client, SubscribeOptions};
+use banyan_mqtt::packet::{QoS, RetainHandling};
+use banyan_testing::client::{Client, SubscribeOptions, message};
 use banyan_testing::packets::{filters, number, topic_of, with_id};
 use serde_json::json;
 
@@ -126,22 +126,28 @@ fn connected_clients_with_markers_get_a_reset_when_rights_grow_or_shrink() {
 #[test]
 fn no_later_change_precedes_the_reset() {
     let node = stocked();
-    let mut ana = node.connect(&login("ana", ANA).annotated());
-    ana.subscribed(&marked("r/#"));
-    load(&mut ana);
     let mut admin = node.connect(&login("admin", ADMIN));
-    let changed = std::thread::scope(|scope| {
-        let role = json!({ "rules": ["allow read #"] });
-        let node = &node;
-        let changing = scope.spawn(move || put(node, ADMIN, "/v1/security/roles/ana", &role).ok().json());
-        while !changing.is_finished() {
-            admin.write("r/a/1", "2");
+    // A write must reach the outbox before the connection notices the change. That needs several worker threads, and many attempts.
+    for rule in ["allow read #", "allow read r/a/#"].repeat(25) {
+        let mut ana = node.connect(&login("ana", ANA).annotated());
+        ana.subscribed(&marked("r/#"));
+        load(&mut ana);
+        let changed = std::thread::scope(|scope| {
+            let (node, role) = (&node, json!({ "rules": [rule] }));
+            let changing = scope.spawn(move || put(node, ADMIN, "/v1/security/roles/ana", &role).ok().json());
+            while !changing.is_finished() {
+                for _ in 0..4 {
+                    let write = message("r/a/1", "2", QoS::AtMostOnce, true);
+                    admin.publish_unacknowledged(write).unwrap();
+                }
+                admin.write("r/a/1", "2");
+            }
+            changing.join().unwrap()["revision"].as_u64().unwrap()
+        });
+        let messages = std::iter::repeat_with(|| ana.next());
+        for message in messages.take_while(|message| message.metadata.user_property("reset").is_none()) {
+            assert!(number(&message, "revision") < changed, "{message:?}");
         }
-        changing.join().unwrap()["revision"].as_u64().unwrap()
-    });
-    let messages = std::iter::repeat_with(|| ana.next());
-    for message in messages.take_while(|message| message.metadata.user_property("reset").is_none()) {
-        assert!(number(&message, "revision") < changed, "{message:?}");
     }
 }
 
