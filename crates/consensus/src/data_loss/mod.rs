@@ -74,7 +74,8 @@ impl ReplicaDataLossCheck {
     /// Whether this node's disk contains more than the initial members. A node opens its origin only then, so a node
     /// with a known origin has had data to lose.
     pub(crate) fn has_data(&self) -> bool {
-        self.log.flushed_index() > 0 || self.shared.snapshot.lock().is_some()
+        // A received snapshot is stored before it counts as applied. Until then, handshakes report a blank node.
+        (self.log.flushed_index() > 0 || self.shared.snapshot.lock().is_some()) && !self.is_blank()
     }
 
     /// An empty disk has its own check.
