@@ -267,10 +267,15 @@ impl<N> Layered<N> {
         }
     }
 
+    /// For assertions. A damaged store breaks no invariant: the node repairs it, which a panic would prevent.
+    fn is_known_to_have(&self, key: &[u8]) -> bool {
+        matches!(self.get(key), Ok(Some(_)))
+    }
+
     /// Sets `key`, which must not have a value, to `value`. If it is deleted before its layer is sealed, neither the value
     /// nor the deletion is written to the store.
     pub fn put_new(&mut self, key: &[u8], value: Bytes) {
-        debug_assert_eq!(self.get(key), Ok(None), "a new key must not have a value");
+        debug_assert!(!self.is_known_to_have(key), "a new key must not have a value");
         // A key without a value has no note.
         if !self.hot.rows().is_empty()
             && let Some(at) = self.hot.find(key, hash_of_key(key))
@@ -295,7 +300,7 @@ impl<N> Layered<N> {
         };
         if strip.count() >= STRIP_ROWS_MIN && self.strips.fits(&strip) && is_clear() {
             debug_assert!(strip.rows().all(|row| {
-                self.get(row.key()) == Ok(None) && !self.is_hot_or_noted(row.key(), hash_of_key(row.key()))
+                !self.is_known_to_have(row.key()) && !self.is_hot_or_noted(row.key(), hash_of_key(row.key()))
             }));
             self.active_bytes += self.strips.insert(strip);
         } else {
@@ -327,7 +332,7 @@ impl<N> Layered<N> {
     /// Sets or removes `key`, as `state` says. Much cheaper than [`put`](Self::put) for many keys in no order, but such a key must not be
     /// written in another way. A [`RowState::New`] key must not have a value.
     pub fn append(&mut self, key: &[u8], state: RowState, value: &[u8]) {
-        debug_assert!(state != RowState::New || self.get(key) == Ok(None));
+        debug_assert!(state != RowState::New || !self.is_known_to_have(key));
         self.open_run.append(key, state, value);
         if self.open_run.is_full() {
             self.close_run();
