@@ -161,7 +161,7 @@ impl Ending<'_> {
             if let Some(payload) = made_up.find(|payload| !self.ledger.is_discarded(hop.from, payload)) {
                 return Err(format!("{payload} has arrived on {renamed}, but its origin lacks it"));
             }
-            if self.is_exact(hop) && !is_resent && sent != self.without_forgotten_repeats(hop, topic, &arrived) {
+            if self.is_exact(hop) && !is_resent && sent != arrived {
                 let at = sent.iter().zip(&arrived).take_while(|(a, b)| a == b).count();
                 let [sent, arrived] =
                     [sent, arrived].map(|list| String::from_iter(list.into_iter().skip(at).take(5).cloned()));
@@ -178,17 +178,6 @@ impl Ending<'_> {
         let is_intact = |place| place != FAR && self.ledger.rollback_of(place).is_none();
         let may_repeat = self.plan.options[hop.site].is_v3 || hop.is_up && self.ledger.had_full_disk;
         is_intact(hop.from) && is_intact(hop.to) && !may_repeat
-    }
-
-    /// A source recognises a repeated value by the timestamp of its topic. A deleted topic has one only as long as its tombstone.
-    fn without_forgotten_repeats<'p>(&self, hop: Hop, topic: &str, arrived: &[&'p String]) -> Vec<&'p String> {
-        let writes = self.ledger.sent.iter().filter(|sent| sent.topic == topic);
-        let deleted = writes.rev().skip_while(|sent| !sent.payload.is_empty());
-        let may_repeat = |payload: &str| {
-            !hop.is_up && self.plan.drops_tombstones && deleted.clone().any(|sent| sent.payload == payload)
-        };
-        let (arrived, mut seen) = (arrived.iter().copied(), BTreeSet::new());
-        Vec::from_iter(arrived.filter(|payload| seen.insert(*payload) || !may_repeat(payload)))
     }
 
     /// Whether a message has arrived and was then discarded, or lies in an announced gap.

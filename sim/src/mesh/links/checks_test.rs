@@ -101,30 +101,6 @@ fn full_disks_excuse_only_lost_qos_0_and_the_repetitions_of_a_sink() {
 }
 
 #[test]
-fn a_source_repeats_only_deleted_values_whose_tombstones_are_dropped() {
-    let broken = |drops_tombstones, at_site: &[u64]| {
-        // The centre has written 1, deleted it, and written 3.
-        let topic = "sites/1/cmnd/device0/set1";
-        let from_centre = |numbers: &[u64]| Vec::from_iter(numbers.iter().map(|number| payload(CENTRE, *number)));
-        let mut case = Case::new(&[], &[]);
-        case.plan.drops_tombstones = drops_tombstones;
-        for (sent, payload) in
-            (case.ledger.sent.iter_mut()).zip([payload(CENTRE, 1), String::new(), payload(CENTRE, 3)])
-        {
-            (sent.place, sent.topic, sent.payload) = (CENTRE, topic.to_owned(), payload);
-            (sent.is_retained, sent.is_qos_0) = (true, false);
-        }
-        for (place, topic, numbers) in [(CENTRE, topic, &[1, 3][..]), (SITE, "cmnd/device0/set1", at_site)] {
-            case.places[place].messages = [(topic.to_owned(), from_centre(numbers))].into();
-            case.places[place].values = [(topic.to_owned(), payload(CENTRE, 3))].into();
-        }
-        case.broken()
-    };
-    assert_eq!([broken(false, &[1, 3]), broken(true, &[1, 1, 3])], [None; 2]);
-    assert_eq!([broken(false, &[1, 1, 3]), broken(true, &[1, 3, 3])], [Some("I-91"); 2]);
-}
-
-#[test]
 fn a_rollback_excuses_only_the_messages_that_it_has_discarded() {
     let case = || Case::new(&[1, 2, 3], &[1, 3]);
     assert_eq!(case().rolled_back(CENTRE, &[2]).broken(), None);
