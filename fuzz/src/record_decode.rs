@@ -17,10 +17,6 @@ use bytes::Bytes;
 
 use crate::choices::Choices;
 
-/// The offset of the flags of a record, and the flag of a value that a keep rule has written.
-const FLAGS_AT: usize = 1;
-const KEPT: u8 = 0b1_0000;
-
 /// Runs the target.
 pub fn run(data: &[u8]) {
     let mut choices = Choices::new(data);
@@ -65,13 +61,8 @@ fn check_record(stored: &Bytes) {
         payload: &payload,
     };
     // The user is either a part of the publisher, or stored beside it.
-    let encodings = [None, record.user()].map(|user| {
-        let mut bytes = RecordFields { user, ..fields }.encode().as_bytes().to_vec();
-        // Only apply can set this flag.
-        bytes[FLAGS_AT] |= if record.is_kept() { KEPT } else { 0 };
-        bytes
-    });
-    assert!(encodings.iter().any(|bytes| bytes == stored), "{record:?}");
+    let encodings = [None, record.user()].map(|user| RecordFields { user, ..fields }.encode_marked(record.is_kept()));
+    assert!(encodings.contains(&record), "{record:?}");
 }
 
 fn check_tombstone(stored: &[u8]) {

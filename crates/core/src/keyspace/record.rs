@@ -372,7 +372,11 @@ impl RecordFields<'_> {
     }
 
     /// As [`encode`](Self::encode), with the mark of a [kept](TopicRecord::is_kept) value if `is_kept`.
-    pub(crate) fn encode_marked(&self, is_kept: bool) -> TopicRecord {
+    ///
+    /// # Panics
+    /// As [`encode`](Self::encode).
+    #[must_use]
+    pub fn encode_marked(&self, is_kept: bool) -> TopicRecord {
         let kept_flag = if is_kept { KEPT } else { 0 };
         assert!(!self.payload.is_empty(), "a record has a payload");
         assert!(self.qos <= 2, "QoS {} does not exist", self.qos);
