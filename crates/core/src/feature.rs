@@ -272,7 +272,7 @@ pub const COUNTS_UNSTORED: FeatureLevel = FeatureLevel(7);
 /// `resend_values`.
 pub const CONVERGES_LINKS: FeatureLevel = FeatureLevel(7);
 
-/// Links tell copies of a data directory apart: sinks have epochs, sources have fingerprints of events, and marks name their link.
+/// Links tell copies of a data directory apart: sinks have epochs, sources have fingerprints of deliveries, and marks name their link.
 pub const TELLS_COPIES_APART: FeatureLevel = FeatureLevel(7);
 
 /// A cluster may have more than 64 histories. A trim changes only some of them, and only some write to partitions.

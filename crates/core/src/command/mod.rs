@@ -147,7 +147,7 @@ pub use security::{ChangeSecurity, Rehash, SecurityChange, TenantChange};
 pub use sender::{Command, RequestKey, Sender};
 pub use shed::Shed;
 pub use sink::{ChangeSink, SinkHold};
-pub use source::{ChangeSource, EventProof, FingerprintNote, Import, PeerPosition};
+pub use source::{ChangeSource, DeliveryProof, FingerprintNote, Import, PeerPosition};
 pub use subscribe::{ReplayFrom, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
 pub use sync::{ChangeSync, DocumentWrite, IncomingRev, SyncChange};
 pub use transaction::{Expectation, ListStep, Patch, Step, Test, Transaction};

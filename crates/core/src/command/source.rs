@@ -25,13 +25,13 @@ const IS_REDELIVERY: u8 = 4;
 pub struct PeerPosition {
     /// Its position there.
     pub position: MessagePosition,
-    /// For an event, from [`TELLS_COPIES_APART`] on.
-    pub proof: Option<EventProof>,
+    /// For a message of QoS 1, from [`TELLS_COPIES_APART`] on.
+    pub proof: Option<DeliveryProof>,
 }
 
-/// Tells a repeated event from another one at the same position.
+/// Tells a repeated message from another one at the same position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EventProof {
+pub struct DeliveryProof {
     /// A hash of its position, time, packet identifier, topic and payload.
     pub fingerprint: u32,
     /// The flag DUP. Banyan records a message before it sends it, so each repetition has the flag.
@@ -59,7 +59,7 @@ impl PeerPosition {
         };
         let position = reader.position()?;
         let fingerprint = has_proof.then(|| reader.u32()).transpose()?;
-        let proof = fingerprint.map(|fingerprint| EventProof {
+        let proof = fingerprint.map(|fingerprint| DeliveryProof {
             fingerprint,
             is_redelivery,
         });

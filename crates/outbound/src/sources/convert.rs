@@ -1,6 +1,6 @@
 //! Turns a PUBLISH of another broker into a write or an event of this cluster.
 
-use banyan_core::command::{Condition, Delete, Event, EventProof, Operation, PeerPosition, Put};
+use banyan_core::command::{Condition, Delete, DeliveryProof, Event, Operation, PeerPosition, Put};
 use banyan_core::control::{self, CURSOR_PROPERTIES, USER_PROPERTY};
 use banyan_core::limits::TIMESTAMP_AHEAD_MAX_US;
 use banyan_core::metadata::{Metadata, MetadataError};
@@ -95,13 +95,13 @@ impl Converter<'_> {
         let position = position.filter(|_| is_value || !publish.retain && publish.qos > QoS::AtMostOnce);
         let position = position.map(|position| PeerPosition {
             position,
-            proof: (!is_value).then(|| {
+            proof: (publish.qos > QoS::AtMostOnce).then(|| {
                 let delivery = format!(
                     "{position} {:?} {:?} {theirs}",
                     of_peer("banyan-time"),
                     publish.packet_id
                 );
-                EventProof {
+                DeliveryProof {
                     fingerprint: xxh3_64_with_seed(delivery.as_bytes(), xxh3_64(payload)) as u32,
                     is_redelivery: publish.dup,
                 }

@@ -14,7 +14,9 @@ use banyan_core::control::ControlNames;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::job::Job;
 use banyan_core::metadata::Metadata;
-use banyan_core::state::{Applied, AppliedId, Definitions, Disposition, Outcome, State, StateSnapshot};
+use banyan_core::state::{
+    Applied, AppliedId, Definitions, Disposition, Outcome, State, StateSnapshot, TombstoneBounds,
+};
 use banyan_core::store::MemoryStore;
 use banyan_core::topic::{OrdinaryRoots, TopicName};
 use banyan_outbound::sinks::Outlets;
@@ -83,8 +85,12 @@ impl Cluster {
     pub fn at(level: FeatureLevel) -> Arc<Self> {
         // All tasks then run on this thread, whose clock is paused.
         simulation::begin(0, Duration::ZERO);
+        let bounds = TombstoneBounds {
+            age_us: 0,
+            revisions: 0,
+        };
         let cluster = Self {
-            state: Mutex::new((State::open(Arc::new(MemoryStore::new())).unwrap(), 0)),
+            state: Mutex::new((State::open_bounded(Arc::new(MemoryStore::new()), bounds).unwrap(), 0)),
             begun: Instant::now(),
             server: Mutex::default(),
             database: Database::default(),
@@ -156,6 +162,11 @@ impl Cluster {
             keep_bytes: 0,
             keep_us: u64::MAX,
         });
+    }
+
+    /// Drops all tombstones.
+    pub fn compact(&self) {
+        self.apply(&Item::Compact { limit: u32::MAX });
     }
 
     pub fn write(&self, operation: impl Into<Operation>) -> Outcome {

@@ -262,6 +262,59 @@ async fn a_value_follows_a_deletion_of_the_same_time_from_a_banyan_that_was_put_
     .await;
 }
 
+/// Sends retained messages of QoS 1 as another Banyan does, and waits for their acknowledgements. The number of a message gives its
+/// position, time and packet identifier.
+async fn deliver(script: &mut Script, messages: &[(u16, &str, &str)], dup: bool) {
+    for &(number, topic, payload) in messages {
+        let (time, cursor) = (
+            format!("{}", 1_700_000_000 + u32::from(number)),
+            format!("0.{number}.0"),
+        );
+        let properties = [("banyan-time", time.as_str()), ("banyan-cursor", cursor.as_str())];
+        let publish = Publish {
+            dup,
+            qos: QoS::AtLeastOnce,
+            packet_id: Some(number),
+            metadata: Metadata::empty().with_user_properties(&properties).unwrap(),
+            ..retained(topic, payload)
+        };
+        script.send(&Packet::Publish(publish.into())).await;
+        assert_eq!(script.next().await, Some(Packet::PubAck(ack(number))));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_value_is_left_out_after_its_tombstone_is_gone() {
+    let (cluster, mut broker) = source(&["t/#"], &json!({}));
+    let mut script = broker.accept(connack(Some(("9", "1")))).await;
+    let subscribe = script.next().await;
+    grant(&mut script, subscribe).await;
+    let messages = [
+        (1, "t/there", "1"),
+        (2, "t/there", ""),
+        (3, "t/here", "1"),
+        (4, "t/stays", "1"),
+    ];
+    deliver(&mut script, &messages, false).await;
+    delete(&cluster, "t/here");
+    cluster.put("other", "1");
+    cluster.compact();
+    for topic in ["t/there", "t/here"] {
+        assert!(cluster.snapshot().tombstone(&topic.parse().unwrap()).unwrap().is_none());
+    }
+    written(&cluster);
+
+    drop(script);
+    let mut script = broker.accept(connack(Some(("9", "1")))).await;
+    deliver(&mut script, &messages, true).await;
+    assert_eq!(written(&cluster), [""; 0]);
+
+    // A Banyan that was put back uses its positions again: for another value, and for an equal one that it sends for the first time.
+    deliver(&mut script, &[(1, "t/there", "2")], true).await;
+    deliver(&mut script, &[(3, "t/here", "1")], false).await;
+    assert_eq!(written(&cluster), ["t/there", "t/here"]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_source_that_is_added_again_gets_all_values() {
     let (cluster, mut broker) = source(&["t/#"], &json!({}));

@@ -31,15 +31,19 @@ pub struct SourceOffset {
     pub last_event: MessagePosition,
     /// The last value or deletion. A new subscription also brings earlier ones.
     pub last_value: MessagePosition,
-    /// The [fingerprints](crate::command::EventProof) of the last events, oldest first, each of four bytes.
+    /// The [fingerprints](crate::command::DeliveryProof) of the last messages, oldest first, each of four bytes.
     pub fingerprints: Bytes,
 }
 
 impl SourceOffset {
-    /// Whether a recent event had `fingerprint`. Before the first fingerprint, any may have.
+    /// Whether a recent message had `fingerprint`.
+    pub(crate) fn has(&self, fingerprint: u32) -> bool {
+        self.fingerprints.as_chunks().0.contains(&fingerprint.to_be_bytes())
+    }
+
+    /// As [`has`](Self::has), but before the first fingerprint, a message may have had any.
     pub(crate) fn may_have(&self, fingerprint: u32) -> bool {
-        let (known, _) = self.fingerprints.as_chunks();
-        known.is_empty() || known.contains(&fingerprint.to_be_bytes())
+        self.fingerprints.is_empty() || self.has(fingerprint)
     }
 
     pub(crate) fn remember(&mut self, fingerprints: &[u32]) {

@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use bytes::Bytes;
 
 use super::{JobState, Jobs, changed_job};
-use crate::command::{ChangeSource, Delete, Import, Operation, Put};
+use crate::command::{ChangeSource, Delete, Import, Operation, PeerPosition, Put};
 use crate::feature::CONVERGES_LINKS;
 use crate::keyspace::job::{SourceJob, SourceOffset, fingerprints, source_secret_key};
 use crate::keyspace::sync::Table;
@@ -67,16 +67,8 @@ impl JobState {
         let publish = [Writer::publish_message, Writer::write_within_quotas][usize::from(planted(Bug::UnkeptImport))];
         let (mut count, mut proven) = (0, Vec::new());
         for (message, place) in import.messages {
-            let (position, proof) = (place.map(|place| place.position), place.and_then(|place| place.proof));
-            let may_repeat = proof.is_none_or(|proof| proof.is_redelivery && offset.may_have(proof.fingerprint));
-            let last = match message {
-                Operation::Event(_) => &mut offset.last_event,
-                _ => &mut offset.last_value,
-            };
-            if !(may_repeat
-                && position.is_some_and(|position| position <= *last)
-                && is_known(writer.rows, writer.topics, &message)?)
-            {
+            let is_event = matches!(message, Operation::Event(_));
+            if !is_repetition(writer, offset, &message, place)? {
                 match writer.by_author(Author::User(None), |writer| publish(writer, message, applied))? {
                     refusal @ (Outcome::OverQuota(_) | Outcome::TimestampAhead { .. }) if count == 0 => {
                         return Ok(refusal);
@@ -84,9 +76,13 @@ impl JobState {
                     Outcome::OverQuota(_) | Outcome::TimestampAhead { .. } => break,
                     _ => offset.received += 1,
                 }
-                proven.extend(proof.map(|proof| proof.fingerprint));
+                proven.extend(place.and_then(|place| place.proof).map(|proof| proof.fingerprint));
             }
-            *last = position.map_or(*last, |position| position.max(*last));
+            let last = match is_event {
+                true => &mut offset.last_event,
+                false => &mut offset.last_value,
+            };
+            *last = place.map_or(*last, |place| place.position.max(*last));
             count += 1;
             if writer.rows.is_item_full() {
                 break;
@@ -132,7 +128,26 @@ impl StateSnapshot {
     }
 }
 
-/// Whether a message that is not later than the last one can be left out. A value would otherwise count as a late write.
+/// Whether the source has had `message`, so that it is left out.
+fn is_repetition(
+    writer: &Writer<'_>,
+    offset: &SourceOffset,
+    message: &Operation,
+    place: Option<PeerPosition>,
+) -> Result<bool, ApplyError> {
+    let Some(PeerPosition { position, proof }) = place else {
+        return Ok(false);
+    };
+    if let Operation::Event(_) = message {
+        let may_repeat = proof.is_none_or(|proof| proof.is_redelivery && offset.may_have(proof.fingerprint));
+        return Ok(may_repeat && position <= offset.last_event);
+    }
+    // The proof outlasts the tombstone of a deleted topic. A value that answers a subscription has only its timestamp.
+    let is_proven = proof.is_some_and(|proof| proof.is_redelivery && offset.has(proof.fingerprint));
+    Ok(position <= offset.last_value && (is_proven || is_known(writer.rows, writer.topics, message)?))
+}
+
+/// Whether the topic has the timestamp of a value or deletion, or a later one. The message would count as a late write.
 fn is_known(rows: &Rows, topics: &Topics, message: &Operation) -> Result<bool, ApplyError> {
     let (Operation::Put(Put {
         topic, timestamp_us, ..
@@ -141,7 +156,7 @@ fn is_known(rows: &Rows, topics: &Topics, message: &Operation) -> Result<bool, A
         topic, timestamp_us, ..
     })) = message
     else {
-        return Ok(true);
+        return Ok(false);
     };
     let current = topics.current(rows, &TopicKey::of(topic))?;
     let known_us = rows.plausible_timestamp_us(&current);
