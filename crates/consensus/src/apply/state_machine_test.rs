@@ -13,13 +13,15 @@ use banyan_core::limits::{BATCH_COMMANDS_MAX, DELETE_FILTER_TOPICS_MAX};
 use banyan_core::metadata::Metadata;
 use banyan_core::store::{Direction, MemoryStore, RangeIter, Replacement, StoreError, StoreSnapshot, WriteBatch};
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_storage::disk::MemoryDisk;
+use banyan_peer::DataLossCheck;
+use banyan_storage::disk::{Disk, MemoryDisk};
 use banyan_storage::log::{LogError, LogSettings};
 use futures_util::FutureExt;
 use parking_lot::Condvar;
 
 use super::*;
 use crate::apply::read_ahead::READERS_MAX;
+use crate::data_loss::ReplicaDataLossCheck;
 use crate::log_store::LogStore;
 
 const NODE: u64 = 1;
@@ -309,4 +311,49 @@ async fn no_snapshot_is_installed_after_a_checkpoint_has_failed() {
     let installed = machine.install_snapshot(&SnapshotMeta::default(), empty).await;
     assert!(installed.is_err() && shared.fatal.is_stopping());
     assert!(matches!(store.get(&topic_key(&topic(0))), Ok(Some(_))));
+}
+
+/// The leader takes a blank node that has opened its origin for a member that has lost its data.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_has_no_data_until_its_first_snapshot_counts_as_applied() {
+    let (leader, _) = filled(1);
+    let mut state = State::open(Arc::new(leader.clone())).expect("a checkpoint");
+    state.apply_blank(id(1));
+    leader.write(state.freeze().to_batch()).expect("memory does not fail");
+
+    let store = GatedStore::default();
+    let mut received = store.begin_replacement().expect("memory does not fail");
+    for row in leader.snapshot().range(&[], None, Direction::Ascending) {
+        let (key, value) = row.expect("memory does not fail");
+        received.push(key, value).expect("ascending keys");
+    }
+    let shared = shared_state(&store);
+    let (disk, settings): (Arc<dyn Disk>, _) = (Arc::new(MemoryDisk::new()), LogSettings::default());
+    let on_fatal = Arc::new(|_: &LogError| ());
+    let log = LogStore::open(Arc::clone(&disk), Path::new("data/log"), &settings, on_fatal).expect("a log");
+    let check = ReplicaDataLossCheck::open(2, &disk, Path::new("data"), &shared, &log.handle()).expect("no witness");
+    let mut machine = StateMachine::new(Arc::clone(&shared), log.handle()).expect("a membership");
+    let meta = SnapshotMeta {
+        last_log_id: Some(log_id_of(id(1))),
+        ..SnapshotMeta::default()
+    };
+
+    // The installation stops while it reads the new contents, and then before it replaces the state.
+    store.gate.set_closed(true);
+    let arrivals = store.gate.arrivals.load(Ordering::Relaxed);
+    let installing =
+        tokio::spawn(async move { machine.install_snapshot(&meta, SnapshotData::Received(received)).await });
+    while store.gate.arrivals.load(Ordering::Relaxed) == arrivals && !installing.is_finished() {
+        tokio::task::yield_now().await;
+    }
+    let locked = shared.state.lock().await;
+    store.gate.set_closed(false);
+    while shared.snapshot.lock().is_none() && !installing.is_finished() {
+        std::thread::yield_now();
+    }
+    assert!(check.is_blank() && !check.has_data());
+
+    drop(locked);
+    installing.await.expect("no panic").expect("installed");
+    assert!(!check.is_blank() && check.has_data());
 }
