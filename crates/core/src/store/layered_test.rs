@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
+use crate::store::Replacement;
 use crate::store::ordered_row::{PACKED_BYTES_MAX, PACKED_OVERHEAD_BYTES};
 
 type Model = BTreeMap<Bytes, Bytes>;
@@ -366,6 +367,31 @@ fn nothing_follows_an_error_of_the_base() {
         .map(|row| row.map(|(key, _)| key))
         .collect();
     assert_eq!(keys, [Ok(key(0)), Ok(key(3)), Err(StoreError(String::from("lost")))]);
+}
+
+/// A panic would prevent the repair of the store.
+#[test]
+fn new_keys_are_written_over_a_damaged_base() {
+    struct Damaged;
+    impl Store for Damaged {
+        fn get(&self, _: &[u8]) -> Result<Option<Bytes>, StoreError> {
+            Err(StoreError(String::from("damaged")))
+        }
+        fn snapshot(&self) -> Arc<dyn StoreSnapshot> {
+            MemoryStore::new().snapshot()
+        }
+        fn write(&self, _: WriteBatch) -> Result<(), StoreError> {
+            unreachable!("no checkpoint")
+        }
+        fn begin_replacement(&self) -> Result<Box<dyn Replacement>, StoreError> {
+            unreachable!("no snapshot")
+        }
+    }
+    let mut layered = Layered::<Bytes>::new(Arc::new(Damaged));
+    layered.put_new(&key(0), value("put"));
+    layered.append(&key(1), RowState::New, b"appended");
+    assert_eq!(layered.get(&key(0)), Ok(Some(value("put"))));
+    assert_eq!(layered.get(&key(1)), Ok(Some(value("appended"))));
 }
 
 /// One step of the model test.
