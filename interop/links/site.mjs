@@ -54,6 +54,8 @@ async function work() {
 await step('the centre gets a batch whose acknowledgements are lost', async () => {
   await work()
   await becomes(() => [central.count('sites'), local.count('cmnd')], [DEVICES, 1])
+  // The sink sends no further batch before it has the acknowledgements of this one.
+  await becomes(async () => (await site.get('sinks/up')).counts.delivered, DEVICES)
   cut.down = true
   await work()
   await eventually(() => assert(central.count('sites') > DEVICES))
