@@ -246,14 +246,16 @@ fn disks_fill_up_under_load() {
         load.wait_for(&load.acknowledged, 500);
         load.say("healthy");
 
+        // A node measures its disk once a second. Without any room, it may stop before that.
+        println!("-- the disk of node 3 is filled up to 10 MiB");
+        let begun = Instant::now();
+        volumes.fill(2, 10 * MIB);
+        let detail = wait_for_alarm(&cluster, 0, "disk-space", 2);
+        println!("alarm after {} ms: {detail}", ms(begun));
+
         println!("-- the disk of node 3 is filled to the last byte");
         let begun = Instant::now();
         volumes.fill(2, 0);
-        println!(
-            "alarm after {} ms: {}",
-            ms(begun),
-            wait_for_alarm(&cluster, 0, "disk-space", 2)
-        );
         let status = cluster.wait_for_end_within(2, PATIENCE);
         println!("node 3 ended after {} ms with {status}", ms(begun));
         assert_eq!(status.code(), Some(3), "{status}");
