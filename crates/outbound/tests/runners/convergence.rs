@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use banyan_api::sink::GapReason;
 use banyan_core::command::{Condition, Delete, JobChange};
-use banyan_core::feature::{CONVERGES_LINKS, FeatureLevel};
+use banyan_core::feature::{CONVERGES_LINKS, FeatureLevel, TELLS_COPIES_APART};
 use banyan_core::keyspace::job::SourceOffset;
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{Ack, ConnAck, Publish, RetainHandling, SubAck, Subscribe};
@@ -262,8 +262,8 @@ async fn a_value_follows_a_deletion_of_the_same_time_from_a_banyan_that_was_put_
     .await;
 }
 
-/// Sends retained messages of QoS 1 as another Banyan does, and waits for their acknowledgements. The number of a message gives its
-/// position, time and packet identifier.
+/// Sends messages of QoS 1 as another Banyan does, and waits for their acknowledgements. The number of a message gives its position,
+/// time and packet identifier. All are retained but those of the topic `t/event`.
 async fn deliver(script: &mut Script, messages: &[(u16, &str, &str)], dup: bool) {
     for &(number, topic, payload) in messages {
         let (time, cursor) = (
@@ -274,6 +274,7 @@ async fn deliver(script: &mut Script, messages: &[(u16, &str, &str)], dup: bool)
         let publish = Publish {
             dup,
             qos: QoS::AtLeastOnce,
+            retain: topic != "t/event",
             packet_id: Some(number),
             metadata: Metadata::empty().with_user_properties(&properties).unwrap(),
             ..retained(topic, payload)
@@ -313,6 +314,46 @@ async fn a_repeated_value_is_left_out_after_its_tombstone_is_gone() {
     deliver(&mut script, &[(1, "t/there", "2")], true).await;
     deliver(&mut script, &[(3, "t/here", "1")], false).await;
     assert_eq!(written(&cluster), ["t/there", "t/here"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_value_that_was_left_out_as_older_stays_out_after_the_tombstone_is_gone() {
+    let (cluster, mut broker) = source(&["t/#"], &json!({}));
+    let mut script = broker.accept(connack(Some(("9", "1")))).await;
+    let subscribe = script.next().await;
+    grant(&mut script, subscribe).await;
+    cluster.put("t/here", "newer");
+    deliver(&mut script, &[(2, "t/later", "1"), (1, "t/here", "1")], false).await;
+    assert_eq!(written(&cluster), ["t/here", "t/later"]);
+    delete(&cluster, "t/here");
+    cluster.put("other", "1");
+    cluster.compact();
+    written(&cluster);
+
+    drop(script);
+    let mut script = broker.accept(connack(Some(("9", "1")))).await;
+    deliver(&mut script, &[(1, "t/here", "1")], true).await;
+    assert_eq!(written(&cluster), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_from_before_the_fingerprints_are_left_out_when_they_are_repeated() {
+    let cluster = Cluster::at(FeatureLevel::new(TELLS_COPIES_APART.number() - 1).unwrap());
+    let mut broker = FakeBroker::start(&cluster);
+    add_source(&cluster, &["t/#"], &json!({}));
+    cluster.start(1);
+    let mut script = broker.accept(connack(Some(("9", "1")))).await;
+    let subscribe = script.next().await;
+    grant(&mut script, subscribe).await;
+    let messages = [(1, "t/value", "1"), (2, "t/event", "1")];
+    deliver(&mut script, &messages, false).await;
+    assert_eq!(written(&cluster), ["t/value", "t/event"]);
+
+    drop(script);
+    cluster.raise_level(TELLS_COPIES_APART);
+    let mut script = broker.accept(connack(Some(("9", "1")))).await;
+    deliver(&mut script, &messages, true).await;
+    assert_eq!(written(&cluster), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]

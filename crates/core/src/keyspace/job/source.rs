@@ -9,6 +9,7 @@
 use bytes::Bytes;
 
 use super::Job;
+use crate::command::DeliveryProof;
 use crate::keyspace::sync::Row;
 use crate::position::MessagePosition;
 use crate::wire::{DecodeError, FieldReader, put_field, put_numbers, put_position};
@@ -31,19 +32,20 @@ pub struct SourceOffset {
     pub last_event: MessagePosition,
     /// The last value or deletion. A new subscription also brings earlier ones.
     pub last_value: MessagePosition,
-    /// The [fingerprints](crate::command::DeliveryProof) of the last messages, oldest first, each of four bytes.
+    /// The [fingerprints](DeliveryProof) of the last messages, oldest first, each of four bytes.
     pub fingerprints: Bytes,
 }
 
 impl SourceOffset {
-    /// Whether a recent message had `fingerprint`.
-    pub(crate) fn has(&self, fingerprint: u32) -> bool {
-        self.fingerprints.as_chunks().0.contains(&fingerprint.to_be_bytes())
+    /// Whether `proof` is that of a repetition of a recent message.
+    pub(crate) fn has(&self, proof: DeliveryProof) -> bool {
+        let (known, _) = self.fingerprints.as_chunks();
+        proof.is_redelivery && known.contains(&proof.fingerprint.to_be_bytes())
     }
 
     /// As [`has`](Self::has), but before the first fingerprint, a message may have had any.
-    pub(crate) fn may_have(&self, fingerprint: u32) -> bool {
-        self.fingerprints.is_empty() || self.has(fingerprint)
+    pub(crate) fn may_have(&self, proof: DeliveryProof) -> bool {
+        proof.is_redelivery && self.fingerprints.is_empty() || self.has(proof)
     }
 
     pub(crate) fn remember(&mut self, fingerprints: &[u32]) {

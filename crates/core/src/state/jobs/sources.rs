@@ -68,7 +68,8 @@ impl JobState {
         let (mut count, mut proven) = (0, Vec::new());
         for (message, place) in import.messages {
             let is_event = matches!(message, Operation::Event(_));
-            if !is_repetition(writer, offset, &message, place)? {
+            let is_left_out = is_repetition(writer, offset, &message, place)?;
+            if !is_left_out {
                 match writer.by_author(Author::User(None), |writer| publish(writer, message, applied))? {
                     refusal @ (Outcome::OverQuota(_) | Outcome::TimestampAhead { .. }) if count == 0 => {
                         return Ok(refusal);
@@ -76,7 +77,12 @@ impl JobState {
                     Outcome::OverQuota(_) | Outcome::TimestampAhead { .. } => break,
                     _ => offset.received += 1,
                 }
-                proven.extend(place.and_then(|place| place.proof).map(|proof| proof.fingerprint));
+            }
+            // A value that is left out for its timestamp needs a fingerprint too: it may come again when the timestamp is gone.
+            if let Some(proof) = place.and_then(|place| place.proof)
+                && !(is_left_out && offset.may_have(proof))
+            {
+                proven.push(proof.fingerprint);
             }
             let last = match is_event {
                 true => &mut offset.last_event,
@@ -139,11 +145,10 @@ fn is_repetition(
         return Ok(false);
     };
     if let Operation::Event(_) = message {
-        let may_repeat = proof.is_none_or(|proof| proof.is_redelivery && offset.may_have(proof.fingerprint));
-        return Ok(may_repeat && position <= offset.last_event);
+        return Ok(position <= offset.last_event && proof.is_none_or(|proof| offset.may_have(proof)));
     }
-    // The proof outlasts the tombstone of a deleted topic. A value that answers a subscription has only its timestamp.
-    let is_proven = proof.is_some_and(|proof| proof.is_redelivery && offset.has(proof.fingerprint));
+    // The proof outlasts the tombstone of a deleted topic. But a new subscription brings known values as new deliveries.
+    let is_proven = proof.is_some_and(|proof| offset.has(proof));
     Ok(position <= offset.last_value && (is_proven || is_known(writer.rows, writer.topics, message)?))
 }
 
