@@ -69,8 +69,9 @@ impl Volumes {
     /// Fills the file system until `left` bytes are free.
     fn fill(&self, index: usize, left: u64) {
         let dir = &self.0[index];
-        let filler = File::create(dir.join("filler")).expect("a file");
-        let mut at = 0;
+        let filler = File::options().create(true).append(true).open(dir.join("filler"));
+        let filler = filler.expect("a file");
+        let mut at = filler.metadata().expect("its length").len();
         // In steps, because the node may write meanwhile.
         loop {
             let status = statvfs(dir).expect("a file system");
