@@ -170,8 +170,11 @@ impl Cluster {
     }
 
     pub fn write(&self, operation: impl Into<Operation>) -> Outcome {
+        let mut operation = operation.into();
+        // As the origin of a node does.
+        operation.lower_to(self.snapshot().feature_level);
         let mut batch = BatchBuilder::new();
-        batch.push(&operation.into().into());
+        batch.push(&operation.into());
         self.state.lock().1 += 1;
         let id = BatchId {
             node_id: 1,
