@@ -3,7 +3,7 @@
 use std::ffi::c_long;
 
 use banyan_runtime::blocking;
-use banyan_service::memory::Allocator;
+use banyan_service::components::Allocator;
 use mimalloc::sys::{mi_option_purge_delay, mi_option_stats_merge_threshold};
 use serde::Deserialize;
 

@@ -14,7 +14,14 @@ use banyan_runtime::random::Random;
 use banyan_storage::disk::Disk;
 use banyan_storage::{IndexStores, Stores};
 
-use crate::memory::Allocator;
+/// The allocator of a process.
+pub trait Allocator: Send + Sync {
+    /// The bytes that are allocated and not freed, by its own count.
+    fn allocated_bytes(&self) -> Option<u64>;
+
+    /// Sets whether freed memory goes back to the system at once. That makes allocations slower. May block.
+    fn return_freed_memory(&self, is_at_once: bool);
+}
 
 /// The environment of a node, in addition to its settings.
 #[derive(Clone)]

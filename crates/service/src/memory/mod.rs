@@ -61,15 +61,6 @@ const CALM_TIME: Duration = Duration::from_secs(60);
 /// The parts that no pressure makes smaller.
 const FIXED_PARTS: [Part; 4] = [Part::Sessions, Part::Users, Part::Connections, Part::Functions];
 
-/// The allocator of a process.
-pub trait Allocator: Send + Sync {
-    /// The bytes that are allocated and not freed, by its own count.
-    fn allocated_bytes(&self) -> Option<u64>;
-
-    /// Sets whether freed memory goes back to the system at once. That makes allocations slower. May block.
-    fn return_freed_memory(&self, is_at_once: bool);
-}
-
 /// The memory of a node.
 #[derive(Debug, Clone)]
 pub struct MemorySettings {
