@@ -24,18 +24,13 @@
 //! | [`warnings`] | definitions that do not do what they seem to do |
 //! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
 //! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
-//! | `survey` | one request to several members |
 //! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
 //! | [`issuer_keys`] | fetching the keys of identity providers |
 //! | `accounting`, [`counts`] | messages that were delivered, given up or dropped |
 //! | `unacknowledged` | bounds the messages that consumers do not acknowledge |
 //! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
-//! | [`freshness`] | the age of this node's state, and the subscribers of a node that is outdated |
-//! | [`readiness`], [`status`], [`load_statistics`] | the condition of this node and its cluster, now and in the last minutes |
-//! | [`expiry`], [`last_backup`] | certificates and tokens that will expire; the age of the last backup |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
-//! | [`members`], [`feature`] | membership changes; the feature level |
-//! | [`drain`], [`drainer`] | moving clients away before the node stops |
+//! | [`cluster`] | status and readiness, membership, the feature level, and drains |
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
@@ -43,37 +38,30 @@ mod accounting;
 pub mod alerts;
 pub mod changes;
 pub mod clients;
+pub mod cluster;
 pub mod components;
 pub mod connections;
 pub mod counts;
 pub mod deletes;
 pub mod disconnects;
 pub mod documents;
-pub mod drain;
-pub mod drainer;
 mod enforcer;
 #[cfg(test)]
 mod enforcer_test;
 pub mod events;
-pub mod expiry;
-pub mod feature;
 pub mod feeds;
-pub mod freshness;
 pub mod groups;
 pub mod issuer_keys;
 pub mod jobs;
 pub mod keeps;
-pub mod last_backup;
 mod layers;
 mod link_name;
 pub mod links;
 pub mod lists;
 pub mod live;
-pub mod load_statistics;
 pub mod local_node;
 pub mod logins;
 pub mod meanings;
-pub mod members;
 pub mod memory;
 pub mod metrics;
 pub mod needle;
@@ -82,15 +70,12 @@ pub mod peer_requests;
 #[cfg(test)]
 mod queries_test;
 pub mod reader;
-pub mod readiness;
 pub mod record;
 mod scheduler;
 pub mod selector;
 pub mod sessions;
 pub mod sinks;
 pub mod sources;
-pub mod status;
-mod survey;
 pub mod sync_jobs;
 pub mod sys_topics;
 #[cfg(test)]
@@ -120,34 +105,34 @@ use banyan_views::{ViewParts, Views};
 
 use self::clients::Clients;
 pub use self::clients::Connecting;
+use self::cluster::drain::Drain;
+use self::cluster::drainer::Drainer;
+use self::cluster::expiry::Expiry;
+use self::cluster::feature::Levels;
+use self::cluster::freshness::FreshnessMonitor;
+use self::cluster::last_backup::LastBackup;
+use self::cluster::load_statistics::LoadStatistics;
+use self::cluster::members::Members;
+use self::cluster::readiness::{Readiness, WhileCopying};
+use self::cluster::status::Status;
+pub use self::cluster::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
 use self::connections::Connections;
 use self::disconnects::{Disconnects, Recorder};
 use self::documents::Documents;
-use self::drain::Drain;
-use self::drainer::Drainer;
 use self::enforcer::Enforcer;
 use self::events::Events;
-use self::expiry::Expiry;
-use self::feature::Levels;
 use self::feeds::Feeds;
-use self::freshness::FreshnessMonitor;
 use self::groups::Groups;
 use self::issuer_keys::IssuerKeys;
 use self::keeps::Keeps;
-use self::last_backup::LastBackup;
 pub use self::layers::Layers;
 use self::lists::Lists;
-use self::load_statistics::LoadStatistics;
 use self::logins::Logins;
-use self::members::Members;
 use self::metrics::ConnectionGauges;
 use self::reader::Reader;
 pub use self::reader::{Consistency, ReadError};
-use self::readiness::{Readiness, WhileCopying};
 use self::sessions::Inspector;
 use self::sinks::Sinks;
-use self::status::Status;
-pub use self::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
 use self::writer::Writer;
 
 /// Settings of the service.

@@ -22,8 +22,8 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::ServiceSettings;
+use crate::cluster::survey::survey;
 use crate::layers::Layers;
-use crate::survey::survey;
 use crate::writer::Writer;
 
 /// Interval and time limit of the requests for password checks.

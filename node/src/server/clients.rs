@@ -8,7 +8,7 @@ use banyan_outbound::{JobParts, login_service, provider, run_jobs, sinks};
 use banyan_runtime::blocking;
 use banyan_runtime::tasks::Tasks;
 use banyan_security::OwnNames;
-use banyan_service::drain::ClientTransport;
+use banyan_service::cluster::drain::ClientTransport;
 use banyan_service::{Service, sys_topics};
 use banyan_settings::Settings;
 use banyan_storage::disk::Disk;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use banyan_peer::{ClusterIds, HandshakeRefusal, JoinError, Question, Topic, wire};
 use banyan_runtime::net::Net;
+use banyan_service::cluster::members::{JoinAnswer, JoinQuestion};
 use banyan_service::components::Components;
-use banyan_service::members::{JoinAnswer, JoinQuestion};
 use banyan_settings::join_token::JoinToken;
 use banyan_settings::{Address, Settings};
 use tokio::time::Instant;

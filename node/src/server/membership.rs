@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use banyan_consensus::Replica;
 use banyan_peer::{Channel, Peers};
-use banyan_service::members::ADDRESS;
+use banyan_service::cluster::members::ADDRESS;
 use banyan_settings::Entry;
 use tokio::time::Instant;
 

@@ -12,7 +12,7 @@ use banyan_runtime::blocking;
 use serde::{Deserialize, Serialize};
 
 use super::Keeps;
-use crate::survey::survey;
+use crate::cluster::survey::survey;
 
 /// The most subscriptions that are named.
 const LISTENERS_MAX: usize = 5;

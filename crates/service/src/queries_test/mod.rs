@@ -23,11 +23,11 @@ use banyan_security::Access;
 use banyan_testing::replica::{AUTHENTICATOR_SETTINGS, LoneReplica, NODE_ID};
 use serde_json::{Value, json};
 
+use crate::cluster::readiness::WhileCopying;
 use crate::components::Components;
 use crate::disconnects::Recorder;
 use crate::events::Events;
 use crate::lists::{QueryError, Roots};
-use crate::readiness::WhileCopying;
 use crate::{Layers, Service, ServiceSettings};
 
 const PAGE: Goal = Goal::Page { limit: 100 };

@@ -9,7 +9,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::publish;
 use crate::Service;
 use crate::clients::TrafficCounts;
-use crate::status::memory_bytes;
+use crate::cluster::status::memory_bytes;
 
 /// Periods over which loads are averaged, minutes.
 const LOAD_MINUTES: [u8; 3] = [1, 5, 15];

@@ -47,7 +47,7 @@ use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::net::{BoxStream, Listener, Peer};
 use banyan_service::Service;
 use banyan_service::clients::DeliverySettings;
-use banyan_service::drain::ClientTransport;
+use banyan_service::cluster::drain::ClientTransport;
 use banyan_service::memory::CONNECTION_BYTES;
 use banyan_settings::Settings;
 use tokio::time::Instant;

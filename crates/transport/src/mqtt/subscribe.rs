@@ -13,7 +13,7 @@ use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::trace::OperationReport;
 use banyan_service::clients::{Driver, replay_from};
-use banyan_service::freshness::is_of_cluster;
+use banyan_service::cluster::freshness::is_of_cluster;
 use banyan_service::memory::subscription_bytes;
 use banyan_service::{Consistency, ReadError};
 use banyan_views::ViewError;

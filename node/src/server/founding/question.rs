@@ -5,7 +5,7 @@ use std::time::Duration;
 use banyan_consensus::Replica;
 use banyan_peer::{HandshakeRefusal, JoinError, Question, Topic, wire};
 use banyan_runtime::net::Net;
-use banyan_service::members::{JoinAnswer, JoinQuestion};
+use banyan_service::cluster::members::{JoinAnswer, JoinQuestion};
 use banyan_settings::InitialMember;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use banyan_core::planted::{Bug, planted};
-use banyan_service::members::quorum;
+use banyan_service::cluster::members::quorum;
 use banyan_settings::InitialMember;
 use banyan_settings::node_list::NodeList;
 

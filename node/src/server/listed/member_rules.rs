@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use banyan_consensus::replica::ClusterMember;
 use banyan_core::command::MemberGoal;
 use banyan_core::state::Members;
-use banyan_service::members::quorum;
+use banyan_service::cluster::members::quorum;
 use banyan_settings::node_list::NodeList;
 
 use super::entry_rules::OTHER_LIST;

@@ -9,7 +9,7 @@ use banyan_consensus::replica::ClusterMember;
 use banyan_core::command::MemberChange;
 use banyan_peer::Channel;
 use banyan_service::Service;
-use banyan_service::members::{MemberRequest, MemberRequestError};
+use banyan_service::cluster::members::{MemberRequest, MemberRequestError};
 use banyan_settings::node_list::NodeList;
 use tokio::time::Instant;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use banyan_peer::{HandshakeRefusal, JoinError, Question, Topic};
 use banyan_runtime::net::Net;
 use banyan_runtime::random::Random;
-use banyan_service::drain::DrainState;
+use banyan_service::cluster::drain::DrainState;
 use banyan_settings::node_list::JoinSecret;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -18,7 +18,7 @@ mod requests;
 use std::sync::Arc;
 
 use banyan_core::state::Members;
-use banyan_service::members::MemberRequest;
+use banyan_service::cluster::members::MemberRequest;
 use parking_lot::Mutex;
 use rand::RngExt;
 

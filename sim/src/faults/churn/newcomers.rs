@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use banyan_service::members::MemberRequest;
+use banyan_service::cluster::members::MemberRequest;
 use banyan_settings::join_token::JoinToken;
 use rand::RngExt;
 

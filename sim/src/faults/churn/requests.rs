@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use banyan_service::members::{MemberRequest, MemberRequestError};
+use banyan_service::cluster::members::{MemberRequest, MemberRequestError};
 use rand::RngExt;
 
 use super::effect::Effect;

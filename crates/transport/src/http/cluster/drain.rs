@@ -5,8 +5,8 @@ use axum::extract::Path;
 use banyan_api::drain::Drain;
 use banyan_api::problem::ProblemKind;
 use banyan_core::security::ClusterRight;
-use banyan_service::drain::{DrainOptions, DrainState};
-use banyan_service::drainer::{DrainError, DrainOrder, DrainReport};
+use banyan_service::cluster::drain::{DrainOptions, DrainState};
+use banyan_service::cluster::drainer::{DrainError, DrainOrder, DrainReport};
 
 use crate::http::access::Caller;
 use crate::http::extract::target::RequestTarget;

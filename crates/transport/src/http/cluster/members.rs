@@ -11,7 +11,7 @@ use banyan_api::cluster::{JoinToken, MembershipChange, Quorum};
 use banyan_api::problem::ProblemKind;
 use banyan_core::security::ClusterRight;
 use banyan_service::MemberPlan;
-use banyan_service::members::{IssuedToken, MemberRequest, MemberRequestError, quorum};
+use banyan_service::cluster::members::{IssuedToken, MemberRequest, MemberRequestError, quorum};
 
 use crate::http::access::Caller;
 use crate::http::extract::target::RequestTarget;

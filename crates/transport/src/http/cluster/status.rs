@@ -4,7 +4,7 @@ use axum::Json;
 use axum::http::HeaderMap;
 use banyan_api::cluster::{Alarm, ClusterStatus, Member, Members, OpenToken};
 use banyan_core::command::MemberGoal;
-use banyan_service::status::ClusterAlarm;
+use banyan_service::cluster::status::ClusterAlarm;
 use banyan_service::{MemberRole, MemberStatus};
 
 use crate::http::access::Caller;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::drain::Neighbour;
-use crate::status::{ClusterStatus, MemberRole, NodeStatus};
+use crate::cluster::drain::Neighbour;
+use crate::cluster::status::{ClusterStatus, MemberRole, NodeStatus};
 
 /// The cluster without the node to be drained.
 pub(super) struct RemainingCluster {

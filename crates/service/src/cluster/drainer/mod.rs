@@ -20,9 +20,9 @@ use banyan_runtime::random::Random;
 use serde::{Deserialize, Serialize};
 
 use self::remaining::RemainingCluster;
-use crate::drain::{ClientTransport, Drain, DrainOptions, DrainState, addresses};
+use crate::cluster::drain::{ClientTransport, Drain, DrainOptions, DrainState, addresses};
+use crate::cluster::status::Status;
 use crate::layers::Layers;
-use crate::status::Status;
 
 /// Time for another node's answer: it requests the status of all members first.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -14,8 +14,8 @@ use banyan_peer::Peers;
 use banyan_security::Authenticator;
 use banyan_views::Views;
 
-use crate::drain::{Drain, DrainState};
-use crate::freshness::FreshnessMonitor;
+use crate::cluster::drain::{Drain, DrainState};
+use crate::cluster::freshness::FreshnessMonitor;
 use crate::layers::Layers;
 
 /// The requests that a new member serves while it copies the state. Its access rules are missing or outdated until then.

@@ -10,9 +10,9 @@ use banyan_core::feature::{CHANGES_MEANINGS, FeatureLevel, HAS_SINKS, MARKS_MEAN
 use banyan_origin::Origin;
 use tokio::time::Instant;
 
+use crate::cluster::readiness::Readiness;
+use crate::cluster::status::{ClusterStatus, MemberStatus, Status};
 use crate::layers::Layers;
-use crate::readiness::Readiness;
-use crate::status::{ClusterStatus, MemberStatus, Status};
 
 /// Interval at which the leader checks whether all members support a higher level.
 const RAISE_INTERVAL: Duration = Duration::from_secs(1);

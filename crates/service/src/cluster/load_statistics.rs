@@ -13,8 +13,8 @@ use banyan_settings::PageOrigin;
 use parking_lot::RwLock;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use crate::cluster::status::{MemberStatus, NodeStatus, Status};
 use crate::layers::Layers;
-use crate::status::{MemberStatus, NodeStatus, Status};
 
 /// Interval between samples.
 const STEP: Duration = Duration::from_secs(5);

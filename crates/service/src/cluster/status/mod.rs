@@ -23,10 +23,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use self::first::FirstStatus;
-use crate::expiry::Expiry;
-use crate::last_backup::LastBackup;
+use crate::cluster::expiry::Expiry;
+use crate::cluster::last_backup::LastBackup;
+use crate::cluster::readiness::Readiness;
 use crate::layers::Layers;
-use crate::readiness::Readiness;
 
 /// A member that has not answered within this is shown as unreachable.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(700);

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use super::Drainer;
 use super::remaining::RemainingCluster;
-use crate::drain::{DrainOptions, Draining};
-use crate::status::{MemberRole, MemberStatus};
+use crate::cluster::drain::{DrainOptions, Draining};
+use crate::cluster::status::{MemberRole, MemberStatus};
 
 /// How often clients are handed over.
 const PACE: Duration = Duration::from_millis(50);

@@ -20,7 +20,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::feature::Levels;
+use crate::cluster::feature::Levels;
 use crate::layers::Layers;
 
 /// Time for finding a leader that answers a request.
