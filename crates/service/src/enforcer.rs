@@ -15,7 +15,7 @@ use banyan_security::{Access, Authenticator, Ended, Permissions};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::layers::Layers;
-use crate::writer::Writer;
+use crate::write::writer::Writer;
 
 /// Interval at which connections with expired credentials are looked for, and others are closed at a limited rate.
 const RULES_INTERVAL: Duration = Duration::from_millis(250);

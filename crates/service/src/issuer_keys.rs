@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::layers::Layers;
-use crate::writer::Writer;
+use crate::write::writer::Writer;
 
 /// Shortest time between two fetches for one issuer.
 const PAUSE: Duration = Duration::from_secs(3);

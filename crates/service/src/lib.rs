@@ -6,17 +6,13 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`reader`], [`writer`] | reads with a chosen consistency; commands and their outcomes |
-//! | [`deletes`] | the search before a delete by filter |
-//! | [`events`] | events of QoS 0, which bypass the log |
 //! | [`memory`] | keeps the node within `memory_bytes` |
-//! | `unstored` | counts those that needed the log, and could not enter it |
 //! | [`lists`], [`needle`] | lists of topics and their cursors; search for a text |
 //! | [`live`] | queries of objects whose results stay current |
 //! | [`changes`], [`feeds`] | reading the changes after a cursor; waking change feeds, and message streams |
 //! | [`past`] | earlier values, earlier states and reverts |
 //! | [`record`] | records as the items of all these |
 //! | [`documents`] | revising the documents that clients read |
-//! | [`keeps`] | rules that turn messages into values |
 //! | [`jobs`], `scheduler`, [`local_node`] | the frame of all kinds of jobs; their nodes and alarms; the part of a node that they use |
 //! | [`sync_jobs`], [`sinks`], [`sources`], [`alerts`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers; conditions on objects |
 //! | [`links`], `link_name` | the sinks and sources that share a connection to a broker |
@@ -31,6 +27,7 @@
 //! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
 //! | [`cluster`] | status and readiness, membership, the feature level, and drains |
+//! | [`mod@write`] | commands, events of QoS 0, and keep rules |
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
@@ -42,18 +39,15 @@ pub mod cluster;
 pub mod components;
 pub mod connections;
 pub mod counts;
-pub mod deletes;
 pub mod disconnects;
 pub mod documents;
 mod enforcer;
 #[cfg(test)]
 mod enforcer_test;
-pub mod events;
 pub mod feeds;
 pub mod groups;
 pub mod issuer_keys;
 pub mod jobs;
-pub mod keeps;
 mod layers;
 mod link_name;
 pub mod links;
@@ -81,9 +75,8 @@ pub mod sys_topics;
 #[cfg(test)]
 mod testing;
 mod unacknowledged;
-mod unstored;
 pub mod warnings;
-pub mod writer;
+pub mod write;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -120,11 +113,9 @@ use self::connections::Connections;
 use self::disconnects::{Disconnects, Recorder};
 use self::documents::Documents;
 use self::enforcer::Enforcer;
-use self::events::Events;
 use self::feeds::Feeds;
 use self::groups::Groups;
 use self::issuer_keys::IssuerKeys;
-use self::keeps::Keeps;
 pub use self::layers::Layers;
 use self::lists::Lists;
 use self::logins::Logins;
@@ -133,7 +124,9 @@ use self::reader::Reader;
 pub use self::reader::{Consistency, ReadError};
 use self::sessions::Inspector;
 use self::sinks::Sinks;
-use self::writer::Writer;
+use self::write::events::Events;
+use self::write::keeps::Keeps;
+use self::write::writer::Writer;
 
 /// Settings of the service.
 #[derive(Debug, Clone)]

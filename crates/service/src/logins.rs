@@ -24,7 +24,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::ServiceSettings;
 use crate::cluster::survey::survey;
 use crate::layers::Layers;
-use crate::writer::Writer;
+use crate::write::writer::Writer;
 
 /// Interval and time limit of the requests for password checks.
 const PASSWORDS_INTERVAL: Duration = Duration::from_secs(1);

@@ -14,12 +14,12 @@ use crate::cluster::drainer::DRAIN;
 use crate::cluster::members::{ADDRESS, MEMBERS};
 use crate::cluster::status::{FIRST_STATUS, STATUS};
 use crate::connections::CONNECTIONS;
-use crate::deletes::STORAGE_BEHIND;
 use crate::disconnects::DISCONNECTS;
 use crate::issuer_keys::ISSUER_KEYS;
-use crate::keeps::LISTENERS;
 use crate::lists::PAGE;
 use crate::logins::{LOGIN_ANSWERS, PASSWORD_CHECKS, REFUSALS};
+use crate::write::deletes::STORAGE_BEHIND;
+use crate::write::keeps::LISTENERS;
 
 /// Answers requests to the service. The peer port opens before the service exists; until then, only the alarms answer.
 pub struct ServiceRequests {

@@ -19,7 +19,7 @@ use banyan_security::Access;
 use futures_util::future::join_all;
 
 use crate::layers::Layers;
-use crate::writer::Writer;
+use crate::write::writer::Writer;
 
 /// The time between surveys.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -15,8 +15,8 @@ use banyan_alarms::{AlarmKind, Alarms};
 use banyan_consensus::peer_requests::ReplicaRequests;
 use banyan_origin::Origin;
 use banyan_peer::{Channel, DataLossCheck, PeerHandler, PeerStream, Peers, Response, kinds};
-use banyan_service::events::Events;
 use banyan_service::peer_requests::ServiceRequests;
+use banyan_service::write::events::Events;
 use bytes::Bytes;
 
 use super::founding::Founder;

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 pub use self::reviser::ReviseError;
 use crate::layers::Layers;
-use crate::writer::Writer;
+use crate::write::writer::Writer;
 
 /// How long a subtree stays open after the start of its last request, if none is running.
 const IDLE_TIME: Duration = Duration::from_secs(30);

@@ -26,8 +26,8 @@ use serde_json::{Value, json};
 use crate::cluster::readiness::WhileCopying;
 use crate::components::Components;
 use crate::disconnects::Recorder;
-use crate::events::Events;
 use crate::lists::{QueryError, Roots};
+use crate::write::events::Events;
 use crate::{Layers, Service, ServiceSettings};
 
 const PAGE: Goal = Goal::Page { limit: 100 };

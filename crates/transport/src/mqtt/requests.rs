@@ -16,7 +16,7 @@ use banyan_mqtt::connection::effect::{
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::{Admitted, Credentials, Ended, Login, LoginError, Refused};
 use banyan_service::clients::{ClientInfo, Driver, Outbox};
-use banyan_service::events::Route;
+use banyan_service::write::events::Route;
 use banyan_service::{Completion, Connecting, ProposeError, Reply, RequestId};
 use bytes::Bytes;
 

@@ -8,7 +8,7 @@ use banyan_api::publish::{EVENTS_MAX, Publish, PublishAnswer, PublishResult};
 use banyan_core::command::{Condition, Operation, RequestKey, Transaction};
 use banyan_core::state::Outcome;
 use banyan_core::timestamp::{Author, parse_json_time_us};
-use banyan_service::events::Route;
+use banyan_service::write::events::Route;
 use futures_util::future::join_all;
 
 use crate::http::access::Caller;

@@ -21,7 +21,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::layers::Layers;
-use crate::unstored::Unstored;
+use crate::write::unstored::Unstored;
 
 /// Interval for removing the turns of ended shared groups.
 const GROUPS_INTERVAL: Duration = Duration::from_secs(5);

@@ -10,9 +10,9 @@ use banyan_origin::{Completion, Origin, ProposeError, Reply};
 use banyan_runtime::trace::context;
 use banyan_security::Access;
 
-use crate::deletes::Deletes;
-use crate::keeps::attributed;
 use crate::layers::Layers;
+use crate::write::deletes::Deletes;
+use crate::write::keeps::attributed;
 
 /// Writes to the state of the cluster.
 pub struct Writer {

@@ -14,7 +14,7 @@ use banyan_security::Access;
 use parking_lot::Mutex;
 
 use crate::layers::Layers;
-use crate::writer::Writer;
+use crate::write::writer::Writer;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The most rules, and the most groups, in one command. Their topics and texts can be long.
