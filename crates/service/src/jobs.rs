@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use crate::Service;
 use crate::link_name::LinkName;
 use crate::local_node::NodeHandle;
-use crate::reader::ReadError;
+use crate::read::reader::ReadError;
 
 /// A kind of job.
 pub trait JobKind: Sync + 'static {

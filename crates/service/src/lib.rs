@@ -5,14 +5,8 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | [`reader`], [`writer`] | reads with a chosen consistency; commands and their outcomes |
 //! | [`memory`] | keeps the node within `memory_bytes` |
-//! | [`lists`], [`needle`] | lists of topics and their cursors; search for a text |
 //! | [`live`] | queries of objects whose results stay current |
-//! | [`changes`], [`feeds`] | reading the changes after a cursor; waking change feeds, and message streams |
-//! | [`past`] | earlier values, earlier states and reverts |
-//! | [`record`] | records as the items of all these |
-//! | [`documents`] | revising the documents that clients read |
 //! | [`jobs`], `scheduler`, [`local_node`] | the frame of all kinds of jobs; their nodes and alarms; the part of a node that they use |
 //! | [`sync_jobs`], [`sinks`], [`sources`], [`alerts`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers; conditions on objects |
 //! | [`links`], `link_name` | the sinks and sources that share a connection to a broker |
@@ -28,43 +22,37 @@
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
 //! | [`cluster`] | status and readiness, membership, the feature level, and drains |
 //! | [`mod@write`] | commands, events of QoS 0, and keep rules |
+//! | [`read`] | values, lists, changes, histories and documents |
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
 mod accounting;
 pub mod alerts;
-pub mod changes;
 pub mod clients;
 pub mod cluster;
 pub mod components;
 pub mod connections;
 pub mod counts;
 pub mod disconnects;
-pub mod documents;
 mod enforcer;
 #[cfg(test)]
 mod enforcer_test;
-pub mod feeds;
 pub mod groups;
 pub mod issuer_keys;
 pub mod jobs;
 mod layers;
 mod link_name;
 pub mod links;
-pub mod lists;
 pub mod live;
 pub mod local_node;
 pub mod logins;
 pub mod meanings;
 pub mod memory;
 pub mod metrics;
-pub mod needle;
-pub mod past;
 pub mod peer_requests;
 #[cfg(test)]
 mod queries_test;
-pub mod reader;
-pub mod record;
+pub mod read;
 mod scheduler;
 pub mod selector;
 pub mod sessions;
@@ -111,17 +99,17 @@ use self::cluster::status::Status;
 pub use self::cluster::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
 use self::connections::Connections;
 use self::disconnects::{Disconnects, Recorder};
-use self::documents::Documents;
 use self::enforcer::Enforcer;
-use self::feeds::Feeds;
 use self::groups::Groups;
 use self::issuer_keys::IssuerKeys;
 pub use self::layers::Layers;
-use self::lists::Lists;
 use self::logins::Logins;
 use self::metrics::ConnectionGauges;
-use self::reader::Reader;
-pub use self::reader::{Consistency, ReadError};
+use self::read::documents::Documents;
+use self::read::feeds::Feeds;
+use self::read::lists::Lists;
+use self::read::reader::Reader;
+pub use self::read::reader::{Consistency, ReadError};
 use self::sessions::Inspector;
 use self::sinks::Sinks;
 use self::write::events::Events;
@@ -351,7 +339,10 @@ impl Service {
             Arc::clone(&parts.sinks).keep_counting(Arc::clone(&parts.groups)),
         );
         tasks.spawn("alarm of keep rules", parts.keeps.clone().keep_watching());
-        tasks.spawn("notice of histories", past::shortfall::keep_watching(layers.clone()));
+        tasks.spawn(
+            "notice of histories",
+            read::past::shortfall::keep_watching(layers.clone()),
+        );
         tasks.spawn("memory", memory::keep_bounding(self.clone()));
         tasks.spawn("views", Arc::clone(&parts.views).run());
         tasks.spawn_finite(Arc::clone(&parts.readiness).await_indexes());

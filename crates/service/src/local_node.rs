@@ -17,7 +17,7 @@ use futures_util::future::BoxFuture;
 
 use crate::Service;
 use crate::groups::Ages;
-use crate::reader::{Consistency, ReadError};
+use crate::read::reader::{Consistency, ReadError};
 
 /// A shared [`LocalNode`].
 pub type NodeHandle = Arc<dyn LocalNode>;

@@ -13,7 +13,7 @@ use banyan_runtime::metrics::{Families, Gauge, process};
 use banyan_storage::repairs::RepairKind;
 
 use crate::Service;
-use crate::reader::READS;
+use crate::read::reader::READS;
 
 /// Open client connections by transport.
 #[derive(Debug, Clone, Default)]

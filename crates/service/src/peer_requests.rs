@@ -16,8 +16,8 @@ use crate::cluster::status::{FIRST_STATUS, STATUS};
 use crate::connections::CONNECTIONS;
 use crate::disconnects::DISCONNECTS;
 use crate::issuer_keys::ISSUER_KEYS;
-use crate::lists::PAGE;
 use crate::logins::{LOGIN_ANSWERS, PASSWORD_CHECKS, REFUSALS};
+use crate::read::lists::PAGE;
 use crate::write::deletes::STORAGE_BEHIND;
 use crate::write::keeps::LISTENERS;
 

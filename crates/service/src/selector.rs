@@ -6,7 +6,7 @@ use banyan_core::tenant::Qualified;
 use banyan_runtime::net::network::Network;
 use serde::{Deserialize, Serialize};
 
-use crate::needle::Needle;
+use crate::read::needle::Needle;
 
 /// The conditions that a client must all meet. The default selects every client.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

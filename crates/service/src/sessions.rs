@@ -10,7 +10,7 @@ use banyan_runtime::blocking;
 use tokio::sync::Semaphore;
 
 use crate::groups::Ages;
-use crate::reader::ReadError;
+use crate::read::reader::ReadError;
 
 /// Largest number of messages examined per request. Further ones are not counted.
 const ROWS_MAX: usize = 50_000;

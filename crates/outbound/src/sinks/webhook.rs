@@ -11,7 +11,7 @@ use banyan_api::messages::MessageItem;
 use banyan_api::sink::{Route, SinkCredential, SinkItem, SinkItemContent};
 use banyan_api::url::RemoteUrl;
 use banyan_service::local_node::NodeHandle;
-use banyan_service::record::{self, Shown};
+use banyan_service::read::record::{self, Shown};
 use banyan_service::sinks::{Content, Item, Secrets, SinkDefinition};
 use futures_util::StreamExt;
 use tokio::time::{Instant, timeout};

@@ -13,8 +13,8 @@ use banyan_core::topic::TopicFilter;
 
 use super::fleet::Fleet;
 use super::member::{Member, Turn};
-use crate::lists::Roots;
-use crate::record::weight;
+use crate::read::lists::Roots;
+use crate::read::record::weight;
 
 /// Changes that are read at a time, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (512, 256 * 1024);

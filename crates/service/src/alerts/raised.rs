@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::Service;
-use crate::lists::{ListError, QueryError};
+use crate::read::lists::{ListError, QueryError};
 
 /// Topics that are read with one permit, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (2_048, 256 * 1024);

@@ -15,9 +15,9 @@ use banyan_document::{Folded, Members};
 use banyan_security::Readable;
 
 use super::snapshots::TimedSnapshot;
-use crate::feeds::ChangeWatch;
-use crate::lists::{ListError, Needs, ObjectRows, QueryError, Roots};
-use crate::record::weight;
+use crate::read::feeds::ChangeWatch;
+use crate::read::lists::{ListError, Needs, ObjectRows, QueryError, Roots};
+use crate::read::record::weight;
 
 /// Changes that are read at a time, and the approximate size of those, bytes.
 const CHUNK: (usize, usize) = (256, 256 * 1024);

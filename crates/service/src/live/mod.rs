@@ -38,7 +38,7 @@ use self::changed::Scope;
 use self::refresh::Current;
 use self::snapshots::RecentSnapshots;
 use crate::Service;
-use crate::lists::{Attempt, ListError, Lists, QueryError, Roots, Tries};
+use crate::read::lists::{Attempt, ListError, Lists, QueryError, Roots, Tries};
 
 /// Interval at which a result without changes follows the clock, and releases its snapshot.
 const TICK: Duration = Duration::from_secs(1);

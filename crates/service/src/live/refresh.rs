@@ -10,7 +10,7 @@ use banyan_document::query::Evaluation;
 use super::changed::{ChangedReader, Scope};
 use super::snapshots::{RecentSnapshots, SharedStep, TimedSnapshot};
 use crate::Service;
-use crate::lists::QueryError;
+use crate::read::lists::QueryError;
 
 /// A clock that has gone back by less than this stands still, microseconds.
 const CLOCK_SLACK_US: u64 = 1_000_000;

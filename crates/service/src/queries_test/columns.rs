@@ -111,7 +111,7 @@ fn plain_fold(snapshot: &StateSnapshot, access: &Access, filter: &str, mut evalu
             let needed = rows
                 .iter()
                 .filter(|(topic, _)| members.iter().any(|one| one.need(root.len(), topic.as_str())));
-            needed.map(crate::lists::row_bytes).sum::<usize>()
+            needed.map(crate::read::lists::row_bytes).sum::<usize>()
         };
         let (deciding, returned) = (evaluation.query().deciding(), evaluation.query().returned());
         let fit = match [size_of(&[deciding]), size_of(&[deciding, returned])].map(|bytes| bytes > OBJECT_BYTES_MAX) {

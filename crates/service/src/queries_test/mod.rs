@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use crate::cluster::readiness::WhileCopying;
 use crate::components::Components;
 use crate::disconnects::Recorder;
-use crate::lists::{QueryError, Roots};
+use crate::read::lists::{QueryError, Roots};
 use crate::write::events::Events;
 use crate::{Layers, Service, ServiceSettings};
 

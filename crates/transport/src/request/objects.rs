@@ -11,8 +11,8 @@ use banyan_document::query::{self, Field, Goal, Order, Selection};
 use banyan_runtime::blocking;
 use banyan_security::Access;
 use banyan_service::Service;
-use banyan_service::lists::Roots;
 use banyan_service::live::LiveQuery;
+use banyan_service::read::lists::Roots;
 
 use super::failure::Failure;
 use super::query::Query;

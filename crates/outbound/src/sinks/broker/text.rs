@@ -1,7 +1,7 @@
 //! The characters for which a broker may end the connection: control characters and non-characters (§1.5.4). Mosquitto does.
 
 use banyan_core::metadata::{Metadata, MetadataBuilder};
-use banyan_service::feeds::Message;
+use banyan_service::read::feeds::Message;
 
 fn is_unwelcome(character: char) -> bool {
     character.is_control() || matches!(u32::from(character), 0xFDD0..=0xFDEF) || u32::from(character) & 0xFFFE == 0xFFFE

@@ -16,8 +16,8 @@ use banyan_document::Condition;
 use banyan_document::alert::Rule;
 use banyan_service::alerts::{AlertKind, conflicts, describe};
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::lists::{ListError, Roots};
 use banyan_service::local_node::LocalNode;
+use banyan_service::read::lists::{ListError, Roots};
 use banyan_service::warnings::{self, Defined};
 
 use crate::http::access::Caller;

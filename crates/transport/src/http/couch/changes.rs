@@ -10,7 +10,7 @@ use banyan_core::position::MessagePosition;
 use banyan_core::store::Direction;
 use banyan_couch::{Parts, Seq};
 use banyan_service::cluster::drain::DrainState;
-use banyan_service::documents::{OpenSubtree, ReviseError};
+use banyan_service::read::documents::{OpenSubtree, ReviseError};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 

@@ -13,7 +13,7 @@ use banyan_core::sync::InvalidRev;
 use banyan_couch::Invalid;
 use banyan_outbound::spool::SpoolError;
 use banyan_service::ReadError;
-use banyan_service::documents::ReviseError;
+use banyan_service::read::documents::ReviseError;
 use serde_json::json;
 
 use crate::http::respond::problem::Failure;

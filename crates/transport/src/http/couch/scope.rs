@@ -11,7 +11,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_couch::{FirstPass, Outgoing, Part, Parts, Seq, Shown, id};
 use banyan_security::{Permissions, Readable};
 use banyan_service::Consistency;
-use banyan_service::documents::ReviseError;
+use banyan_service::read::documents::ReviseError;
 use tokio::time::Instant;
 
 use super::error::{CouchError, Result};

@@ -18,9 +18,9 @@ use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_api::problem::ProblemKind;
 use banyan_budget::PoolPermit;
 use banyan_core::state::StateSnapshot;
-use banyan_service::changes::{Bounds, ChangeReader, FeedCursor};
-use banyan_service::lists::PAGE_BYTES_MAX;
-use banyan_service::past::Coverage;
+use banyan_service::read::changes::{Bounds, ChangeReader, FeedCursor};
+use banyan_service::read::lists::PAGE_BYTES_MAX;
+use banyan_service::read::past::Coverage;
 use tokio::time::Instant;
 
 use super::feed::{self, Feed, Format, Reset};

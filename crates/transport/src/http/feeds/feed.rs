@@ -19,7 +19,7 @@ use banyan_api::{EVENT_STREAM, NDJSON};
 use banyan_budget::PoolPermit;
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
-use banyan_service::changes::{Bounds, ChangeReader};
+use banyan_service::read::changes::{Bounds, ChangeReader};
 use tokio::time::Instant;
 
 use crate::http::access::Caller;

@@ -9,8 +9,8 @@ use banyan_budget::SMALL_BYTES_MAX;
 use banyan_core::topic::TopicFilter;
 use banyan_runtime::{blocking, tasks};
 use banyan_security::{Permissions, Readable};
-use banyan_service::feeds::Tap;
-use banyan_service::record;
+use banyan_service::read::feeds::Tap;
+use banyan_service::read::record;
 use tokio::time::Instant;
 
 use super::feed::{self, Format};

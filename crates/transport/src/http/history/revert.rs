@@ -8,7 +8,7 @@ use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
-use banyan_service::past::{Comparison, Moment, Target};
+use banyan_service::read::past::{Comparison, Moment, Target};
 
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;

@@ -4,7 +4,7 @@ use axum::http::HeaderMap;
 use banyan_api::list::{LIMIT_DEFAULT, ListEnd};
 use banyan_api::past::PastPage;
 use banyan_runtime::blocking;
-use banyan_service::lists::PAGE_BYTES_MAX;
+use banyan_service::read::lists::PAGE_BYTES_MAX;
 
 use crate::http::access::Caller;
 use crate::http::extract::target::RequestTarget;

@@ -4,7 +4,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_runtime::blocking;
-pub(crate) use banyan_service::record::{Shown, item, payload, weight};
+pub(crate) use banyan_service::read::record::{Shown, item, payload, weight};
 use serde::Serialize;
 
 use super::problem::{Answer, Failure};

@@ -6,8 +6,8 @@ use banyan_api::list::LIMIT_DEFAULT;
 use banyan_core::keyspace::Selection;
 use banyan_core::store::Direction;
 use banyan_core::topic::TopicName;
-use banyan_service::lists::{Child, List, Listing};
-use banyan_service::past::Coverage;
+use banyan_service::read::lists::{Child, List, Listing};
+use banyan_service::read::past::Coverage;
 
 use super::list;
 use super::moment;

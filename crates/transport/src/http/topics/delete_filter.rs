@@ -11,7 +11,7 @@ use banyan_core::limits::DELETE_FILTER_TOPICS_MAX;
 use banyan_core::state::Outcome;
 use banyan_core::store::Direction;
 use banyan_core::topic::TopicFilter;
-use banyan_service::lists::{Listing, PAGE_BYTES_MAX};
+use banyan_service::read::lists::{Listing, PAGE_BYTES_MAX};
 use banyan_service::write::deletes::PreparedDelete;
 
 use super::single;

@@ -7,8 +7,8 @@ use axum::response::{IntoResponse, Response};
 use banyan_api::NDJSON;
 use banyan_api::list::{LIMIT_DEFAULT, ListEnd, ListPage};
 use banyan_core::keyspace::Selection;
-use banyan_service::lists::{List, Listing, Search, row_bytes};
-use banyan_service::past::Coverage;
+use banyan_service::read::lists::{List, Listing, Search, row_bytes};
+use banyan_service::read::past::Coverage;
 
 use super::moment;
 use super::{ndjson, single};

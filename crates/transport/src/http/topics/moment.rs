@@ -3,8 +3,8 @@
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicFilter;
 use banyan_service::Consistency;
-use banyan_service::lists::{Cursor, List};
-use banyan_service::past::{Coverage, Moment};
+use banyan_service::read::lists::{Cursor, List};
+use banyan_service::read::past::{Coverage, Moment};
 
 use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;

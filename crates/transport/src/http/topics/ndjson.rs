@@ -9,8 +9,8 @@ use banyan_api::NDJSON;
 use banyan_api::list::ListEnd;
 use banyan_api::problem::ProblemKind;
 use banyan_runtime::tasks;
-use banyan_service::lists::{List, row_bytes};
-use banyan_service::past::Coverage;
+use banyan_service::read::lists::{List, row_bytes};
+use banyan_service::read::past::Coverage;
 
 use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;

@@ -11,8 +11,8 @@ use banyan_core::feature::EXTENDS_QUERIES;
 use banyan_core::topic::TopicFilter;
 use banyan_document::Condition;
 use banyan_document::query::{self, Evaluation, TooLarge};
-use banyan_service::lists::{List, Roots};
-use banyan_service::past::{Coverage, Moment};
+use banyan_service::read::lists::{List, Roots};
+use banyan_service::read::past::{Coverage, Moment};
 
 use super::ndjson::{self, Broken};
 use super::object_cursor::{self, Carried};

@@ -16,7 +16,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::view::is_view_name;
 use banyan_index::InvalidDefinition;
 use banyan_security::Access;
-use banyan_service::lists::ListError;
+use banyan_service::read::lists::ListError;
 use banyan_views::ViewError;
 
 use super::access::sentence;

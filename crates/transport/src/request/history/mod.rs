@@ -10,8 +10,8 @@ use banyan_api::problem::ProblemKind;
 use banyan_core::security::Action;
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
-use banyan_service::lists::ListError;
-use banyan_service::past::{PageStart, Values};
+use banyan_service::read::lists::ListError;
+use banyan_service::read::past::{PageStart, Values};
 
 use self::parameters::{Parameters, SELECTING};
 use super::failure::Failure;

@@ -7,8 +7,8 @@ use banyan_core::keyspace::history::Stamp;
 use banyan_core::position::MessagePosition;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Path;
-use banyan_service::lists::ListError;
-use banyan_service::past::{PageStart, Selection};
+use banyan_service::read::lists::ListError;
+use banyan_service::read::past::{PageStart, Selection};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 

@@ -8,7 +8,7 @@ use banyan_core::control::ControlNames;
 use banyan_core::state::{Outcome, StepResult, Transacted};
 use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions};
-use banyan_service::record::{Shown, item};
+use banyan_service::read::record::{Shown, item};
 
 use super::LARGE_BYTES;
 use crate::request::failure::{Failure, topic_not_found};

@@ -20,7 +20,7 @@ use banyan_document::Condition;
 use banyan_security::{Access, Readable};
 
 use super::{ListError, Search};
-use crate::needle::Needle;
+use crate::read::needle::Needle;
 
 /// The node of a cursor that reads an earlier state, which every node has in its histories. No member has this id.
 pub(super) const ANY_NODE: u64 = 0;

@@ -9,7 +9,7 @@ use banyan_runtime::blocking;
 
 use super::page::row_bytes;
 use super::{List, ListError, PAGE_BYTES_MAX, Row};
-use crate::needle::Needle;
+use crate::read::needle::Needle;
 
 /// Number of examined topics at which a page ends.
 const SCANNED_ROWS_MAX: usize = 100_000;

@@ -10,7 +10,7 @@ use banyan_security::{Access, Readable};
 use tokio::sync::Semaphore;
 
 use crate::layers::Layers;
-use crate::reader::Reader;
+use crate::read::reader::Reader;
 
 /// Number of feeds that continue before the runtime polls its sockets again.
 const FEED_TURNS: usize = 4;

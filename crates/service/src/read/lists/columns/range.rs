@@ -11,8 +11,8 @@ use banyan_runtime::blocking;
 use parking_lot::Mutex;
 
 use super::sets::SetId;
-use crate::lists::children::branch;
-use crate::lists::{ListError, Lists, Needs, ObjectRows};
+use crate::read::lists::children::branch;
+use crate::read::lists::{ListError, Lists, Needs, ObjectRows};
 
 /// The topics of one turn, and their approximate size in bytes.
 const TURN: (usize, usize) = (8_192, 2 * 1024 * 1024);

@@ -13,8 +13,8 @@ use banyan_document::columns::{Rows, Table, compare_roots};
 
 use super::Scope;
 use super::sets::Version;
-use crate::lists::object_rows::SMALL_ROW_BYTES;
-use crate::lists::{ListError, Lists, Needs, ObjectRows};
+use crate::read::lists::object_rows::SMALL_ROW_BYTES;
+use crate::read::lists::{ListError, Lists, Needs, ObjectRows};
 
 /// Changes that are read at a time, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (256, 256 * 1024);

@@ -14,7 +14,7 @@ use banyan_index::meets;
 use banyan_security::Readable;
 
 use super::steps::Steps;
-use crate::record::{Shown, weight};
+use crate::read::record::{Shown, weight};
 
 /// Work after which a page ends, in small versions. It takes some tenths of a second.
 const EXAMINED_MAX: usize = 200_000;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use super::advance::{Effort, advance};
 use super::range::{Parts, RangeReader};
 use super::sets::{SetId, Version};
-use crate::lists::{ListError, Lists};
+use crate::read::lists::{ListError, Lists};
 
 /// How often a filler begins again because further columns are wanted soon after the start of its pass.
 const RESTARTS_MAX: usize = 3;

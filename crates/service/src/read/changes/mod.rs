@@ -27,9 +27,9 @@ use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions, Readable};
 
 pub use self::cursor::FeedCursor;
-use crate::feeds::{ChangeWatch, Feeds};
-use crate::past::{self, Coverage};
-use crate::record::{self, Shown};
+use crate::read::feeds::{ChangeWatch, Feeds};
+use crate::read::past::{self, Coverage};
+use crate::read::record::{self, Shown};
 
 /// Rows read before the task yields to others.
 const CHUNK_ROWS: usize = 256;

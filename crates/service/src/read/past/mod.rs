@@ -32,7 +32,7 @@ use banyan_core::topic::TopicName;
 pub use self::moment::Moment;
 pub use self::page::{PageError, PageStart, Selection, Values};
 pub use self::revert::{Comparison, Target};
-use crate::record::{self, Shown};
+use crate::read::record::{self, Shown};
 
 /// The members that an answer from histories has in addition. The default is that of other answers.
 #[derive(Debug, Clone, Copy, Default)]
