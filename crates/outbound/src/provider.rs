@@ -13,7 +13,7 @@ use banyan_core::limits::FETCHED_KEYS_BYTES_MAX;
 use banyan_core::security::Issuer;
 use banyan_security::usable_keys;
 use banyan_service::Service;
-use banyan_service::issuer_keys::FetchKeys;
+use banyan_service::clients::issuer_keys::FetchKeys;
 use banyan_settings::Remotes;
 use serde::Deserialize;
 

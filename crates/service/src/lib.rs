@@ -12,17 +12,12 @@
 //! | [`links`], `link_name` | the sinks and sources that share a connection to a broker |
 //! | [`meanings`] | the version whose rules apply to a sink or a policy |
 //! | [`warnings`] | definitions that do not do what they seem to do |
-//! | [`clients`], [`sessions`] | MQTT clients; the messages that wait for sessions and groups |
-//! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
-//! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
-//! | [`issuer_keys`] | fetching the keys of identity providers |
 //! | `accounting`, [`counts`] | messages that were delivered, given up or dropped |
-//! | `unacknowledged` | bounds the messages that consumers do not acknowledge |
-//! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
 //! | [`cluster`] | status and readiness, membership, the feature level, and drains |
 //! | [`mod@write`] | commands, events of QoS 0, and keep rules |
 //! | [`read`] | values, lists, changes, histories and documents |
+//! | [`clients`] | MQTT connections, their sessions and groups, and logins |
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
@@ -31,21 +26,13 @@ pub mod alerts;
 pub mod clients;
 pub mod cluster;
 pub mod components;
-pub mod connections;
 pub mod counts;
-pub mod disconnects;
-mod enforcer;
-#[cfg(test)]
-mod enforcer_test;
-pub mod groups;
-pub mod issuer_keys;
 pub mod jobs;
 mod layers;
 mod link_name;
 pub mod links;
 pub mod live;
 pub mod local_node;
-pub mod logins;
 pub mod meanings;
 pub mod memory;
 pub mod metrics;
@@ -54,15 +41,12 @@ pub mod peer_requests;
 mod queries_test;
 pub mod read;
 mod scheduler;
-pub mod selector;
-pub mod sessions;
 pub mod sinks;
 pub mod sources;
 pub mod sync_jobs;
 pub mod sys_topics;
 #[cfg(test)]
 mod testing;
-mod unacknowledged;
 pub mod warnings;
 pub mod write;
 
@@ -86,6 +70,13 @@ use banyan_views::{ViewParts, Views};
 
 use self::clients::Clients;
 pub use self::clients::Connecting;
+use self::clients::connections::Connections;
+use self::clients::disconnects::{Disconnects, Recorder};
+use self::clients::enforcer::Enforcer;
+use self::clients::groups::Groups;
+use self::clients::issuer_keys::IssuerKeys;
+use self::clients::logins::Logins;
+use self::clients::sessions::Inspector;
 use self::cluster::drain::Drain;
 use self::cluster::drainer::Drainer;
 use self::cluster::expiry::Expiry;
@@ -97,20 +88,13 @@ use self::cluster::members::Members;
 use self::cluster::readiness::{Readiness, WhileCopying};
 use self::cluster::status::Status;
 pub use self::cluster::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
-use self::connections::Connections;
-use self::disconnects::{Disconnects, Recorder};
-use self::enforcer::Enforcer;
-use self::groups::Groups;
-use self::issuer_keys::IssuerKeys;
 pub use self::layers::Layers;
-use self::logins::Logins;
 use self::metrics::ConnectionGauges;
 use self::read::documents::Documents;
 use self::read::feeds::Feeds;
 use self::read::lists::Lists;
 use self::read::reader::Reader;
 pub use self::read::reader::{Consistency, ReadError};
-use self::sessions::Inspector;
 use self::sinks::Sinks;
 use self::write::events::Events;
 use self::write::keeps::Keeps;
@@ -327,7 +311,10 @@ impl Service {
             Arc::clone(&settings.disconnects).keep_reporting(layers.alarms.clone()),
         );
         tasks.spawn("groups", Arc::clone(&parts.groups).keep_watching());
-        tasks.spawn("unacknowledged messages", unacknowledged::keep_bounding(layers.clone()));
+        tasks.spawn(
+            "unacknowledged messages",
+            clients::unacknowledged::keep_bounding(layers.clone()),
+        );
         tasks.spawn("load statistics", Arc::clone(&parts.load_statistics).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", scheduler::keep_spreading(self.clone()));

@@ -16,7 +16,7 @@ use banyan_security::Access;
 use futures_util::future::BoxFuture;
 
 use crate::Service;
-use crate::groups::Ages;
+use crate::clients::groups::Ages;
 use crate::read::reader::{Consistency, ReadError};
 
 /// A shared [`LocalNode`].

@@ -10,13 +10,13 @@ use banyan_peer::{Response, kinds};
 use bytes::Bytes;
 
 use crate::Service;
+use crate::clients::connections::CONNECTIONS;
+use crate::clients::disconnects::DISCONNECTS;
+use crate::clients::issuer_keys::ISSUER_KEYS;
+use crate::clients::logins::{LOGIN_ANSWERS, PASSWORD_CHECKS, REFUSALS};
 use crate::cluster::drainer::DRAIN;
 use crate::cluster::members::{ADDRESS, MEMBERS};
 use crate::cluster::status::{FIRST_STATUS, STATUS};
-use crate::connections::CONNECTIONS;
-use crate::disconnects::DISCONNECTS;
-use crate::issuer_keys::ISSUER_KEYS;
-use crate::logins::{LOGIN_ANSWERS, PASSWORD_CHECKS, REFUSALS};
 use crate::read::lists::PAGE;
 use crate::write::deletes::STORAGE_BEHIND;
 use crate::write::keeps::LISTENERS;

@@ -22,8 +22,8 @@ use banyan_runtime::net::tls::validity::{
 use banyan_runtime::net::{Listener, Net};
 use banyan_runtime::simulation;
 use banyan_runtime::tasks::Tasks;
+use banyan_service::clients::disconnects::Recorder;
 use banyan_service::components::Components;
-use banyan_service::disconnects::Recorder;
 use banyan_service::metrics::ConnectionGauges;
 use banyan_settings::{Address, ClientListener, Settings};
 use banyan_transport::http;

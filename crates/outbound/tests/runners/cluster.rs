@@ -23,7 +23,7 @@ use banyan_outbound::sinks::Outlets;
 use banyan_outbound::{JobParts, run_jobs};
 use banyan_runtime::net::{BoxStream, Listener, Net};
 use banyan_runtime::simulation;
-use banyan_service::groups::Ages;
+use banyan_service::clients::groups::Ages;
 use banyan_service::jobs::{JobKind, encode};
 use banyan_service::local_node::LocalNode;
 use banyan_service::{ProposeError, ReadError, Reply};

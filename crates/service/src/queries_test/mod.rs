@@ -23,9 +23,9 @@ use banyan_security::Access;
 use banyan_testing::replica::{AUTHENTICATOR_SETTINGS, LoneReplica, NODE_ID};
 use serde_json::{Value, json};
 
+use crate::clients::disconnects::Recorder;
 use crate::cluster::readiness::WhileCopying;
 use crate::components::Components;
-use crate::disconnects::Recorder;
 use crate::read::lists::{QueryError, Roots};
 use crate::write::events::Events;
 use crate::{Layers, Service, ServiceSettings};

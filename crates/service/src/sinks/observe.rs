@@ -19,7 +19,7 @@ use super::item::ItemKey;
 use super::offset::SinkOffset;
 use super::stored::describe;
 use super::{BATCH_ITEMS_MAX, Batch, ItemReader, SinkKind, Sinks};
-use crate::groups::{Ages, Groups};
+use crate::clients::groups::{Ages, Groups};
 use crate::jobs::JobKind;
 
 /// Time from the start of a node until it first counts the waiting messages for their metric.

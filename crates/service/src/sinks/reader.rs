@@ -17,7 +17,7 @@ use banyan_core::topic::TopicFilter;
 use super::SinkKind;
 use super::item::{Content, Item, ItemKey};
 use super::offset::SinkOffset;
-use crate::groups::Ages;
+use crate::clients::groups::Ages;
 use crate::jobs::JobKind;
 
 /// Most items of a batch.

@@ -6,8 +6,8 @@ use banyan_core::cause::Cause;
 use banyan_core::command::{Disconnect, Operation};
 use banyan_mqtt::connection::Ending;
 use banyan_mqtt::reason::ReasonCode;
+use banyan_service::clients::disconnects::End;
 use banyan_service::clients::{Closing, Driver};
-use banyan_service::disconnects::End;
 
 use super::session_requests::SessionRequest;
 use super::task::Task;

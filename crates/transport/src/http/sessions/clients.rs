@@ -13,9 +13,9 @@ use banyan_core::limits::CLIENT_ID_BYTES_MAX;
 use banyan_core::state::{self, Outcome};
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::ViewFilter;
-use banyan_service::connections::{Found, Order};
-use banyan_service::selector::Selector;
-use banyan_service::sessions::{Lag, lags};
+use banyan_service::clients::connections::{Found, Order};
+use banyan_service::clients::selector::Selector;
+use banyan_service::clients::sessions::{Lag, lags};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 

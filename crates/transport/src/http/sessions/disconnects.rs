@@ -4,7 +4,7 @@ use axum::Json;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_core::cause::Cause;
-use banyan_service::disconnects::Search;
+use banyan_service::clients::disconnects::Search;
 
 use super::selection;
 use crate::http::access::Caller;

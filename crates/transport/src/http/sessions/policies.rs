@@ -15,7 +15,7 @@ use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
-use banyan_service::groups::reach;
+use banyan_service::clients::groups::reach;
 use banyan_service::warnings::Defined;
 use banyan_service::{Consistency, meanings};
 

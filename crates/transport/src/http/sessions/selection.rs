@@ -10,8 +10,8 @@ use banyan_core::state::{Session, StateSnapshot};
 use banyan_core::tenant::qualify;
 use banyan_runtime::net::network::Network;
 use banyan_service::Service;
-use banyan_service::connections::{Found, Order};
-use banyan_service::selector::Selector;
+use banyan_service::clients::connections::{Found, Order};
+use banyan_service::clients::selector::Selector;
 
 use crate::http::respond::problem::Failure;
 use crate::request::query::Query;

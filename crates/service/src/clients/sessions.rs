@@ -9,7 +9,7 @@ use banyan_core::topic::{FilterTrie, SubscriptionFilter};
 use banyan_runtime::blocking;
 use tokio::sync::Semaphore;
 
-use crate::groups::Ages;
+use crate::clients::groups::Ages;
 use crate::read::reader::ReadError;
 
 /// Largest number of messages examined per request. Further ones are not counted.

@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use crate::clients::selector::Selector;
 use crate::cluster::survey::survey;
 use crate::layers::Layers;
-use crate::selector::Selector;
 
 /// Limits the response about one connection, which can have thousands of long filters. Bytes.
 const FILTER_BYTES_MAX: usize = 512 * 1024;

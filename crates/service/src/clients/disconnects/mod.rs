@@ -27,9 +27,9 @@ use tokio::time::{Instant, MissedTickBehavior};
 pub use self::journal::End;
 use self::journal::{Entry, Journal, Line};
 use self::takeovers::Takeovers;
+use crate::clients::selector::Selector;
 use crate::cluster::survey::survey;
 use crate::layers::Layers;
-use crate::selector::Selector;
 
 pub(crate) const DISCONNECTS: Request<Search, Vec<Disconnect>> =
     Request::new(kinds::DISCONNECTS, Codec::JSON, Codec::JSON);

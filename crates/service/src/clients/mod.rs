@@ -1,4 +1,25 @@
 //! The MQTT clients of this node: their connections, messages and counters.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`connections`], [`disconnects`], [`selector`] | open and ended connections at all members; the clients that an operator selects |
+//! | [`sessions`] | the messages that wait for sessions and groups |
+//! | [`groups`] | the timeouts and the oldest messages of shared subscriptions |
+//! | `unacknowledged` | bounds the messages that consumers do not acknowledge |
+//! | [`logins`], `enforcer` | refusals and password checks of all members; changed rules for open connections |
+//! | [`issuer_keys`] | fetching the keys of identity providers |
+
+pub mod connections;
+pub mod disconnects;
+pub(crate) mod enforcer;
+#[cfg(test)]
+mod enforcer_test;
+pub mod groups;
+pub mod issuer_keys;
+pub mod logins;
+pub mod selector;
+pub mod sessions;
+pub(crate) mod unacknowledged;
 
 use std::sync::Arc;
 use std::time::Duration;
