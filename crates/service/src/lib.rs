@@ -6,7 +6,6 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`memory`] | keeps the node within `memory_bytes` |
-//! | [`live`] | queries of objects whose results stay current |
 //! | [`jobs`], `scheduler`, [`local_node`] | the frame of all kinds of jobs; their nodes and alarms; the part of a node that they use |
 //! | [`sync_jobs`], [`sinks`], [`sources`], [`alerts`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers; conditions on objects |
 //! | [`links`], `link_name` | the sinks and sources that share a connection to a broker |
@@ -18,6 +17,7 @@
 //! | [`mod@write`] | commands, events of QoS 0, and keep rules |
 //! | [`read`] | values, lists, changes, histories and documents |
 //! | [`clients`] | MQTT connections, their sessions and groups, and logins |
+//! | [`objects`] | queries of objects, once and live |
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
@@ -31,14 +31,12 @@ pub mod jobs;
 mod layers;
 mod link_name;
 pub mod links;
-pub mod live;
 pub mod local_node;
 pub mod meanings;
 pub mod memory;
 pub mod metrics;
+pub mod objects;
 pub mod peer_requests;
-#[cfg(test)]
-mod queries_test;
 pub mod read;
 mod scheduler;
 pub mod sinks;
@@ -170,7 +168,7 @@ parts! {
     /// Lists of topics.
     lists: Arc<Lists>,
     /// The common part of live queries.
-    queries: live::Queries,
+    queries: objects::live::Queries,
     /// Change feeds and message streams.
     feeds: Feeds,
     /// The indexes of views.
@@ -253,7 +251,7 @@ impl Service {
         let parts = Parts {
             writer: Writer::new(layers),
             lists: Arc::new(Lists::new(layers, settings.snapshot_lease, settings.read_timeout)),
-            queries: live::Queries::default(),
+            queries: objects::live::Queries::default(),
             feeds: Feeds::new(layers, &reader),
             documents: Arc::new(Documents::new(layers)),
             sinks: Arc::new(Sinks::new(layers, settings.retention)),

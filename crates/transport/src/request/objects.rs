@@ -11,7 +11,7 @@ use banyan_document::query::{self, Field, Goal, Order, Selection};
 use banyan_runtime::blocking;
 use banyan_security::Access;
 use banyan_service::Service;
-use banyan_service::live::LiveQuery;
+use banyan_service::objects::live::LiveQuery;
 use banyan_service::read::lists::Roots;
 
 use super::failure::Failure;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::http::HeaderMap;
 use banyan_budget::Busy;
-use banyan_service::live::LiveQuery;
+use banyan_service::objects::live::LiveQuery;
 use banyan_service::read::lists::QueryError;
 use tokio::time::Instant;
 

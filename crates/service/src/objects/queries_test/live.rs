@@ -3,7 +3,7 @@
 use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
-use crate::live::LiveQuery;
+use crate::objects::live::LiveQuery;
 
 /// The longest wait for an update, by the paused clock.
 const PATIENCE: Duration = Duration::from_secs(7_200);
