@@ -9,8 +9,8 @@ use axum::response::Response;
 use banyan_api::job::JobState;
 use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
+use banyan_service::jobs::local_node::NodeHandle;
 use banyan_service::jobs::{Assignment, JobKind, JobStatus};
-use banyan_service::local_node::NodeHandle;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use axum::body::Body;
 use banyan_api::problem::ProblemKind;
 use banyan_couch::Scanner;
-use banyan_service::local_node::LocalNode;
+use banyan_service::jobs::local_node::LocalNode;
 use flate2::write::MultiGzDecoder;
 use futures_util::StreamExt;
 use tokio::time::{Instant, timeout_at};

@@ -14,8 +14,8 @@ use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::counter;
 
 use crate::counts::{quoted, summary};
+use crate::jobs::sinks::{counts_of, dead_letters};
 use crate::layers::Layers;
-use crate::sinks::{counts_of, dead_letters};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which a drop raises the alarm, microseconds.

@@ -6,10 +6,6 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`memory`] | keeps the node within `memory_bytes` |
-//! | [`jobs`], `scheduler`, [`local_node`] | the frame of all kinds of jobs; their nodes and alarms; the part of a node that they use |
-//! | [`sync_jobs`], [`sinks`], [`sources`], [`alerts`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers; conditions on objects |
-//! | [`links`], `link_name` | the sinks and sources that share a connection to a broker |
-//! | [`meanings`] | the version whose rules apply to a sink or a policy |
 //! | [`warnings`] | definitions that do not do what they seem to do |
 //! | `accounting`, [`counts`] | messages that were delivered, given up or dropped |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
@@ -18,30 +14,22 @@
 //! | [`read`] | values, lists, changes, histories and documents |
 //! | [`clients`] | MQTT connections, their sessions and groups, and logins |
 //! | [`objects`] | queries of objects, once and live |
+//! | [`jobs`] | sync jobs, sinks, sources and alerts |
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
 mod accounting;
-pub mod alerts;
 pub mod clients;
 pub mod cluster;
 pub mod components;
 pub mod counts;
 pub mod jobs;
 mod layers;
-mod link_name;
-pub mod links;
-pub mod local_node;
-pub mod meanings;
 pub mod memory;
 pub mod metrics;
 pub mod objects;
 pub mod peer_requests;
 pub mod read;
-mod scheduler;
-pub mod sinks;
-pub mod sources;
-pub mod sync_jobs;
 pub mod sys_topics;
 #[cfg(test)]
 mod testing;
@@ -86,6 +74,7 @@ use self::cluster::members::Members;
 use self::cluster::readiness::{Readiness, WhileCopying};
 use self::cluster::status::Status;
 pub use self::cluster::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
+use self::jobs::sinks::Sinks;
 pub use self::layers::Layers;
 use self::metrics::ConnectionGauges;
 use self::read::documents::Documents;
@@ -93,7 +82,6 @@ use self::read::feeds::Feeds;
 use self::read::lists::Lists;
 use self::read::reader::Reader;
 pub use self::read::reader::{Consistency, ReadError};
-use self::sinks::Sinks;
 use self::write::events::Events;
 use self::write::keeps::Keeps;
 use self::write::writer::Writer;
@@ -315,10 +303,10 @@ impl Service {
         );
         tasks.spawn("load statistics", Arc::clone(&parts.load_statistics).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
-        tasks.spawn("job placement", scheduler::keep_spreading(self.clone()));
-        tasks.spawn("alerts", alerts::keep_running(self.clone()));
+        tasks.spawn("job placement", jobs::scheduler::keep_spreading(self.clone()));
+        tasks.spawn("alerts", jobs::alerts::keep_running(self.clone()));
         tasks.spawn("alarms of drops", accounting::keep_watching(layers.clone()));
-        tasks.spawn("alarms of jobs", scheduler::keep_watching(self.clone()));
+        tasks.spawn("alarms of jobs", jobs::scheduler::keep_watching(self.clone()));
         tasks.spawn(
             "counts of sinks",
             Arc::clone(&parts.sinks).keep_counting(Arc::clone(&parts.groups)),

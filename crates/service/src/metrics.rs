@@ -52,7 +52,7 @@ impl Service {
         crate::accounting::gather(&self.0.layers, families);
         self.expiry().gather(families);
         self.views().gather(families);
-        crate::scheduler::gather(self, families);
+        crate::jobs::scheduler::gather(self, families);
         self.keeps().gather(families);
         self.queries().gather(self.lists(), families);
         families.add([

@@ -10,12 +10,12 @@ use banyan_core::tenant::Qualified;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::blocking;
 
-use crate::alerts::{AlertKind, conflicts};
 use crate::jobs::JobKind;
-use crate::links::{LinkName, Links};
-use crate::sinks::SinkKind;
-use crate::sources::SourceKind;
-use crate::{meanings, sync_jobs};
+use crate::jobs::alerts::{AlertKind, conflicts};
+use crate::jobs::links::{LinkName, Links};
+use crate::jobs::sinks::SinkKind;
+use crate::jobs::sources::SourceKind;
+use crate::jobs::{meanings, sync_jobs};
 
 /// One definition, by its name.
 #[derive(Debug, Clone, Copy)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use banyan_runtime::blocking;
 use banyan_runtime::net::BoxStream;
 use banyan_runtime::net::tls::remotes::{self, Identity, Trust};
-use banyan_service::local_node::NodeHandle;
+use banyan_service::jobs::local_node::NodeHandle;
 use banyan_settings::Remotes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rustls::pki_types::ServerName;

@@ -29,7 +29,7 @@ use banyan_api::url::RemoteUrl;
 use banyan_runtime::blocking;
 use banyan_runtime::net::BoxStream;
 use banyan_runtime::net::tls::remotes::{Authorities, Trust};
-use banyan_service::local_node::NodeHandle;
+use banyan_service::jobs::local_node::NodeHandle;
 use banyan_settings::Remotes;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;

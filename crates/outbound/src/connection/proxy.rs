@@ -12,7 +12,7 @@ use banyan_runtime::net::BoxStream;
 use banyan_runtime::net::proxies::Proxy;
 use banyan_runtime::net::tls::remotes::Trust;
 use banyan_runtime::simulation;
-use banyan_service::local_node::NodeHandle;
+use banyan_service::jobs::local_node::NodeHandle;
 use banyan_settings::Remotes;
 use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -8,7 +8,7 @@ use banyan_api::link::LinkWill;
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{Ack, ConnAck, Publish, UnsubAck, Unsubscribe};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, codec};
-use banyan_service::links::LinkName;
+use banyan_service::jobs::links::LinkName;
 use bytes::BytesMut;
 use tokio::sync::Notify;
 use tokio::time::Instant;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_mqtt::{Packet, QoS};
-use banyan_service::links::LinkName;
+use banyan_service::jobs::links::LinkName;
 use tokio::time::Instant;
 
 use super::loop_detection::plain_filters;

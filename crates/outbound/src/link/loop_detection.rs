@@ -14,9 +14,9 @@ use banyan_core::security::meet;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter};
 use banyan_mqtt::packet::ConnAck;
 use banyan_service::jobs::JobKind;
-use banyan_service::local_node::NodeHandle;
-use banyan_service::sinks::SinkKind;
-use banyan_service::sources::SourceKind;
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::SinkKind;
+use banyan_service::jobs::sources::SourceKind;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Renaming, Session};

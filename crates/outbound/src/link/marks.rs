@@ -11,8 +11,8 @@
 
 use banyan_core::feature::TELLS_COPIES_APART;
 use banyan_core::metadata::{Metadata, MetadataError};
-use banyan_service::local_node::NodeHandle;
-use banyan_service::sinks::short_id;
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::short_id;
 use xxhash_rust::xxh3::xxh3_64;
 
 const VIA: &str = "banyan-via";

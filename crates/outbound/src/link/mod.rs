@@ -42,9 +42,9 @@ use banyan_api::url::BrokerUrl;
 use banyan_core::topic::TopicName;
 use banyan_runtime::files::pem;
 use banyan_runtime::net::tls::remotes::Trust;
-use banyan_service::links::{Link, Links};
-use banyan_service::local_node::NodeHandle;
-use banyan_service::sinks::Secrets;
+use banyan_service::jobs::links::{Link, Links};
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::Secrets;
 
 pub(crate) use self::exchange::{RENEWED, window_of};
 pub(crate) use self::login::SESSION_EXPIRY_S;

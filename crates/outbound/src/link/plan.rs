@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use banyan_api::link::{LinkWill, MqttVersion};
 use banyan_core::state::Definitions;
 use banyan_service::jobs::JobKind;
-use banyan_service::links::{Link, LinkName, Links};
-use banyan_service::sources::SourceKind;
+use banyan_service::jobs::links::{Link, LinkName, Links};
+use banyan_service::jobs::sources::SourceKind;
 
 /// The settings of a connection. If they change, it is replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]

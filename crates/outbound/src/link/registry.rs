@@ -8,10 +8,10 @@ use std::time::Duration;
 use banyan_api::url::BrokerUrl;
 use banyan_core::command::JobChange;
 use banyan_core::state::{Definitions, Outcome};
+use banyan_service::jobs::links::{Link, LinkName, Links};
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sources::SourceKind;
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::links::{Link, LinkName, Links};
-use banyan_service::local_node::NodeHandle;
-use banyan_service::sources::SourceKind;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use banyan_mqtt::packet::{ConnAck, Disconnect};
 use banyan_mqtt::{Packet, ProtocolVersion, ReasonCode};
-use banyan_service::links::LinkName;
+use banyan_service::jobs::links::LinkName;
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;

@@ -7,9 +7,9 @@ use banyan_mqtt::packet::Unsubscribe;
 use banyan_mqtt::{Packet, ProtocolVersion};
 use banyan_runtime::blocking;
 use banyan_service::jobs::JobKind;
-use banyan_service::links::{Link, LinkName, Links};
-use banyan_service::sinks::{Secrets, SinkKind};
-use banyan_service::sources::SourceKind;
+use banyan_service::jobs::links::{Link, LinkName, Links};
+use banyan_service::jobs::sinks::{Secrets, SinkKind};
+use banyan_service::jobs::sources::SourceKind;
 
 use super::exchange::Exchange;
 use super::plan::{Plan, Terms};

@@ -8,7 +8,7 @@ use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicName;
 use banyan_runtime::blocking;
-use banyan_service::sinks::{Item, ItemKey, Repetition};
+use banyan_service::jobs::sinks::{Item, ItemKey, Repetition};
 use tokio::time::Instant;
 
 use super::broker::LeftOut;

@@ -12,12 +12,12 @@ use banyan_core::state::StateSnapshot;
 use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
-use banyan_service::jobs::{Assignment, JobKind};
-use banyan_service::read::feeds::{Message, Tap};
-use banyan_service::sinks::{
+use banyan_service::jobs::sinks::{
     Attempt, BATCH_ITEMS_MAX, Batch, Content, Item, ItemKey, ItemReader, REPORT_INTERVAL, Reporter, Secrets,
     SinkDefinition, SinkKind, SinkOffset, unlogged_events,
 };
+use banyan_service::jobs::{Assignment, JobKind};
+use banyan_service::read::feeds::{Message, Tap};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Outlets;

@@ -12,7 +12,7 @@ use banyan_core::command::{GiveUp, failure_text};
 use banyan_core::dead_letter::{Failure, LetterCause, LetterOwner};
 use banyan_core::feature::RETRIES_LETTERS;
 use banyan_core::topic::TopicName;
-use banyan_service::sinks::{Batch, Content, Item, ItemKey, SinkOffset, SinkReport};
+use banyan_service::jobs::sinks::{Batch, Content, Item, ItemKey, SinkOffset, SinkReport};
 
 use super::broker::Found;
 use super::runner::{Result, SinkRunner};

@@ -5,8 +5,8 @@ use std::time::Duration;
 use banyan_api::sink::{Route, SinkCredential};
 use banyan_api::url::BrokerUrl;
 use banyan_runtime::net::tls::remotes::Trust;
-use banyan_service::local_node::NodeHandle;
-use banyan_service::sinks::{Content, Item, ItemKey, Secrets, SinkDefinition, SinkReport, TableMark};
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::{Content, Item, ItemKey, Secrets, SinkDefinition, SinkReport, TableMark};
 use tokio::time::{Instant, sleep};
 
 use super::Outlets;

@@ -2,7 +2,7 @@
 //! and never before a stored message that preceded them: the target would take the older one for the newer, or discard it as late.
 
 use banyan_core::state::StateSnapshot;
-use banyan_service::sinks::{BATCH_BYTES_MAX, Content, Item};
+use banyan_service::jobs::sinks::{BATCH_BYTES_MAX, Content, Item};
 use tokio::time::Instant;
 
 use super::broker::LeftOut;

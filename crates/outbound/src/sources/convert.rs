@@ -8,8 +8,8 @@ use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::Publish;
-use banyan_service::local_node::NodeHandle;
-use banyan_service::sinks::short_id;
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::short_id;
 use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 

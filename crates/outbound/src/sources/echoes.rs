@@ -1,8 +1,8 @@
 //! Recognises the messages that came from this cluster. Those of a copy of the cluster, and copies under another topic, are new.
 
 use banyan_service::jobs::JobKind;
-use banyan_service::local_node::NodeHandle;
-use banyan_service::sinks::{SinkKind, short_id};
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::{SinkKind, short_id};
 use parking_lot::Mutex;
 
 use crate::link::Renaming;

@@ -29,10 +29,10 @@ use std::time::Duration;
 use banyan_api::link::MqttVersion;
 use banyan_api::url::BrokerUrl;
 use banyan_mqtt::{Packet, ProtocolVersion};
-use banyan_service::links::{Link, client_id_of};
-use banyan_service::local_node::{LocalNode, NodeHandle};
-use banyan_service::sinks::Secrets;
-use banyan_service::sources::SourceDefinition;
+use banyan_service::jobs::links::{Link, client_id_of};
+use banyan_service::jobs::local_node::{LocalNode, NodeHandle};
+use banyan_service::jobs::sinks::Secrets;
+use banyan_service::jobs::sources::SourceDefinition;
 use tokio::time::timeout;
 
 pub(crate) use self::runner::run;

@@ -18,7 +18,7 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::blocking;
-use banyan_service::local_node::NodeHandle;
+use banyan_service::jobs::local_node::NodeHandle;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 

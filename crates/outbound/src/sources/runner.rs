@@ -16,9 +16,9 @@ use banyan_mqtt::{Packet, ProtocolVersion, QoS};
 use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
+use banyan_service::jobs::sinks::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
+use banyan_service::jobs::sources::{SourceDefinition, SourceKind, SourceReport};
 use banyan_service::jobs::{Assignment, JobKind};
-use banyan_service::sinks::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
-use banyan_service::sources::{SourceDefinition, SourceKind, SourceReport};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::Upstream;

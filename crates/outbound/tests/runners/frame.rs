@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use banyan_api::job::JobState;
 use banyan_core::command::JobChange;
+use banyan_service::jobs::sinks::SinkKind;
+use banyan_service::jobs::sources::SourceKind;
+use banyan_service::jobs::sync_jobs::SyncKind;
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::sinks::SinkKind;
-use banyan_service::sources::SourceKind;
-use banyan_service::sync_jobs::SyncKind;
 use serde_json::json;
 use tokio::time::sleep;
 

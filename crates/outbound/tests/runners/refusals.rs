@@ -9,7 +9,7 @@ use banyan_core::metadata::MetadataBuilder;
 use banyan_mqtt::codec::{self, DecodeLimits};
 use banyan_mqtt::packet::Publish;
 use banyan_mqtt::{Packet, ProtocolVersion};
-use banyan_service::sinks::SinkKind;
+use banyan_service::jobs::sinks::SinkKind;
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use serde_json::json;

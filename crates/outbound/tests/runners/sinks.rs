@@ -11,8 +11,8 @@ use banyan_core::feature::COUNTS_MESSAGES;
 use banyan_core::keyspace::job::SinkQueue;
 use banyan_mqtt::packet::ConnAck;
 use banyan_mqtt::{Packet, QoS, ReasonCode};
+use banyan_service::jobs::sinks::{SinkDefinition, SinkKind};
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::sinks::{SinkDefinition, SinkKind};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
@@ -135,7 +135,7 @@ fn start_sink(cluster: &Arc<Cluster>, settings: Value) -> (Arc<Node>, Hook) {
 
 #[tokio::test(start_paused = true)]
 async fn an_event_outside_the_log_does_not_overtake_stored_messages() {
-    use banyan_service::local_node::LocalNode;
+    use banyan_service::jobs::local_node::LocalNode;
 
     let cluster = Cluster::new();
     let (node, hook) = start_sink(&cluster, json!({ "batch_items": 1 }));

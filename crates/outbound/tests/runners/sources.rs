@@ -11,7 +11,7 @@ use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{ConnAck, Publish, SubAck};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
 use banyan_service::jobs::encode;
-use banyan_service::sources::{SourceDefinition, SourceKind};
+use banyan_service::jobs::sources::{SourceDefinition, SourceKind};
 use tokio::io::AsyncWriteExt;
 use tokio::time::Instant;
 

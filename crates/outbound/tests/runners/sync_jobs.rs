@@ -9,7 +9,7 @@ use banyan_api::job::{JobSettings, JobState};
 use banyan_core::command::{ChangeSync, Condition, JobChange, SyncChange};
 use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::TopicName;
-use banyan_service::sync_jobs::SyncKind;
+use banyan_service::jobs::sync_jobs::SyncKind;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};

@@ -7,8 +7,8 @@ use banyan_core::state::{Databases, Jobs};
 use banyan_core::topic::TopicName;
 
 use crate::Service;
-use crate::local_node::LocalNode;
-use crate::sync_jobs::describe;
+use crate::jobs::local_node::LocalNode;
+use crate::jobs::sync_jobs::describe;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 

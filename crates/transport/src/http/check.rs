@@ -21,10 +21,10 @@ use banyan_core::command::{
 use banyan_core::limits::SECURITY_USERS_MAX;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal, Trial};
 use banyan_runtime::blocking;
-use banyan_service::alerts::AlertKind;
-use banyan_service::sinks::SinkKind;
-use banyan_service::sources::SourceKind;
-use banyan_service::sync_jobs::SyncKind;
+use banyan_service::jobs::alerts::AlertKind;
+use banyan_service::jobs::sinks::SinkKind;
+use banyan_service::jobs::sources::SourceKind;
+use banyan_service::jobs::sync_jobs::SyncKind;
 use banyan_service::warnings;
 use bytes::Bytes;
 

@@ -6,7 +6,7 @@ use banyan_api::counts::Retried;
 use banyan_core::command::{OperationKind, RetryLetters};
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::state::{Outcome, StateSnapshot};
-use banyan_service::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
+use banyan_service::jobs::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
 
 use crate::http::access::Caller;
 use crate::http::extract::target::RequestTarget;

@@ -16,12 +16,12 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicFilter;
 use banyan_outbound::sources::{Upstream, random_client_id};
 use banyan_runtime::blocking;
-use banyan_service::alerts::conflicts;
+use banyan_service::jobs::alerts::conflicts;
+use banyan_service::jobs::links::{KEEP_ALIVE_S, LinkName, Links};
+use banyan_service::jobs::local_node::LocalNode;
+use banyan_service::jobs::sinks::Secrets;
+use banyan_service::jobs::sources::{SourceDefinition, SourceKind, describe, written_filters};
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::links::{KEEP_ALIVE_S, LinkName, Links};
-use banyan_service::local_node::LocalNode;
-use banyan_service::sinks::Secrets;
-use banyan_service::sources::{SourceDefinition, SourceKind, describe, written_filters};
 use banyan_service::warnings::{self, Defined};
 
 use crate::http::access::Caller;

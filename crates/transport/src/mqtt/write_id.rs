@@ -4,8 +4,8 @@ use banyan_core::command::{Command, Event, Operation, RequestKey};
 use banyan_core::control::{self, ControlError};
 use banyan_core::feature::{HAS_SEQUENCES, TELLS_COPIES_APART};
 use banyan_core::limits::SEQUENCE_WINDOW;
-use banyan_service::local_node::LocalNode;
-use banyan_service::sinks::{CAME_FROM, is_own_id};
+use banyan_service::jobs::local_node::LocalNode;
+use banyan_service::jobs::sinks::{CAME_FROM, is_own_id};
 
 use super::task::Task;
 use crate::request::{Requester, key, write_id};

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use banyan_mqtt::ReasonCode;
-use banyan_service::sinks::{Item, ItemKey};
+use banyan_service::jobs::sinks::{Item, ItemKey};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 

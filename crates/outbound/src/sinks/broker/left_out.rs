@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use banyan_core::publisher::SOURCE_PREFIX;
 use banyan_core::topic::TopicName;
 use banyan_mqtt::packet::Ack;
+use banyan_service::jobs::sinks::{Item, ItemKey};
 use banyan_service::read::feeds::Message;
-use banyan_service::sinks::{Item, ItemKey};
 
 use super::Broker;
 use crate::link::Session;

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use banyan_service::local_node::NodeHandle;
-use banyan_service::sinks::Item;
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::Item;
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -28,10 +28,10 @@ use std::time::Duration;
 use banyan_api::link::MqttVersion;
 use banyan_api::url::BrokerUrl;
 use banyan_mqtt::{Packet, ProtocolVersion};
-use banyan_service::links::Link;
-use banyan_service::local_node::NodeHandle;
+use banyan_service::jobs::links::Link;
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::{Item, ItemKey, Secrets, SinkDefinition};
 use banyan_service::read::feeds::Message;
-use banyan_service::sinks::{Item, ItemKey, Secrets, SinkDefinition};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 

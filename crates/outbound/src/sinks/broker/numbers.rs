@@ -4,7 +4,7 @@
 //! includes the [epoch](banyan_core::keyspace::job::SinkQueue::epochs) of the commit. Every node computes the same number.
 
 use banyan_core::keyspace::job::SinkQueue;
-use banyan_service::sinks::ItemKey;
+use banyan_service::jobs::sinks::ItemKey;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::link::marks::digits_of;

@@ -9,8 +9,8 @@ use banyan_core::timestamp::format_timestamp_us;
 use banyan_mqtt::codec::encoded_len;
 use banyan_mqtt::packet::Publish;
 use banyan_mqtt::{Packet, ProtocolVersion, QoS};
+use banyan_service::jobs::sinks::{CAME_FROM, Item};
 use banyan_service::read::feeds::Message;
-use banyan_service::sinks::{CAME_FROM, Item};
 
 use super::Broker;
 use super::left_out::Passage;

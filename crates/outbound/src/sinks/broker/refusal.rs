@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use banyan_mqtt::ReasonCode;
 use banyan_mqtt::packet::Ack;
-use banyan_service::sinks::Item;
+use banyan_service::jobs::sinks::Item;
 
 use super::evidence::{Cause, Traits};
 use super::{Broker, Flight, text};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use banyan_service::sinks::{BATCH_ITEMS_MAX, Batch, Item, ItemKey, SinkOffset};
+use banyan_service::jobs::sinks::{BATCH_ITEMS_MAX, Batch, Item, ItemKey, SinkOffset};
 use tokio::time::Instant;
 
 use super::Broker;

@@ -5,10 +5,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use banyan_api::record::encode_base64;
 use banyan_core::publisher;
-use banyan_service::local_node::NodeHandle;
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::{Content, Item};
 use banyan_service::read::feeds::Message;
 use banyan_service::read::record::{Shown, user_properties};
-use banyan_service::sinks::{Content, Item};
 use serde_json::{Map, Value, json};
 use tokio_postgres::types::Type;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use banyan_runtime::net::BoxStream;
 use banyan_runtime::net::tls::remotes::{self, Trust};
-use banyan_service::local_node::NodeHandle;
+use banyan_service::jobs::local_node::NodeHandle;
 use banyan_settings::Remotes;
 use futures_util::future::{BoxFuture, TryFutureExt};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};

@@ -23,8 +23,8 @@ use std::sync::Arc;
 
 use banyan_api::meaning::Meaning;
 use banyan_api::sink::SinkMode;
-use banyan_service::local_node::NodeHandle;
-use banyan_service::sinks::{Content, Item, ItemKey, SinkDefinition, TableMark};
+use banyan_service::jobs::local_node::NodeHandle;
+use banyan_service::jobs::sinks::{Content, Item, ItemKey, SinkDefinition, TableMark};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row};

@@ -2,7 +2,7 @@
 
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_core::security::ClusterRight;
-use banyan_service::alerts::{AlertKind, raised};
+use banyan_service::jobs::alerts::{AlertKind, raised};
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;

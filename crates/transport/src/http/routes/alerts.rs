@@ -3,7 +3,7 @@
 use banyan_api::alert::{Alert, AlertList, AlertSettings, RaisedAlerts};
 use banyan_api::list::LIMIT_MAX;
 use banyan_api::problem::ProblemKind::*;
-use banyan_service::alerts::AlertKind;
+use banyan_service::jobs::alerts::AlertKind;
 
 use super::parameters::CONSISTENCY;
 use super::{ADMIN, DELETE, GET, OPERATE, PUT, Route, route};

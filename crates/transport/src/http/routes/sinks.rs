@@ -3,7 +3,7 @@
 use banyan_api::counts::Retried;
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::sink::{Sink, SinkList, SinkSettings};
-use banyan_service::sinks::SinkKind;
+use banyan_service::jobs::sinks::SinkKind;
 
 use super::parameters::{CONSISTENCY, LETTERS_SINCE};
 use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};

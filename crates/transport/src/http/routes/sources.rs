@@ -2,7 +2,7 @@
 
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::source::{Source, SourceList, SourceSettings};
-use banyan_service::sources::SourceKind;
+use banyan_service::jobs::sources::SourceKind;
 
 use super::parameters::CONSISTENCY;
 use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};

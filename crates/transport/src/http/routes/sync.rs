@@ -3,7 +3,7 @@
 use banyan_api::job::{Job, JobList, JobSettings};
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::sync::{ConflictPage, Database, DatabaseList, DatabaseSettings, Resolution, Resolved};
-use banyan_service::sync_jobs::SyncKind;
+use banyan_service::jobs::sync_jobs::SyncKind;
 
 use super::parameters::CONSISTENCY;
 use super::{ADMIN, DELETE, GET, MONITOR, POST, PUT, Route, Verb, route};

@@ -15,9 +15,10 @@ use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
+use banyan_service::Consistency;
 use banyan_service::clients::groups::reach;
+use banyan_service::jobs::meanings;
 use banyan_service::warnings::Defined;
-use banyan_service::{Consistency, meanings};
 
 use crate::http::access::Caller;
 use crate::http::dead_letters;

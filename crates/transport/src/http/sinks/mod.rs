@@ -12,9 +12,9 @@ use banyan_core::keyspace::job::Sink;
 use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::jobs::links::{LinkName, Links};
+use banyan_service::jobs::sinks::{SinkDefinition, SinkKind};
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::links::{LinkName, Links};
-use banyan_service::sinks::{SinkDefinition, SinkKind};
 use banyan_service::warnings::{self, Defined};
 
 use self::settings::Proposal;

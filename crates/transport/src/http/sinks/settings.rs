@@ -12,9 +12,9 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_outbound::sinks::{PostgresUrl, Target};
 use banyan_runtime::blocking;
+use banyan_service::jobs::links::KEEP_ALIVE_S;
+use banyan_service::jobs::sinks::{BATCH_ITEMS_MAX, Secrets, SinkDefinition, SinkKind};
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::links::KEEP_ALIVE_S;
-use banyan_service::sinks::{BATCH_ITEMS_MAX, Secrets, SinkDefinition, SinkKind};
 
 use super::refused;
 use crate::http::access::Caller;

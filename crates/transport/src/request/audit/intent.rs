@@ -16,8 +16,8 @@ use banyan_core::security::{Bounds, Tenancy};
 use banyan_core::state::{Outcome, StepResult};
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::TopicFilter;
-use banyan_service::sinks::SinkDefinition;
-use banyan_service::sources::SourceDefinition;
+use banyan_service::jobs::sinks::SinkDefinition;
+use banyan_service::jobs::sources::SourceDefinition;
 
 use super::End;
 

@@ -18,11 +18,11 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::alerts::AlertKind;
 use banyan_service::jobs::JobKind;
-use banyan_service::sinks::{SinkKind, dead_letters};
-use banyan_service::sources::{SourceKind, written_filters};
-use banyan_service::sync_jobs::SyncKind;
+use banyan_service::jobs::alerts::AlertKind;
+use banyan_service::jobs::sinks::{SinkKind, dead_letters};
+use banyan_service::jobs::sources::{SourceKind, written_filters};
+use banyan_service::jobs::sync_jobs::SyncKind;
 
 use super::ownership;
 use crate::http::respond::problem::Failure;

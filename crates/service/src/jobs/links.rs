@@ -8,9 +8,9 @@ use banyan_core::keyspace::job::Job;
 use banyan_core::state::Definitions;
 
 use crate::jobs::JobKind;
-pub use crate::link_name::LinkName;
-use crate::sinks::{SinkDefinition, SinkKind};
-use crate::sources::{SourceDefinition, SourceKind};
+pub use crate::jobs::link_name::LinkName;
+use crate::jobs::sinks::{SinkDefinition, SinkKind};
+use crate::jobs::sources::{SourceDefinition, SourceKind};
 
 /// The Keep Alive of a new link that names none, seconds. That of a Mosquitto bridge is the same.
 pub const KEEP_ALIVE_S: u16 = 60;

@@ -11,14 +11,14 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use crate::Service;
-use crate::alerts::AlertKind;
 use crate::counts::summary;
 use crate::jobs::JobKind;
-use crate::links::Links;
-use crate::local_node::LocalNode;
-use crate::sinks::SinkKind;
-use crate::sources::SourceKind;
-use crate::sync_jobs::SyncKind;
+use crate::jobs::alerts::AlertKind;
+use crate::jobs::links::Links;
+use crate::jobs::local_node::LocalNode;
+use crate::jobs::sinks::SinkKind;
+use crate::jobs::sources::SourceKind;
+use crate::jobs::sync_jobs::SyncKind;
 
 /// All kinds of jobs.
 const KINDS: [Duties; 4] = [

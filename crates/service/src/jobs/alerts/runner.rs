@@ -23,8 +23,8 @@ use super::kind::AlertReport;
 use super::member::Turn;
 use super::monitor::{Assigned, Monitor};
 use crate::Service;
+use crate::jobs::local_node::LocalNode;
 use crate::jobs::{JobKind, encode};
-use crate::local_node::LocalNode;
 
 /// The time between two turns, unless work is left. The changes within it cost each object one judgement.
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -10,8 +10,8 @@ use banyan_runtime::metrics::sample::gauge;
 use serde::{Deserialize, Serialize};
 
 use crate::Service;
+use crate::jobs::local_node::LocalNode;
 use crate::jobs::{JobKind, JobStatus, node_of};
-use crate::local_node::LocalNode;
 
 /// The lag that raises the alarm, seconds.
 const BEHIND_S: u64 = 30;

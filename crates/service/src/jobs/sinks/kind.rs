@@ -10,8 +10,8 @@ use super::observe::describe_in;
 use super::stored::is_since_0_5;
 use super::{SinkDefinition, SinkReport};
 use crate::Service;
+use crate::jobs::link_name::LinkName;
 use crate::jobs::{JobKind, JobStatus};
-use crate::link_name::LinkName;
 
 /// The wait of an item that raises the alarm, seconds.
 const BEHIND_S: u64 = 300;

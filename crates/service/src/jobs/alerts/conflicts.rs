@@ -14,7 +14,7 @@ use banyan_document::alert::Rule;
 
 use super::AlertKind;
 use crate::jobs::JobKind;
-use crate::sources::{SourceKind, written_filters};
+use crate::jobs::sources::{SourceKind, written_filters};
 
 /// Topics that are read at a time, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (1_024, 256 * 1024);

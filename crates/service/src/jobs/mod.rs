@@ -6,6 +6,24 @@
 //! | its stored forms, alarms and metrics | an implementation of [`JobKind`], and an entry in `scheduler::KINDS` |
 //! | its work | a function that takes an [`Assignment`], and a line in `banyan_outbound::run_jobs`; alerts share one task instead |
 //! | its routes | an implementation of `ServedKind` in `banyan_transport` |
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`sync_jobs`], [`sinks`], [`sources`], [`alerts`] | the kinds: links of databases; messages for other servers; subscriptions at other brokers; conditions on objects |
+//! | `scheduler` | the node of each job, and its alarms |
+//! | [`local_node`] | the part of a node that jobs use |
+//! | [`links`], `link_name` | the sinks and sources that share a connection to a broker |
+//! | [`meanings`] | the version whose rules apply to a sink or a policy |
+
+pub mod alerts;
+pub(crate) mod link_name;
+pub mod links;
+pub mod local_node;
+pub mod meanings;
+pub(crate) mod scheduler;
+pub mod sinks;
+pub mod sources;
+pub mod sync_jobs;
 
 use banyan_alarms::AlarmKind;
 use banyan_api::job::JobState;
@@ -19,8 +37,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::Service;
-use crate::link_name::LinkName;
-use crate::local_node::NodeHandle;
+use crate::jobs::link_name::LinkName;
+use crate::jobs::local_node::NodeHandle;
 use crate::read::reader::ReadError;
 
 /// A kind of job.

@@ -11,8 +11,8 @@ use banyan_runtime::metrics::sample::{counter, gauge};
 use serde::{Deserialize, Serialize};
 
 use crate::Service;
+use crate::jobs::local_node::LocalNode;
 use crate::jobs::{JobKind, JobStatus, node_of};
-use crate::local_node::LocalNode;
 
 /// [`Job::report`] of a sync job.
 #[derive(Clone, Default, Serialize, Deserialize)]

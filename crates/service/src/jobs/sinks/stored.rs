@@ -18,8 +18,8 @@ use super::offset::SinkOffset;
 use super::repetition::Convergence;
 use super::{BATCH_ITEMS_MAX, SinkKind};
 use crate::counts::counts;
+use crate::jobs::meanings;
 use crate::jobs::{JobKind, node_of};
-use crate::meanings;
 
 /// [`Sink::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -10,9 +10,9 @@ use banyan_runtime::metrics::sample::{counter, gauge};
 use serde::{Deserialize, Serialize};
 
 use crate::Service;
+use crate::jobs::link_name::LinkName;
+use crate::jobs::local_node::LocalNode;
 use crate::jobs::{JobKind, JobStatus, node_of};
-use crate::link_name::LinkName;
-use crate::local_node::LocalNode;
 
 /// The time of failures that raises the alarm, microseconds.
 const FAILING_US: u64 = 60_000_000;

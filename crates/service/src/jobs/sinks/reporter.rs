@@ -21,8 +21,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{SinkDefinition, SinkKind, SinkReport};
+use crate::jobs::local_node::NodeHandle;
 use crate::jobs::{Assignment, JobKind, encode};
-use crate::local_node::NodeHandle;
 
 /// The number of passed messages at which the sink waits for its report. With those of one more batch, they fit into one command.
 const PASSED_MAX: usize = 8_192;
