@@ -6,7 +6,6 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`memory`] | keeps the node within `memory_bytes` |
-//! | [`warnings`] | definitions that do not do what they seem to do |
 //! | `accounting`, [`counts`] | messages that were delivered, given up or dropped |
 //! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
 //! | [`cluster`] | status and readiness, membership, the feature level, and drains |
@@ -15,6 +14,7 @@
 //! | [`clients`] | MQTT connections, their sessions and groups, and logins |
 //! | [`objects`] | queries of objects, once and live |
 //! | [`jobs`] | sync jobs, sinks, sources and alerts |
+//! | [`definitions`] | what all kinds of definitions have in common |
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
@@ -23,6 +23,7 @@ pub mod clients;
 pub mod cluster;
 pub mod components;
 pub mod counts;
+pub mod definitions;
 pub mod jobs;
 mod layers;
 pub mod memory;
@@ -33,7 +34,6 @@ pub mod read;
 pub mod sys_topics;
 #[cfg(test)]
 mod testing;
-pub mod warnings;
 pub mod write;
 
 use std::path::{Path, PathBuf};

@@ -23,7 +23,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::net::Peer;
 use banyan_security::{Access, Credentials, Login, LoginError, Permissions};
 use banyan_service::Consistency;
-use banyan_service::warnings::{self, Defined};
+use banyan_service::definitions::warnings::{self, Defined};
 use futures_util::StreamExt;
 
 use super::extract::target::TargetSyntax;

@@ -21,11 +21,11 @@ use banyan_core::command::{
 use banyan_core::limits::SECURITY_USERS_MAX;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal, Trial};
 use banyan_runtime::blocking;
+use banyan_service::definitions::warnings;
 use banyan_service::jobs::alerts::AlertKind;
 use banyan_service::jobs::sinks::SinkKind;
 use banyan_service::jobs::sources::SourceKind;
 use banyan_service::jobs::sync_jobs::SyncKind;
-use banyan_service::warnings;
 use bytes::Bytes;
 
 use super::access::Caller;

@@ -16,13 +16,13 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicFilter;
 use banyan_outbound::sources::{Upstream, random_client_id};
 use banyan_runtime::blocking;
+use banyan_service::definitions::warnings::{self, Defined};
 use banyan_service::jobs::alerts::conflicts;
 use banyan_service::jobs::links::{KEEP_ALIVE_S, LinkName, Links};
 use banyan_service::jobs::local_node::LocalNode;
 use banyan_service::jobs::sinks::Secrets;
 use banyan_service::jobs::sources::{SourceDefinition, SourceKind, describe, written_filters};
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::warnings::{self, Defined};
 
 use crate::http::access::Caller;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};

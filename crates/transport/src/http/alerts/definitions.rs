@@ -14,11 +14,11 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
 use banyan_document::alert::Rule;
+use banyan_service::definitions::warnings::{self, Defined};
 use banyan_service::jobs::alerts::{AlertKind, conflicts, describe};
 use banyan_service::jobs::local_node::LocalNode;
 use banyan_service::jobs::{JobKind, encode};
 use banyan_service::read::lists::{ListError, Roots};
-use banyan_service::warnings::{self, Defined};
 
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;

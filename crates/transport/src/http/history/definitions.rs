@@ -13,7 +13,7 @@ use banyan_core::limits::HISTORY_SKIPS_MAX;
 use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::TopicFilter;
-use banyan_service::warnings::Defined;
+use banyan_service::definitions::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;

@@ -15,7 +15,7 @@ use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
 use banyan_security::{Cluster, usable_authorities, usable_keys};
 use banyan_service::Consistency;
-use banyan_service::warnings::Defined;
+use banyan_service::definitions::warnings::Defined;
 
 use super::login_services::{inherited_default, lacks_default, service_of, try_service};
 use super::users::end_sessions;

@@ -8,7 +8,7 @@ use banyan_core::command::{Condition, Operation, SecurityChange};
 use banyan_core::security::{Token, User};
 use banyan_security::{Access, NewPassword, Succession};
 use banyan_service::Consistency;
-use banyan_service::warnings::Defined;
+use banyan_service::definitions::warnings::Defined;
 
 use super::{Changed, answer, apply_if};
 use crate::http::access::Caller;

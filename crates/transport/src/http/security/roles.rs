@@ -8,7 +8,7 @@ use banyan_core::command::SecurityChange;
 use banyan_core::security::warnings::Accounts;
 use banyan_core::security::{Directory, Limits, Role};
 use banyan_runtime::blocking;
-use banyan_service::warnings::Defined;
+use banyan_service::definitions::warnings::Defined;
 
 use super::{ACCOUNT_NAME, answer, apply, change, list_of, one_of, rules};
 use crate::http::access::Caller;

@@ -15,9 +15,9 @@ use banyan_security::Access;
 use banyan_service::clients::groups::Ages;
 use banyan_service::clients::sessions::{GroupLag, group_lags, message_at};
 use banyan_service::counts::counts;
+use banyan_service::definitions::warnings::{self, Defined};
 use banyan_service::jobs::meanings;
 use banyan_service::jobs::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
-use banyan_service::warnings::{self, Defined};
 use bytes::Bytes;
 
 use super::{policies, selection};

@@ -17,8 +17,8 @@ use banyan_core::tenant::Qualified;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use banyan_service::Consistency;
 use banyan_service::clients::groups::reach;
+use banyan_service::definitions::warnings::Defined;
 use banyan_service::jobs::meanings;
-use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::dead_letters;

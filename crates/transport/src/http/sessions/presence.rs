@@ -8,8 +8,8 @@ use banyan_core::command::{Presence, SetPresence};
 use banyan_core::limits::{CLIENT_ID_BYTES_MAX, TOPIC_BYTES_MAX};
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::TopicName;
+use banyan_service::definitions::warnings::Defined;
 use banyan_service::jobs::alerts::conflicts;
-use banyan_service::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;

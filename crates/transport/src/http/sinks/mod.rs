@@ -12,10 +12,10 @@ use banyan_core::keyspace::job::Sink;
 use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::definitions::warnings::{self, Defined};
 use banyan_service::jobs::links::{LinkName, Links};
 use banyan_service::jobs::sinks::{SinkDefinition, SinkKind};
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::warnings::{self, Defined};
 
 use self::settings::Proposal;
 use crate::http::access::Caller;

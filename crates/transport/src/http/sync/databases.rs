@@ -11,8 +11,8 @@ use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::definitions::warnings::{self, Defined};
 use banyan_service::jobs::alerts::conflicts;
-use banyan_service::warnings::{self, Defined};
 
 use super::sharing;
 use crate::http::access::{Caller, sentence};

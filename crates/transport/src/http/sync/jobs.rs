@@ -10,9 +10,9 @@ use banyan_core::command::{ChangeJob, ChangeSync, JobChange};
 use banyan_core::keyspace::job::Job;
 use banyan_core::state::{StateSnapshot, SyncRefusal};
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::definitions::warnings::{self, Defined};
 use banyan_service::jobs::sync_jobs::{SyncKind, describe};
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::warnings::{self, Defined};
 use bytes::Bytes;
 
 use super::databases;

@@ -7,7 +7,7 @@ use axum::response::IntoResponse;
 use banyan_api::defaults::{self as api, DefaultsList, SubtreeDefaults};
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Defaults, SetDefaults};
-use banyan_service::warnings::Defined;
+use banyan_service::definitions::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;

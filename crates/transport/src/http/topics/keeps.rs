@@ -11,8 +11,8 @@ use banyan_core::limits::KEEP_SKIPS_MAX;
 use banyan_core::security::{Placeholder, is_name, meet};
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::definitions::warnings::Defined;
 use banyan_service::read::reader::Consistency;
-use banyan_service::warnings::Defined;
 use banyan_service::write::keeps::describe;
 use banyan_service::write::keeps::leftovers::{self, Search};
 

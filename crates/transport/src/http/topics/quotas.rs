@@ -6,7 +6,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::quota::{self as api, Quotas, SubtreeQuota};
 use banyan_core::command::{Quota, SetQuota};
 use banyan_core::keyspace::quota::QuotaRow;
-use banyan_service::warnings::Defined;
+use banyan_service::definitions::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;

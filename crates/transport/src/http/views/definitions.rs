@@ -13,7 +13,7 @@ use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_index::{Definition, InvalidDefinition};
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
-use banyan_service::warnings::Defined;
+use banyan_service::definitions::warnings::Defined;
 use banyan_views::ViewError;
 use bytes::Bytes;
 
