@@ -5,9 +5,6 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | [`memory`] | keeps the node within `memory_bytes` |
-//! | `accounting`, [`counts`] | messages that were delivered, given up or dropped |
-//! | [`metrics`], [`sys_topics`] | the same for Prometheus, and below `$SYS` |
 //! | [`cluster`] | status and readiness, membership, the feature level, and drains |
 //! | [`mod@write`] | commands, events of QoS 0, and keep rules |
 //! | [`read`] | values, lists, changes, histories and documents |
@@ -15,23 +12,21 @@
 //! | [`objects`] | queries of objects, once and live |
 //! | [`jobs`] | sync jobs, sinks, sources and alerts |
 //! | [`definitions`] | what all kinds of definitions have in common |
+//! | [`health`] | the memory limit, metrics and `$SYS` |
 //! | [`peer_requests`] | passes the requests of other nodes to these parts |
 //! | [`components`] | clock, randomness, network, disk and stores, which the simulator replaces |
 
-mod accounting;
 pub mod clients;
 pub mod cluster;
 pub mod components;
 pub mod counts;
 pub mod definitions;
+pub mod health;
 pub mod jobs;
 mod layers;
-pub mod memory;
-pub mod metrics;
 pub mod objects;
 pub mod peer_requests;
 pub mod read;
-pub mod sys_topics;
 #[cfg(test)]
 mod testing;
 pub mod write;
@@ -74,9 +69,9 @@ use self::cluster::members::Members;
 use self::cluster::readiness::{Readiness, WhileCopying};
 use self::cluster::status::Status;
 pub use self::cluster::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
+use self::health::metrics::ConnectionGauges;
 use self::jobs::sinks::Sinks;
 pub use self::layers::Layers;
-use self::metrics::ConnectionGauges;
 use self::read::documents::Documents;
 use self::read::feeds::Feeds;
 use self::read::lists::Lists;
@@ -98,7 +93,7 @@ pub struct ServiceSettings {
     /// How long the snapshot of a list's cursor is kept after its last use.
     pub snapshot_lease: Duration,
     /// The limit of the memory, and how it is measured.
-    pub memory: memory::MemorySettings,
+    pub memory: health::memory::MemorySettings,
     /// Clients per second that a drain disconnects by default; 0: all at once.
     pub drain_rate: u32,
     /// Addresses of this node.
@@ -305,7 +300,7 @@ impl Service {
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", jobs::scheduler::keep_spreading(self.clone()));
         tasks.spawn("alerts", jobs::alerts::keep_running(self.clone()));
-        tasks.spawn("alarms of drops", accounting::keep_watching(layers.clone()));
+        tasks.spawn("alarms of drops", health::accounting::keep_watching(layers.clone()));
         tasks.spawn("alarms of jobs", jobs::scheduler::keep_watching(self.clone()));
         tasks.spawn(
             "counts of sinks",
@@ -316,7 +311,7 @@ impl Service {
             "notice of histories",
             read::past::shortfall::keep_watching(layers.clone()),
         );
-        tasks.spawn("memory", memory::keep_bounding(self.clone()));
+        tasks.spawn("memory", health::memory::keep_bounding(self.clone()));
         tasks.spawn("views", Arc::clone(&parts.views).run());
         tasks.spawn_finite(Arc::clone(&parts.readiness).await_indexes());
     }

@@ -24,7 +24,7 @@ use banyan_runtime::simulation;
 use banyan_runtime::tasks::Tasks;
 use banyan_service::clients::disconnects::Recorder;
 use banyan_service::components::Components;
-use banyan_service::metrics::ConnectionGauges;
+use banyan_service::health::metrics::ConnectionGauges;
 use banyan_settings::{Address, ClientListener, Settings};
 use banyan_transport::http;
 use tokio::sync::watch;

@@ -18,7 +18,7 @@ use banyan_runtime::trace::TelemetrySettings;
 use banyan_runtime::{processors, simulation};
 use banyan_security::AuthenticatorSettings;
 use banyan_service::cluster::readiness::WhileCopying;
-use banyan_service::memory::MemorySettings;
+use banyan_service::health::memory::MemorySettings;
 use banyan_service::{Identity, ServiceSettings};
 use banyan_settings::{Address, Entry, Settings};
 use banyan_storage::log::LogSettings;

@@ -48,7 +48,7 @@ use banyan_runtime::net::{BoxStream, Listener, Peer};
 use banyan_service::Service;
 use banyan_service::clients::DeliverySettings;
 use banyan_service::cluster::drain::ClientTransport;
-use banyan_service::memory::CONNECTION_BYTES;
+use banyan_service::health::memory::CONNECTION_BYTES;
 use banyan_settings::Settings;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;

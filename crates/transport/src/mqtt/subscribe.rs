@@ -14,7 +14,7 @@ use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::trace::OperationReport;
 use banyan_service::clients::{Driver, replay_from};
 use banyan_service::cluster::freshness::is_of_cluster;
-use banyan_service::memory::subscription_bytes;
+use banyan_service::health::memory::subscription_bytes;
 use banyan_service::{Consistency, ReadError};
 use banyan_views::ViewError;
 use futures_util::future::BoxFuture;

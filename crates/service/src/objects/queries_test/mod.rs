@@ -76,7 +76,7 @@ impl Node {
             write_timeout: minute,
             node_lost: minute,
             snapshot_lease: minute,
-            memory: crate::memory::MemorySettings {
+            memory: crate::health::memory::MemorySettings {
                 limit_bytes: u64::MAX,
                 topic_cache_bytes: 1 << 20,
                 at_start: None,

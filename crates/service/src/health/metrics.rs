@@ -49,7 +49,7 @@ impl Service {
         self.gather_mqtt(families);
         self.disconnects().recorder().gather(families);
         self.groups().gather(families);
-        crate::accounting::gather(&self.0.layers, families);
+        crate::health::accounting::gather(&self.0.layers, families);
         self.expiry().gather(families);
         self.views().gather(families);
         crate::jobs::scheduler::gather(self, families);
@@ -60,7 +60,7 @@ impl Service {
             gauge("banyan_change_ring", seen.ring_bytes, "Recent changes kept in memory until they are dispatched to subscribers.").bytes(),
             counter("banyan_log_lines_dropped", log_queue::dropped_count(), "Log lines that were dropped because standard error was closed, full or not read."),
         ]);
-        crate::memory::gather(self, families);
+        crate::health::memory::gather(self, families);
         process::gather(families, &self.0.settings.data_dir);
     }
 
