@@ -5,55 +5,26 @@
 //! nodes refuse requests that need the higher level. So members of different versions apply the same log identically,
 //! and the previous version can read the stored data, which permits a downgrade. `docs/adr` describes this guarantee.
 //!
-//! **To add a command, item or stored format, or to change the outcome of an existing one**: add a level to [`LEVELS`],
-//! unless the next version already has one. A new operation names the level in its row of `command/kinds.rs`, a new field in the
-//! methods of its `Body`, and a new item in [`crate::command::Item::feature_level`]. The origin removes optional fields for lower
-//! levels, and refuses a command that [needs](Need) more.
+//! | level | version | a node of this version |
+//! |---|---|---|
+//! | 1 to 6 | 0.1 to 0.5 | only replicates, applies, and raises the level to the [floor](FeatureLevel::FLOOR) |
+//! | 7 | 0.6 | serves clients, beside nodes of 0.6 |
+//! | 8 | 0.7 | serves clients |
+//!
+//! Every cluster begins at level 1, and a node applies each entry of its log at the level that the cluster had then. So
+//! apply keeps the rules of all levels, in `state/former`. All other code may assume the floor.
+//!
+//! **To add a command, item or stored format, or to change the outcome of an existing one**: name it by a constant here, with
+//! the value [`FeatureLevel::KNOWN`] if that level is not released yet, and else with a new level. A new operation has the constant
+//! in its row of `command/kinds.rs`, a new field in the methods of its `Body`, and a new item in
+//! [`crate::command::Item::feature_level`]. The origin removes optional fields for lower levels, and refuses a command that
+//! [needs](Need) more.
 
 use std::fmt;
 
 /// A feature level. The first is 1, which also applies to states that do not contain a level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FeatureLevel(u16);
-
-/// The changes of each level, in order.
-pub const LEVELS: [LevelInfo; 7] = [
-    LevelInfo {
-        level: FeatureLevel(1),
-        version: "0.1",
-        what: "the first version",
-    },
-    LevelInfo {
-        level: FeatureLevel(2),
-        version: "0.1",
-        what: "the feature level in the state; join tokens and membership changes; delivery to shared groups that are behind does not depend on checkpoints",
-    },
-    LevelInfo {
-        level: FeatureLevel(3),
-        version: "0.2",
-        what: "empty retained messages are delivered even if the topic holds no value; payload format indicator 0 is stored; a restored or recovered cluster continues with revisions that the former one never reached; users, roles and tokens; transactions, idempotency keys and defaults of subtrees; views; databases, documents and jobs",
-    },
-    LevelInfo {
-        level: FeatureLevel(4),
-        version: "0.3",
-        what: "members refuse nodes of earlier versions, which can found a cluster of the same id again; a new password takes rights away and deletes sign-in tokens; fast members of shared groups get more messages at a time; retention of messages by filter; notices of dropped messages are repeated until acknowledged; certificate authorities as issuers; a write can refuse the default expiry of its subtree; writers can number their messages; a drain can delay wills; shared local documents, and checkpoints of users that only read; views of databases; issuers name their claims and the URL of their keys; user names of any characters, and password hashes of Mosquitto; histories, reverts and presence",
-    },
-    LevelInfo {
-        level: FeatureLevel(5),
-        version: "0.4",
-        what: "the index of names; the work of each log entry is bounded, and filters are searched before the log; log time can be set back; presence names the cause of a disconnect; histories name the user of a change; limits of roles; a kick can spare a client that has reconnected; groups have policies, and send failing messages alone; sinks",
-    },
-    LevelInfo {
-        level: FeatureLevel(6),
-        version: "0.5",
-        what: "tombstones mark an expiry; sinks, groups and sessions count their messages; members of groups report failures and return unsent messages; groups with a policy outlive their members; sinks get messages of QoS 0, expired and late ones, and keep those of their former filters; sinks write dead letters, and dead letters can be sent again; rules can deny to join groups; issuers can have a login service; users have fair shares of stored and unacknowledged messages, idempotency keys and tokens; tenants; quotas; policies of groups for a filter; limits of subscriptions and connects; messages name their user; keep rules; links to other brokers; patches that make the first value; presence by user; large histories have partitions",
-    },
-    LevelInfo {
-        level: FeatureLevel(7),
-        version: "0.6",
-        what: "sinks count their messages exactly; a deny rule stops a keep rule; generated passwords have a fast hash, and users have their former passwords; a default login service; tenants can be suspended and removed; a user that leaves its tenant loses its tokens; earlier values can be erased any number of times; presence follows the attributes of a user, and can begin with the tenant; sinks, policies and sync jobs are marked with their meaning; links tell copies of a data directory apart, converge after an interruption, and can have a will; kept values are marked, and can follow deletions; messages that were not stored are counted; up to 1,000 histories, of which 16 write to partitions; alerts; persistent sessions get messages of QoS 1 before these are recorded; an ordered group hands over key by key; larger batches",
-    },
-];
 
 /// From this level on, the log alone determines which waiting messages a shared group receives. At the first level this
 /// also depended on the number of stale rows that a replica's checkpoints had left in its index of changes.
@@ -303,8 +274,8 @@ pub struct Need {
 }
 
 impl Need {
-    /// The need of a request that every level accepts.
-    pub const NONE: Self = Self::of(FeatureLevel::FIRST, "this request");
+    /// The need of a request that every node accepts once it serves clients.
+    pub const NONE: Self = Self::of(FeatureLevel::FLOOR, "this request");
 
     /// `what` needs `level`.
     #[must_use]
@@ -319,22 +290,13 @@ impl Need {
     }
 }
 
-/// The changes of a level.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LevelInfo {
-    /// The level.
-    pub level: FeatureLevel,
-    /// The first version that supports the level.
-    pub version: &'static str,
-    /// Description of the changes.
-    pub what: &'static str,
-}
-
 impl FeatureLevel {
     /// The first level.
     pub const FIRST: Self = Self(1);
+    /// The lowest level at which a node serves clients, runs jobs, and proposes anything but a higher level.
+    pub const FLOOR: Self = Self(7);
     /// The highest level that this program supports.
-    pub const KNOWN: Self = LEVELS[LEVELS.len() - 1].level;
+    pub const KNOWN: Self = Self(8);
 
     /// The level with this number; `None` for 0, which is not a level.
     #[must_use]
@@ -400,10 +362,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_are_counted_without_a_gap() {
-        for (at, brings) in (1..).zip(LEVELS) {
-            assert_eq!(brings.level.number(), at);
-        }
+    fn a_level_above_the_known_one_is_refused() {
         assert_eq!(FeatureLevel::KNOWN.check(FeatureLevel::KNOWN), Ok(()));
         let next = FeatureLevel::KNOWN.next();
         let unknown = next.check(FeatureLevel::KNOWN).unwrap_err();

@@ -13,6 +13,7 @@
 //! Commands of clients are authorized when their batch is sealed. If rights are taken away before it is applied, it goes back, is
 //! authorized again, and nothing newer is sealed before it.
 //!
+//! The stream opens once this node has applied the [floor](FeatureLevel::FLOOR) of the feature level. Commands wait until then.
 //! A command that needs a higher feature level than the cluster has is refused. The leader would reject its batch, and the origin
 //! would send that batch again and again, ahead of all later writes of this node.
 //!
@@ -239,7 +240,7 @@ impl Origin {
 
     /// Checks that the cluster has the level of `need`. A level never falls, so it still has it when the command is sent.
     fn check_level(&self, Need { level: needed, what }: Need) -> Result<(), String> {
-        if needed == FeatureLevel::FIRST {
+        if needed <= FeatureLevel::FLOOR {
             return Ok(());
         }
         let replica = self.shared.replica.get().and_then(Weak::upgrade);
@@ -377,6 +378,7 @@ impl Driver {
         let mut link: Option<watch::Receiver<u64>> = None;
         let mut received = Vec::new();
         let mut resend_at: Option<Instant> = None;
+        let mut level = self.replica.follow_feature_level();
         self.on_leadership(&mut link);
         loop {
             let origin = self.origin.clone();
@@ -413,6 +415,7 @@ impl Driver {
                     }
                     self.on_leadership(&mut link);
                 }
+                Ok(()) = level.changed(), if !self.stream.is_open() => self.open(Instant::now()),
                 () = relinked => self.resend(),
                 () = resend => {
                     resend_at = None;
@@ -437,7 +440,8 @@ impl Driver {
 
     /// Moves waiting commands into the stream, without the optional fields that members at the cluster's feature level cannot decode.
     fn enqueue(&mut self) {
-        let level = self.replica.feature_level();
+        // Nothing is sent below the floor.
+        let level = self.replica.feature_level().max(FeatureLevel::FLOOR);
         self.origin.swap_queue(&mut self.arrived);
         for queued in &mut self.arrived {
             queued.command.lower_to(level);
@@ -507,7 +511,7 @@ impl Driver {
 
     /// Requests the leader to open the stream, if it is not open and no request is pending.
     fn open(&mut self, now: Instant) {
-        if self.stream.is_open() {
+        if self.stream.is_open() || self.replica.is_below_floor() {
             return;
         }
         if self.stream.is_fenced() {
@@ -551,7 +555,6 @@ impl Driver {
         let (now, log_now_us) = (Instant::now(), self.replica.log_time_us());
         // Read before the authorization: if the rules change in between, the batch goes back.
         let rules = self.directory.borrow().revoked();
-        self.stream.set_level(self.replica.feature_level());
         while let Some(batch) = self.stream.next_batch(now, log_now_us, rules) {
             if !self.hand_over(leader, term, batch) {
                 break;

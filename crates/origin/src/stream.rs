@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use banyan_core::authorize::Permit;
 use banyan_core::command::{Batch, BatchBuilder, BatchId, Operation};
-use banyan_core::feature::{DENIES_KEEPING, FeatureLevel, HAS_LARGE_BATCHES};
-use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX, LARGE_BATCH_COMMANDS_MAX};
+use banyan_core::limits::{BATCH_BYTES_TARGET, LARGE_BATCH_COMMANDS_MAX};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
 use banyan_runtime::simulation;
@@ -90,8 +89,6 @@ pub struct Stream {
     nonce: u64,
     state: StreamState,
     next_sequence: u64,
-    /// The feature level of the cluster, as far as this node has applied it.
-    level: FeatureLevel,
     /// The commands that wait to be packed.
     queue: PriorityQueue,
     /// Commands that came back to be authorized again. They go before all others, once no more can come back.
@@ -117,7 +114,6 @@ impl Stream {
             nonce,
             state: StreamState::Closed,
             next_sequence: 0,
-            level: FeatureLevel::FIRST,
             queue: PriorityQueue::new(state_view),
             returned: VecDeque::new(),
             in_flight: VecDeque::new(),
@@ -137,11 +133,6 @@ impl Stream {
 
     pub fn is_fenced(&self) -> bool {
         self.state == StreamState::Fenced
-    }
-
-    /// Lets later batches contain what members at `level` can decode.
-    pub const fn set_level(&mut self, level: FeatureLevel) {
-        self.level = level;
     }
 
     /// Adds commands to the waiting ones.
@@ -177,7 +168,6 @@ impl Stream {
         );
         let commands_max = match simulation::is_triggered(FaultPoint::SmallBatch) {
             true => 1,
-            false if self.level < HAS_LARGE_BATCHES => BATCH_COMMANDS_MAX,
             false => LARGE_BATCH_COMMANDS_MAX,
         };
         let mut waiters = Vec::with_capacity(self.queue.count().min(commands_max));
@@ -201,7 +191,6 @@ impl Stream {
                 Ok(Permit::Full) => {}
                 Ok(Permit::WriteOnly) if planted(Bug::P53) => {}
                 Ok(Permit::WriteOnly) => command.operation = Operation::WriteOnly(Box::new(command.operation)),
-                Ok(Permit::EventOnly) if self.level < DENIES_KEEPING => {}
                 Ok(Permit::EventOnly) => command.operation = command.operation.event_only(),
                 Err(refused) => {
                     waiter.give_up(ProposeError::Refused(refused), &self.counts);

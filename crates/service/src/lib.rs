@@ -246,7 +246,7 @@ impl Service {
             inspector: Inspector::new(),
             logins: Arc::new(Logins::new(layers, &authenticator, &settings)),
             load_statistics: Arc::new(LoadStatistics::new(layers, &status)),
-            members: Members::new(layers, &levels),
+            members: Members::new(layers),
             drainer: Arc::new(Drainer::new(layers, &status, &drain, settings.drain_rate)),
             reader,
             events,
@@ -276,8 +276,6 @@ impl Service {
             parts,
         } = &*self.0;
         let enforcer = Arc::new(Enforcer::new(layers, &parts.authenticator, settings.drain_rate));
-        tasks.spawn_finite(Arc::clone(&parts.levels).raise());
-        tasks.spawn_finite(Arc::clone(&parts.levels).limit_first_wait(Arc::clone(&parts.readiness)));
         tasks.spawn("rules", enforcer.follow_rules());
         tasks.spawn("password checks", Arc::clone(&parts.logins).follow_password_checks());
         tasks.spawn("password cache", Arc::clone(&parts.logins).maintain_password_cache());

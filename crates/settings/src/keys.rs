@@ -90,8 +90,8 @@ settings! {
             "Id of this node, unique in the cluster; if not set, the first start takes it from `members`, or gets the \
              lowest unused one from the cluster that it joins";
         FEATURE_LEVEL_MAX = feature_level_max: FeatureLevel,
-            number(FeatureLevel::KNOWN.number() as u64, 1..=FeatureLevel::KNOWN.number() as u64),
-            example 1,
+            number(FeatureLevel::KNOWN.number() as u64, FeatureLevel::FLOOR.number() as u64..=FeatureLevel::KNOWN.number() as u64),
+            example 7,
             "Highest feature level that this node allows the cluster; set the current one before an upgrade to keep a \
              downgrade possible";
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use banyan_core::feature::UnknownLevel;
+use banyan_core::feature::{FeatureLevel, UnknownLevel};
 use banyan_runtime::tasks::Tasks;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -37,6 +37,19 @@ pub enum FatalError {
     /// The cluster uses a feature level that this node does not support.
     #[error("{0}")]
     Level(#[from] UnknownLevel),
+    /// Another member cannot reach the floor of the feature level, and this node cannot serve clients below it.
+    #[error(
+        "node {node_id} runs version {version} and goes up to feature level {level_max}, but this node needs level 7: stop all nodes \
+         first, or upgrade through 0.6. Remove the setting `feature_level_max` where it is below 7"
+    )]
+    OldMember {
+        /// The id of that member.
+        node_id: u64,
+        /// Its version.
+        version: String,
+        /// The highest level that it supports.
+        level_max: FeatureLevel,
+    },
     /// According to the cluster this node has data, but its data directory is empty.
     #[error(
         "the data of node {0} is missing: node {0} was a member, but its data directory is empty or has no log. Put its data \

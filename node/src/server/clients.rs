@@ -54,6 +54,7 @@ pub(super) fn serve_clients(
 ) -> Serving {
     let (chores, accepting) = (fatal.tasks(), fatal.tasks());
     let (stop, clients) = (CancellationToken::new(), TaskTracker::new());
+    chores.spawn_finite(Arc::clone(service.levels()).raise(fatal.clone()));
     service.start_chores(&chores);
     let keys = service.issuer_keys().clone().follow(provider::fetcher(service.clone()));
     chores.spawn("keys of issuers", keys);

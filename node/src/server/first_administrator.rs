@@ -4,11 +4,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::command::{ChangeSecurity, Condition, Operation, OperationKind, SecurityChange};
+use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
 use banyan_core::security::{ADMIN, Directory, Mode, User};
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::files::secret::{password_in, surprise_in};
-use banyan_runtime::log_limit::LogLimit;
 use banyan_security::{Access, hash_now};
 use banyan_service::Service;
 use banyan_service::components::Components;
@@ -78,18 +77,11 @@ pub async fn create_administrator(service: Service, password: Arc<str>) {
         (Condition::Absent, user),
         (Condition::None, SecurityChange::SetMode(Mode::Enforce)),
     ];
-    let log = LogLimit::fading();
     while service.authenticator().is_waiting() {
-        if let Err(reason) = service.levels().require(OperationKind::Security.need()).await {
-            if service.status().summary().leader.is_some() && log.pass().is_some() {
-                tracing::warn!(%reason, "the first administrator cannot be created yet");
-            }
-        } else {
-            for (condition, change) in steps.clone() {
-                let operation = Operation::Security(Box::new(ChangeSecurity { condition, change }));
-                // Whatever fails is repeated.
-                let _ = service.writer().write(&Access::free(), operation).await;
-            }
+        for (condition, change) in steps.clone() {
+            let operation = Operation::Security(Box::new(ChangeSecurity { condition, change }));
+            // Whatever fails is repeated.
+            let _ = service.writer().write(&Access::free(), operation).await;
         }
         tokio::time::sleep(RETRY).await;
     }

@@ -127,7 +127,8 @@ impl RunError {
                 | FatalError::Damaged(_)
                 | FatalError::StateDamaged(_)
                 | FatalError::Diverged(_)
-                | FatalError::Level(_),
+                | FatalError::Level(_)
+                | FatalError::OldMember { .. },
             ) => 3,
         }
     }

@@ -138,7 +138,7 @@ impl Housekeeper {
         if let Some(limits) = limits {
             self.lose_nodes(&state, limits.node_lost, clock.led_since, &mut entry);
         }
-        // Members of every version can apply this item, and it changes nothing but the time.
+        // This item changes nothing but the time.
         if is_new && std::mem::take(&mut self.announces_time) {
             entry.push_item(&Item::Expire { limit: 0 });
         }

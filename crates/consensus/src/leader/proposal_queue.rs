@@ -9,6 +9,8 @@
 //! Everything that waits while an earlier entry is in progress, or arrives while other tasks run for a moment, is packed into
 //! the next one, so entries grow with the load and an idle leader appends at once. The leader stamps log time on each entry.
 //!
+//! Until the leader has applied the [floor](FeatureLevel::FLOOR) of the feature level, it appends only the entry that raises the level.
+//!
 //! While compaction is behind, the proposal queue pauses briefly after each entry. That slows down the writers of all nodes alike.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,8 +18,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use banyan_core::command::{Batch, BatchId, EntryBuilder, Item, MemberChange};
-use banyan_core::feature::{FeatureLevel, HAS_ALERTS, RESETS_TIME};
+use banyan_core::command::{Batch, BatchId, Entry, EntryBuilder, Item, MemberChange};
+use banyan_core::feature::FeatureLevel;
 use banyan_core::limits::ENTRY_BYTES_TARGET;
 use banyan_core::planted::{Bug, planted};
 use banyan_runtime::gather;
@@ -69,7 +71,7 @@ pub enum Submission {
         /// Chosen by the node to identify its request.
         nonce: u64,
     },
-    /// All members support this feature level.
+    /// The members support this feature level.
     RaiseLevel(FeatureLevel),
     /// A change of the desired members. Dropped if this node is not the leader.
     MemberChange {
@@ -254,6 +256,13 @@ struct Waiting {
     requests: Vec<oneshot::Sender<()>>,
 }
 
+/// The highest feature level that an item of the encoded `entry` needs.
+fn level_of(entry: &Bytes) -> FeatureLevel {
+    let entry = Entry::parse(entry.clone()).expect("the leader has encoded it");
+    let levels = entry.items().flatten().map(|item| item.feature_level());
+    levels.max().unwrap_or_default()
+}
+
 async fn written(outcome: WriteOutcome, waiting: Waiting) -> WrittenEntry {
     let applied = matches!(outcome.await, Ok(Ok(_)));
     WrittenEntry { applied, waiting }
@@ -278,6 +287,10 @@ impl ProposalQueue {
             });
         }
         self.term.as_mut()
+    }
+
+    fn is_below_floor(&self) -> bool {
+        *self.shared.feature_level.borrow() < FeatureLevel::FLOOR
     }
 
     async fn take(&mut self, waiting: &mut Vec<Queued>) {
@@ -305,7 +318,7 @@ impl ProposalQueue {
                     let parsed = Batch::parse(batch.clone()).and_then(|batch| Ok((batch.id(), batch.validate()?)));
                     let id = match parsed {
                         Ok((_, level)) if level > *shared.feature_level.borrow() => {
-                            // The origin has applied the entry that raises the level; this node has not yet.
+                            // The origin has applied the entry that raises the level, and this node has not yet.
                             reject(from);
                             continue;
                         }
@@ -332,8 +345,16 @@ impl ProposalQueue {
                         BatchAction::Reject => reject(from),
                     }
                 }
+                Submission::RaiseLevel(level) => {
+                    // Every cluster passes the floor, so the migrations to a higher level begin at only one level.
+                    if level > FeatureLevel::FLOOR && self.is_below_floor() {
+                        entry.push_item(&Item::RaiseLevel(FeatureLevel::FLOOR));
+                    }
+                    entry.push_item(&Item::RaiseLevel(level));
+                }
+                // The senders repeat their requests.
+                _ if self.is_below_floor() => {}
                 Submission::ResetTime { written } => self.reset_time(written).await,
-                Submission::RaiseLevel(level) => entry.push_item(&Item::RaiseLevel(level)),
                 Submission::OpenOrigin { node_id, nonce } => {
                     entry.push_item(&Item::OpenOrigin { node_id, nonce });
                 }
@@ -456,15 +477,22 @@ impl ProposalQueue {
 
     /// The item that begins an entry at `time_us`, if that may be the first after an outage.
     fn resumption(&self, time_us: u64) -> Option<Item> {
+        if self.is_below_floor() {
+            return None;
+        }
         let applied_us = self.shared.applied.borrow().log_time_us;
         let contact_until_us = self.shared.availability.gap_before(time_us, applied_us)?;
-        (*self.shared.feature_level.borrow() >= HAS_ALERTS).then_some(Item::Resume { contact_until_us })
+        Some(Item::Resume { contact_until_us })
     }
 
     async fn append(&mut self, entry: Bytes, waiting: Waiting) {
         let Some(term) = &self.term else {
             return;
         };
+        debug_assert!(
+            level_of(&entry) <= *self.shared.feature_level.borrow(),
+            "an item needs a higher feature level than the cluster has"
+        );
         let (responder, outcome) = ProgressResponder::complete_only();
         let proposed = self
             .raft
@@ -483,13 +511,13 @@ impl ProposalQueue {
 
     async fn run_housekeeping(&mut self, round: Round) {
         self.housekeeping_continues_at = None;
-        if self.housekeeping_since.is_some() || self.lead().is_none() {
+        if self.housekeeping_since.is_some() || self.lead().is_none() || self.is_below_floor() {
             return;
         }
         let (Some(now_us), Some(Term { time, .. })) = (self.stamp().await, &self.term) else {
             return;
         };
-        if time.must_return(self.clocks.time()) && *self.shared.feature_level.borrow() >= RESETS_TIME {
+        if time.must_return(self.clocks.time()) {
             tracing::warn!("clock jumped back; setting the cluster's time back");
             return self.reset_time(oneshot::channel().0).await;
         }

@@ -39,8 +39,6 @@ const FAILED_STEP_PAUSE: Duration = Duration::from_millis(500);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for another node to take over the leadership.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time for the remaining members to reach the feature level that an unreachable one held back.
-const LEVEL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Time limit for applying a change of the desired membership.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A node still counts as holding connections for this long after its last one has closed, so that it can learn of the
@@ -125,13 +123,6 @@ impl Replica {
         if dry_run || plan.is_done {
             return Ok(plan);
         }
-        if let MemberRequest::Remove(node_id) = request
-            && self.feature_level() < MemberChange::FEATURE_LEVEL
-            && !situation.answering.contains(node_id)
-        {
-            let is_voter = situation.voters.contains(node_id);
-            return self.remove_silent(*node_id, is_voter).await.map(|()| plan);
-        }
         let change = match request.clone() {
             MemberRequest::IssueToken {
                 token,
@@ -192,22 +183,6 @@ impl Replica {
             .map_err(|refusal| MemberRequestError::Entry(refusal.to_string()))
     }
 
-    /// Removes an unreachable member from a cluster below the feature level of desired memberships: this member holds
-    /// the level back. Its id is marked as removed once the level is reached.
-    async fn remove_silent(&self, node_id: NodeId, is_voter: bool) -> Result<(), MemberRequestError> {
-        let step = Step::Remove { node_id, is_voter };
-        self.take(step.clone()).await?;
-        tracing::info!(step = %step, "membership step completed");
-        let deadline = Instant::now() + LEVEL_TIMEOUT;
-        while self.feature_level() < MemberChange::FEATURE_LEVEL && Instant::now() < deadline {
-            tokio::time::sleep(STEP_INTERVAL).await;
-        }
-        if let Err(error) = self.mark_removed(node_id).await {
-            tracing::warn!(node = node_id, %error, "could not mark the node as removed; do not restart it");
-        }
-        Ok(())
-    }
-
     /// Records, as leader, that `node_id` is removed. It must not be a member any more.
     ///
     /// # Errors
@@ -222,9 +197,9 @@ impl Replica {
     /// # Errors
     /// This node is no longer the leader; the change may still take effect.
     async fn change_members(&self, change: MemberChange) -> Result<(), MemberRequestError> {
-        if self.feature_level() < MemberChange::FEATURE_LEVEL {
+        if self.is_below_floor() {
             return Err(MemberRequestError::Unavailable(
-                "the cluster has not reached the feature level that this request requires".to_owned(),
+                "the cluster is raising its feature level".to_owned(),
             ));
         }
         let (written, applied) = oneshot::channel();

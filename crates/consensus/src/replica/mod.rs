@@ -212,10 +212,29 @@ impl Replica {
         self.shared.catalog.subscribe()
     }
 
-    /// The feature level that all members support, as far as this node has applied.
+    /// The feature level of the cluster, as far as this node has applied.
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         *self.shared.feature_level.borrow()
+    }
+
+    /// Follows that level.
+    #[must_use]
+    pub fn follow_feature_level(&self) -> watch::Receiver<FeatureLevel> {
+        self.shared.feature_level.subscribe()
+    }
+
+    /// Waits until this node has applied `level`, at most `timeout`. Returns whether it has.
+    pub async fn wait_for_level(&self, level: FeatureLevel, timeout: Duration) -> bool {
+        let mut applied = self.follow_feature_level();
+        let reached = tokio::time::timeout(timeout, applied.wait_for(|applied| *applied >= level));
+        matches!(reached.await, Ok(Ok(_)))
+    }
+
+    /// Whether the applied level is below the [floor](FeatureLevel::FLOOR), so that this node must not use its state.
+    #[must_use]
+    pub fn is_below_floor(&self) -> bool {
+        self.feature_level() < FeatureLevel::FLOOR
     }
 
     /// The highest feature level that this node supports.

@@ -79,8 +79,7 @@ impl Replica {
         self.voter_clocks.record(node_id, time_us);
     }
 
-    /// Requests the leader to set the cluster's time back to the agreed one, if it is ahead. The cluster must have the level
-    /// [`RESETS_TIME`](banyan_core::feature::RESETS_TIME).
+    /// Requests the leader to set the cluster's time back to the agreed one, if it is ahead.
     ///
     /// # Errors
     /// There is no leader with a quorum, or the clocks disagree. Repeating the request is safe.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Command;
-use crate::feature::{FeatureLevel, HAS_SECURITY};
+use crate::feature::FeatureLevel;
 use crate::limits::LARGE_BATCH_COMMANDS_MAX;
 use crate::wire::{DecodeError, FieldReader, put_block};
 
@@ -167,13 +167,9 @@ impl Batch {
     /// # Errors
     /// The first command that is malformed.
     pub fn validate(&self) -> Result<FeatureLevel, DecodeError> {
-        let level = if self.rules == 0 {
-            FeatureLevel::FIRST
-        } else {
-            HAS_SECURITY
-        };
-        self.commands()
-            .try_fold(level, |level, command| Ok(level.max(command?.feature_level())))
+        self.commands().try_fold(FeatureLevel::FLOOR, |level, command| {
+            Ok(level.max(command?.feature_level()))
+        })
     }
 
     /// Whether a command is a delete by filter or a transaction.

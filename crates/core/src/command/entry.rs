@@ -3,9 +3,7 @@
 use bytes::Bytes;
 
 use super::{Batch, MemberChange};
-use crate::feature::{
-    FeatureLevel, HAS_ALERTS, HAS_HISTORY, HAS_NAMES, HAS_QUOTAS, HAS_SYNC, HAS_TRANSACTIONS, RESETS_TIME,
-};
+use crate::feature::FeatureLevel;
 use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
@@ -97,9 +95,8 @@ pub enum Item {
         /// Maximum number of receipts; capped at [`crate::limits::RECEIPT_CHUNK_MAX`].
         limit: u32,
     },
-    /// Raise the feature level of the cluster: all members support this one. A level below the current one changes
-    /// nothing. The item itself requires only the first level, because the leader proposes it once every member
-    /// supports it.
+    /// Raise the feature level of the cluster. A level below the current one changes nothing. This is the only item that a
+    /// leader appends below the [floor](FeatureLevel::FLOOR).
     RaiseLevel(FeatureLevel),
     /// Change the desired membership.
     MemberChange(MemberChange),
@@ -117,15 +114,8 @@ impl Item {
     #[must_use]
     pub const fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::MemberChange(_) => MemberChange::FEATURE_LEVEL,
-            Self::DropReceipts { .. } => HAS_TRANSACTIONS,
-            Self::TendDatabases => HAS_SYNC,
-            Self::TrimHistories | Self::SweepPresence => HAS_HISTORY,
-            Self::IndexNames => HAS_NAMES,
-            Self::CountQuotas => HAS_QUOTAS,
-            Self::ResetTime => RESETS_TIME,
-            Self::Resume { .. } => HAS_ALERTS,
-            _ => FeatureLevel::FIRST,
+            Self::RaiseLevel(_) => FeatureLevel::FIRST,
+            _ => FeatureLevel::FLOOR,
         }
     }
 }

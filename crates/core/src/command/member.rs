@@ -1,11 +1,7 @@
 //! Changes of the desired membership: decided by the leader for an operator or a joining node.
-//!
-//! All variants were introduced with [`MemberChange::FEATURE_LEVEL`]: the log of a cluster below that level must not
-//! contain them.
 
 use bytes::Bytes;
 
-use crate::feature::FeatureLevel;
 use crate::limits::MEMBER_ADDRESS_BYTES_MAX;
 use crate::wire::{DecodeError, FieldReader, put_field};
 
@@ -94,9 +90,6 @@ pub enum MemberChange {
 }
 
 impl MemberChange {
-    /// The level that introduced these changes.
-    pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::FIRST.next();
-
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::IssueToken {

@@ -1,25 +1,36 @@
-//! The feature level of the cluster: the leader raises it once all members support the next one. The origin refuses commands above
-//! it; [`Levels::require`] names the members that hold it back. [`banyan_core::feature`] describes the levels.
+//! The feature level of the cluster. [`banyan_core::feature`] describes the levels.
+//!
+//! | the members | the leader |
+//! |---|---|
+//! | all answer | raises the level to the highest one that all support |
+//! | a quorum of the voters supports the floor, and the others do not answer | raises it to the floor |
+//! | one goes up to less than the floor | raises nothing; each node of this version stops |
+//!
+//! The floor needs only a quorum, because no request is served below it: nobody could remove a member that is lost.
+//! The origin refuses commands above the level, and [`Levels::require`] names the members that hold it back.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_consensus::Replica;
 use banyan_consensus::leader::proposal_queue::Submission;
-use banyan_core::feature::{CHANGES_MEANINGS, FeatureLevel, HAS_SINKS, MARKS_MEANINGS, Need};
-use banyan_origin::Origin;
+use banyan_core::feature::{FeatureLevel, Need};
+use banyan_storage::fatal::{Fatal, FatalError};
 use tokio::time::Instant;
 
-use crate::cluster::readiness::Readiness;
+use crate::cluster::members::quorum;
 use crate::cluster::status::{ClusterStatus, MemberStatus, Status};
 use crate::layers::Layers;
 
 /// Interval at which the leader checks whether all members support a higher level.
 const RAISE_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a request or a new node waits for a level that all members support.
-const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval at which it checks the level meanwhile.
-const RAISE_POLL: Duration = Duration::from_millis(50);
+/// The same below the floor, where clients wait for the result.
+const FLOOR_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a new leader waits for the members that do not answer, before a quorum raises the level to the floor. So a cluster
+/// whose nodes start together serves its first client at their common level.
+const ABSENCE_MIN: Duration = Duration::from_secs(1);
+/// How long a request waits for a level that all members support.
+pub(super) const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A request needs a level that the cluster has not reached. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -64,12 +75,44 @@ impl ClusterStatus {
         let levels: Option<Vec<FeatureLevel>> = self.members.iter().map(MemberStatus::feature_level_max).collect();
         levels?.into_iter().min()
     }
+
+    /// Whether a quorum of the voters supports the floor, and no member reports that it does not.
+    fn has_quorum_for_floor(&self) -> bool {
+        let voters = || self.members.iter().filter(|member| member.role.is_voter());
+        let answering = voters().filter(|member| member.node.is_some());
+        self.member_below_floor().is_none() && answering.count() >= quorum(voters().count())
+    }
+
+    /// The first member that reports that it does not support the floor.
+    fn member_below_floor(&self) -> Option<&MemberStatus> {
+        let is_below = |level| level < FeatureLevel::FLOOR;
+        self.members
+            .iter()
+            .find(|member| member.feature_level_max().is_some_and(is_below))
+    }
+
+    /// Checks that the cluster can reach the floor. Once a member has reached it, an old member stops by itself at that entry.
+    fn check_floor(&self) -> Result<(), FatalError> {
+        let mut nodes = self.members.iter().filter_map(|member| member.node.as_ref());
+        if nodes.any(|node| node.feature_level >= FeatureLevel::FLOOR.number()) {
+            return Ok(());
+        }
+        if let Some(member) = self.member_below_floor()
+            && let (Some(node), Some(level_max)) = (&member.node, member.feature_level_max())
+        {
+            return Err(FatalError::OldMember {
+                node_id: member.node_id,
+                version: node.version.clone(),
+                level_max,
+            });
+        }
+        Ok(())
+    }
 }
 
 /// Checks and raises the feature level.
 pub struct Levels {
     replica: Arc<Replica>,
-    origin: Origin,
     status: Arc<Status>,
 }
 
@@ -77,7 +120,6 @@ impl Levels {
     pub(crate) fn new(layers: &Layers, status: &Arc<Status>) -> Self {
         Self {
             replica: Arc::clone(&layers.replica),
-            origin: layers.origin.clone(),
             status: Arc::clone(status),
         }
     }
@@ -98,10 +140,11 @@ impl Levels {
         if level >= needed {
             return Ok(());
         }
-        let needed = if self.skips(needed) { MARKS_MEANINGS } else { needed };
         let status = self.status.of_cluster().await;
         let knows = |member: &&MemberStatus| member.feature_level_max().is_some_and(|known| known >= needed);
-        if status.members.iter().all(|member| knows(&member)) && self.reaches(needed).await {
+        if status.members.iter().all(|member| knows(&member))
+            && self.replica.wait_for_level(needed, RAISE_TIMEOUT).await
+        {
             return Ok(());
         }
         let holding = status.members.iter().filter(|member| !knows(member));
@@ -117,69 +160,44 @@ impl Levels {
         })
     }
 
-    /// Whether the cluster must not be raised to exactly `level`: its definitions of version 0.4 would change their
-    /// [meaning](banyan_core::meaning) there. It then waits below that level until all members support the next.
-    fn skips(&self, level: FeatureLevel) -> bool {
-        if level != CHANGES_MEANINGS || self.current() >= level {
-            return false;
-        }
-        let state = self.replica.snapshot();
-        !state.sinks().is_empty() || !state.jobs().is_empty() || state.group_policies().next().is_some()
-    }
-
-    /// Waits until the leader has raised the level to `needed`; returns whether it has in time.
-    async fn reaches(&self, needed: FeatureLevel) -> bool {
-        let deadline = Instant::now() + RAISE_TIMEOUT;
-        while self.current() < needed && Instant::now() < deadline {
-            tokio::time::sleep(RAISE_POLL).await;
-        }
-        self.current() >= needed
-    }
-
-    /// A new cluster begins at the first level, and its nodes are not ready until it has left that level. Ends this wait at once if a
-    /// member supports no other level, and after [`RAISE_TIMEOUT`] if one does not answer.
-    pub(crate) async fn limit_first_wait(self: Arc<Self>, readiness: Arc<Readiness>) {
-        const FIRST: FeatureLevel = FeatureLevel::FIRST;
-        let _ = self.origin.is_open().wait_for(|is_open| *is_open).await;
-        if self.current() == FIRST {
-            let members = self.status.of_cluster().await.members;
-            if !members.iter().any(|member| member.feature_level_max() == Some(FIRST)) {
-                self.reaches(FIRST.next()).await;
-            }
-        }
-        readiness.accept_first_level();
-    }
-
-    /// While this node leads, raises the level to the highest one that all members support. Returns at the highest level of this node.
-    pub(crate) async fn raise(self: Arc<Self>) {
-        let own = self.replica.feature_level_max();
-        let mut look = tokio::time::interval(RAISE_INTERVAL);
-        look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    /// Raises the level while this node leads, and returns at the highest level of this node. Stops the node through `fatal` if another
+    /// member keeps the cluster below the floor.
+    pub async fn raise(self: Arc<Self>, fatal: Fatal) {
         let mut leadership = self.replica.follow_leadership();
-        loop {
+        let mut leadership_since = Instant::now();
+        // A level never falls.
+        while self.current() < self.replica.feature_level_max() {
+            let is_below_floor = self.replica.is_below_floor();
+            if is_below_floor || self.replica.is_leader() {
+                let status = self.status.of_cluster().await;
+                if let Err(error) = status.check_floor() {
+                    return fatal.stop(error);
+                }
+                match status.common_level() {
+                    Some(common) if common >= FeatureLevel::FLOOR => self.propose(common).await,
+                    None if status.has_quorum_for_floor() && leadership_since.elapsed() >= ABSENCE_MIN => {
+                        self.propose(FeatureLevel::FLOOR).await;
+                    }
+                    _ => {}
+                }
+            }
+            let interval = match is_below_floor && self.replica.is_leader() {
+                true => FLOOR_INTERVAL,
+                false => RAISE_INTERVAL,
+            };
             tokio::select! {
-                _ = look.tick() => {}
-                Ok(()) = leadership.changed() => {}
+                () = tokio::time::sleep(interval) => {}
+                Ok(()) = leadership.changed() => leadership_since = Instant::now(),
             }
-            let level = self.current();
-            if level >= own {
-                // Levels never fall, and this program supports no higher one.
-                return;
-            }
-            if !self.replica.is_leader() {
-                continue;
-            }
-            if let Some(common) = self
-                .status
-                .of_cluster()
-                .await
-                .common_level()
-                .map(|common| if self.skips(common) { HAS_SINKS } else { common })
-                .filter(|common| *common > level)
-            {
-                tracing::info!(level = %common, "all members support a higher feature level");
-                self.replica.submit(Submission::RaiseLevel(common));
-            }
+        }
+    }
+
+    async fn propose(&self, level: FeatureLevel) {
+        if self.replica.is_leader() && level > self.current() {
+            tracing::info!(%level, "the members support a higher feature level");
+            self.replica.submit(Submission::RaiseLevel(level));
+            // Otherwise a slow commit would cause an entry for each check.
+            self.replica.wait_for_level(level, RAISE_INTERVAL).await;
         }
     }
 }
@@ -189,12 +207,15 @@ mod tests {
     use super::*;
     use crate::{MemberRole, NodeStatus};
 
-    fn member(node_id: u64, feature_level_max: Option<u16>) -> MemberStatus {
-        MemberStatus {
+    /// A cluster of voters from 1, each with its level and its highest level, or `None` if it does not answer.
+    fn cluster(levels: &[Option<(u16, u16)>]) -> ClusterStatus {
+        let member = |(node_id, levels): (u64, &Option<(u16, u16)>)| MemberStatus {
             node_id,
             peer_address: String::new(),
-            role: MemberRole::Learner,
-            node: feature_level_max.map(|feature_level_max| NodeStatus {
+            role: MemberRole::Voter,
+            node: levels.map(|(feature_level, feature_level_max)| NodeStatus {
+                version: "0.5.0".to_owned(),
+                feature_level,
                 feature_level_max,
                 ..NodeStatus::default()
             }),
@@ -202,47 +223,58 @@ mod tests {
             replaces: None,
             vitals: None,
             round_trip: None,
+        };
+        ClusterStatus {
+            cluster_id: 1,
+            node_id: 1,
+            term: 1,
+            leader: None,
+            members: (1..).zip(levels).map(member).collect(),
+            alarms: Vec::new(),
+            tokens: Vec::new(),
         }
     }
 
+    const NEW: Option<(u16, u16)> = Some((6, 8));
+    const OLD: Option<(u16, u16)> = Some((6, 6));
+
     #[test]
-    fn the_level_is_what_all_members_know() {
-        let common = |levels: &[Option<u16>]| {
-            let status = ClusterStatus {
-                cluster_id: 1,
-                node_id: 1,
-                term: 1,
-                leader: None,
-                members: (1..).zip(levels).map(|(id, level)| member(id, *level)).collect(),
-                alarms: Vec::new(),
-                tokens: Vec::new(),
-            };
-            status.common_level().map(FeatureLevel::number)
-        };
-        assert_eq!(common(&[Some(2), Some(3), Some(2)]), Some(2));
-        assert_eq!(
-            common(&[Some(2), Some(0)]),
-            Some(1),
-            "a program that knows of no levels"
-        );
-        assert_eq!(
-            common(&[Some(2), None]),
-            None,
-            "who does not answer may be of any version"
-        );
+    fn the_common_level_needs_an_answer_of_each_member() {
+        assert_eq!(cluster(&[NEW, NEW]).common_level(), Some(FeatureLevel::KNOWN));
+        assert_eq!(cluster(&[NEW, Some((6, 7))]).common_level(), Some(FeatureLevel::FLOOR));
+        assert_eq!(cluster(&[NEW, NEW, None]).common_level(), None);
     }
 
     #[test]
-    fn who_holds_back_is_named() {
+    fn the_floor_needs_a_quorum_of_voters_and_no_old_member() {
+        assert!(cluster(&[NEW, NEW, None]).has_quorum_for_floor());
+        assert!(!cluster(&[NEW, None, None]).has_quorum_for_floor());
+        assert!(!cluster(&[NEW, NEW, NEW, OLD, None]).has_quorum_for_floor());
+        let mut with_learner = cluster(&[NEW, None, NEW]);
+        with_learner.members[2].role = MemberRole::Learner;
+        assert!(!with_learner.has_quorum_for_floor());
+    }
+
+    #[test]
+    fn an_old_member_stops_this_node_until_a_member_has_the_floor() {
+        let advice = cluster(&[NEW, None, OLD]).check_floor().unwrap_err().to_string();
+        assert!(advice.starts_with("node 3 runs version 0.5.0 and goes up to feature level 6"));
+        assert!(advice.contains("stop all nodes first, or upgrade through 0.6"));
+        assert_eq!(cluster(&[NEW, Some((7, 8)), OLD]).check_floor(), Ok(()));
+        assert_eq!(cluster(&[NEW, None, None]).check_floor(), Ok(()));
+    }
+
+    #[test]
+    fn the_members_that_hold_the_level_back_are_named() {
         let too_low = LevelTooLow {
-            what: "a join token",
-            needed: FeatureLevel::FIRST.next(),
-            level: FeatureLevel::FIRST,
-            by: vec![(2, Some(("0.1.0".to_owned(), FeatureLevel::FIRST))), (3, None)],
+            what: "this request",
+            needed: FeatureLevel::FLOOR.next(),
+            level: FeatureLevel::FLOOR,
+            by: vec![(2, Some(("0.6.0".to_owned(), FeatureLevel::FLOOR))), (3, None)],
         };
         assert_eq!(
             too_low.to_string(),
-            "a join token needs feature level 2, and the cluster is at 1: node 2 holds it back (version 0.1.0, level 1), \
+            "this request needs feature level 8, and the cluster is at 7: node 2 holds it back (version 0.6.0, level 7), \
              node 3 does not answer; start it, or remove it with `banyanctl member remove 3`"
         );
         let raising = LevelTooLow {

@@ -8,8 +8,6 @@ use banyan_consensus::members::plan::MemberPlan;
 pub use banyan_consensus::members::plan::quorum;
 pub use banyan_consensus::members::request::{MemberRequest, MemberRequestError};
 use banyan_consensus::time::TimeReset;
-use banyan_core::command::MemberChange;
-use banyan_core::feature::{Need, RESETS_TIME};
 use banyan_core::limits::MEMBER_ADDRESS_BYTES_MAX;
 use banyan_peer::{Channel, Codec, PeerError, Peers, Request, kinds, wire};
 use banyan_runtime::random::Random;
@@ -20,13 +18,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::cluster::feature::Levels;
 use crate::layers::Layers;
 
 /// Time for finding a leader that answers a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a request waits for the required feature level.
-const LEVEL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Pause before a request is sent again.
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 
@@ -100,16 +95,14 @@ pub struct Members {
     replica: Arc<Replica>,
     peers: Peers,
     random: Arc<dyn Random>,
-    levels: Arc<Levels>,
 }
 
 impl Members {
-    pub(crate) fn new(layers: &Layers, levels: &Arc<Levels>) -> Self {
+    pub(crate) fn new(layers: &Layers) -> Self {
         Self {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),
             random: Arc::clone(&layers.components.random),
-            levels: Arc::clone(levels),
         }
     }
 
@@ -119,16 +112,6 @@ impl Members {
     /// # Errors
     /// The request is refused, or could not be carried out.
     pub async fn change(&self, request: MemberRequest, dry_run: bool) -> Result<MemberPlan, MemberRequestError> {
-        let held_back = match request {
-            MemberRequest::Lead(_) => None,
-            // A permanently lost member may be the one that keeps the feature level low: it can be removed at any
-            // level.
-            MemberRequest::Remove(_) => self.wait_for_level().await.err(),
-            _ => {
-                self.wait_for_level().await?;
-                None
-            }
-        };
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
             let refusal = match self.ask_leader(&request, dry_run, deadline).await {
@@ -140,12 +123,11 @@ impl Members {
                 decided => return decided,
             };
             if Instant::now() + AGAIN_AFTER >= deadline {
-                return Err(match (held_back, refusal) {
-                    (Some(held_back), _) => held_back,
-                    (None, MemberRequestError::NotLeader) => {
+                return Err(match refusal {
+                    MemberRequestError::NotLeader => {
                         MemberRequestError::Unavailable("no leader with a quorum answered in time".to_owned())
                     }
-                    (None, refusal) => refusal,
+                    refusal => refusal,
                 });
             }
             tokio::time::sleep(AGAIN_AFTER).await;
@@ -157,25 +139,7 @@ impl Members {
     /// # Errors
     /// As [`change`](Self::change).
     pub async fn reset_time(&self, dry_run: bool) -> Result<TimeReset, MemberRequestError> {
-        let required = self.levels.require(Need::of(RESETS_TIME, "a reset of the time")).await;
-        required.map_err(|error| MemberRequestError::Unsafe(error.to_string()))?;
         self.replica.reset_time(dry_run).await
-    }
-
-    /// A newly formed cluster reaches the level within moments.
-    async fn wait_for_level(&self) -> Result<(), MemberRequestError> {
-        let deadline = Instant::now() + LEVEL_TIMEOUT;
-        while self.levels.current() < MemberChange::FEATURE_LEVEL {
-            if Instant::now() >= deadline {
-                let required = self
-                    .levels
-                    .require(Need::of(MemberChange::FEATURE_LEVEL, "membership change"))
-                    .await;
-                return required.map_err(|error| MemberRequestError::Unsafe(error.to_string()));
-            }
-            tokio::time::sleep(AGAIN_AFTER).await;
-        }
-        Ok(())
     }
 
     async fn ask_leader(&self, request: &MemberRequest, dry_run: bool, deadline: Instant) -> Decision {
@@ -299,7 +263,7 @@ impl Members {
         address: String,
         replaces: Option<u64>,
     ) -> Result<(), MemberRequestError> {
-        // With a token that is never shown, the log entries are those that earlier versions can apply.
+        // The token is never shown. With it, all admissions have the same log entries.
         let token = hash_of(&self.new_secret());
         let issue = MemberRequest::IssueToken {
             token,

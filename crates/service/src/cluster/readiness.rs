@@ -15,6 +15,7 @@ use banyan_security::Authenticator;
 use banyan_views::Views;
 
 use crate::cluster::drain::{Drain, DrainState};
+use crate::cluster::feature::RAISE_TIMEOUT;
 use crate::cluster::freshness::FreshnessMonitor;
 use crate::layers::Layers;
 
@@ -43,8 +44,6 @@ pub struct Readiness {
     while_copying: WhileCopying,
     /// Whether requests may not use the state yet; cleared once the state shows this node as a member.
     is_hidden: AtomicBool,
-    /// Whether the node is ready although the cluster is at the first feature level.
-    accepts_first_level: AtomicBool,
 }
 
 impl Readiness {
@@ -68,7 +67,6 @@ impl Readiness {
             freshness,
             while_copying,
             is_hidden: AtomicBool::new(while_copying != WhileCopying::All),
-            accepts_first_level: AtomicBool::new(false),
         }
     }
 
@@ -83,11 +81,6 @@ impl Readiness {
                 format!("{reason}: it needs a snapshot, but its disk has no room for it")
             }
         }
-    }
-
-    /// Ends the wait for the feature level of a new cluster.
-    pub(crate) fn accept_first_level(&self) {
-        self.accepts_first_level.store(true, Ordering::Release);
     }
 
     /// Whether a request may use the state of this node; see [`WhileCopying`].
@@ -105,6 +98,20 @@ impl Readiness {
                 return if is_monitoring { Ok(()) } else { self.check() };
             }
             self.is_hidden.store(false, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Waits a moment for the floor of the feature level, which a cluster reaches as soon as it has a leader. Only monitoring may use the
+    /// state below it.
+    ///
+    /// # Errors
+    /// The reason why the node is not ready, as readable text.
+    pub async fn wait_for_floor(&self) -> Result<(), String> {
+        // Boxed, so that the future of every request stays small.
+        let reaches_floor = || Box::pin(self.replica.wait_for_level(FeatureLevel::FLOOR, RAISE_TIMEOUT));
+        if self.replica.is_below_floor() && !reaches_floor().await {
+            return self.check();
         }
         Ok(())
     }
@@ -181,6 +188,14 @@ impl Readiness {
         if let Some(reason) = self.peers.identity().wait_reason() {
             return Err(format!("this node has no cluster yet: {reason}"));
         }
+        if self.replica.is_below_floor() && self.replica.has_data() {
+            return Err(self.with_snapshot(&format!(
+                "this node has not joined the cluster yet: its state is at feature level {}, and reaches level {} once a majority of the \
+                 voters runs this version",
+                self.replica.feature_level(),
+                FeatureLevel::FLOOR
+            )));
+        }
         if !*self.origin.is_open().borrow() {
             return Err(self.with_snapshot("this node has not joined the cluster yet"));
         }
@@ -197,19 +212,7 @@ impl Readiness {
             return Err("the writes of this node do not get through".to_owned());
         }
         if self.authenticator.is_waiting() {
-            let members = self.replica.members();
-            let absent = members
-                .iter()
-                .find(|member| self.alarms.vitals_of(member.node_id).is_none());
-            let because = absent.map_or_else(String::new, |member| {
-                format!(": that needs all members, and node {} does not answer", member.node_id)
-            });
-            return Err(format!(
-                "the first administrator (`admin_password_file`) does not exist yet{because}"
-            ));
-        }
-        if !self.accepts_first_level.load(Ordering::Acquire) && self.replica.feature_level() == FeatureLevel::FIRST {
-            return Err("the new cluster is raising its feature level".to_owned());
+            return Err("the first administrator (`admin_password_file`) does not exist yet".to_owned());
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use banyan_consensus::{Applied, Replica};
+use banyan_core::feature::FeatureLevel;
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::metrics::Histogram;
 use banyan_runtime::tasks::Tasks;
@@ -95,7 +96,7 @@ impl Reader {
         self.snapshot_of_this_cluster(deadline).await
     }
 
-    /// Returns a snapshot of the applied state, once that contains an entry of this cluster.
+    /// Returns a snapshot of the applied state, once that contains an entry of this cluster, and has the floor of the feature level.
     async fn snapshot_of_this_cluster(&self, deadline: Instant) -> Result<StateSnapshot, ReadError> {
         loop {
             let snapshot = self.replica.snapshot_soon().await;
@@ -105,6 +106,8 @@ impl Reader {
             } else if snapshot.log_time_us == 0 {
                 // It may be a member that has lost its disk.
                 "this node has no data of a cluster yet: use another node, or see /health/ready"
+            } else if snapshot.feature_level < FeatureLevel::FLOOR {
+                "the cluster has not raised its feature level yet: see /health/ready"
             } else {
                 return Ok(snapshot);
             };

@@ -417,10 +417,15 @@ fn presented(headers: &HeaderMap) -> Credentials {
 }
 
 async fn admit(http: &Http, needs: Needs, login: &Login) -> Result<Arc<Access>, Failure> {
+    let is_monitoring = needs == Needs::Cluster(ClusterRight::Monitor);
+    let unavailable = |reason: String| Failure::unavailable(&reason);
     http.service
         .readiness()
-        .check_state(needs == Needs::Cluster(ClusterRight::Monitor))
-        .map_err(|reason| Failure::unavailable(&reason))?;
+        .check_state(is_monitoring)
+        .map_err(unavailable)?;
+    if !is_monitoring {
+        http.service.readiness().wait_for_floor().await.map_err(unavailable)?;
+    }
     let authenticator = http.service.authenticator();
     let admitted = match authenticator.admit_now(login) {
         Some(admitted) => admitted,

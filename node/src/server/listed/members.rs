@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use banyan_alarms::AlarmKind;
 use banyan_consensus::replica::ClusterMember;
-use banyan_core::command::MemberChange;
 use banyan_peer::Channel;
 use banyan_service::Service;
 use banyan_service::cluster::members::{MemberRequest, MemberRequestError};
@@ -92,7 +91,7 @@ impl ListedNode {
             reports: &reports,
             members: &replica.members(),
             goals: &replica.member_goals(),
-            can_admit: replica.feature_level() >= MemberChange::FEATURE_LEVEL && !service.authenticator().is_waiting(),
+            can_admit: !replica.is_below_floor() && !service.authenticator().is_waiting(),
         };
         match survey.next_change()?.filter(|_| replica.is_leader()) {
             Some(change) => self.carry_out(service, change).await.map_err(|error| error.to_string()),
