@@ -5,7 +5,7 @@
 //!
 //! | order | identifier | property | present |
 //! |---|---|---|---|
-//! | 1 | 0x01 | Payload Format Indicator, one byte | at most once; 0 from [`KEEPS_PAYLOAD_FORMAT_0`] on |
+//! | 1 | 0x01 | Payload Format Indicator, one byte | at most once |
 //! | 2 | 0x03 | Content Type, u16 length and UTF-8 | at most once |
 //! | 3 | 0x08 | Response Topic, u16 length and UTF-8 | at most once |
 //! | 4 | 0x09 | Correlation Data, u16 length and bytes | at most once |
@@ -18,7 +18,6 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 
-use crate::feature::{FeatureLevel, KEEPS_PAYLOAD_FORMAT_0};
 use crate::limits::{METADATA_BYTES_MAX, USER_PROPERTIES_COUNT_MAX};
 
 const PAYLOAD_FORMAT: u8 = 0x01;
@@ -26,9 +25,6 @@ const CONTENT_TYPE: u8 = 0x03;
 const RESPONSE_TOPIC: u8 = 0x08;
 const CORRELATION_DATA: u8 = 0x09;
 const USER_PROPERTY: u8 = 0x26;
-
-/// The first bytes of metadata with a Payload Format Indicator of 0, which is first in the canonical order.
-const PAYLOAD_FORMAT_0: [u8; 2] = [PAYLOAD_FORMAT, 0];
 
 /// Canonical metadata of a payload; see the [module](self) for the encoding. Cheap to clone.
 ///
@@ -144,23 +140,6 @@ impl Metadata {
             Property::PayloadFormat(value) => Some(value),
             _ => None,
         })
-    }
-
-    /// The level that a cluster must have to decode this metadata.
-    #[must_use]
-    pub fn feature_level(&self) -> FeatureLevel {
-        if self.0.starts_with(&PAYLOAD_FORMAT_0) {
-            KEEPS_PAYLOAD_FORMAT_0
-        } else {
-            FeatureLevel::FIRST
-        }
-    }
-
-    /// Removes properties that members of a cluster at `level` cannot decode.
-    pub fn lower_to(&mut self, level: FeatureLevel) {
-        if level < self.feature_level() {
-            self.0 = self.0.slice(PAYLOAD_FORMAT_0.len()..);
-        }
     }
 
     /// Content Type (§3.3.2.3.9).
@@ -503,27 +482,11 @@ mod tests {
 
     /// [MQTT-3.3.2-4]
     #[test]
-    fn payload_format_0_is_kept_at_its_level_and_left_out_below() {
+    fn payload_format_0_is_kept() {
         let mut builder = MetadataBuilder::new();
-        let without = builder.content_type("a/b").build().unwrap();
-        let with = builder.payload_format(0).build().unwrap();
+        let with = builder.content_type("a/b").payload_format(0).build().unwrap();
         assert_eq!((with.payload_format(), with.content_type()), (Some(0), Some("a/b")));
         assert_eq!(Metadata::from_canonical(with.as_bytes().clone()).as_ref(), Ok(&with));
-        assert_eq!(with.feature_level(), KEEPS_PAYLOAD_FORMAT_0);
-        assert_eq!(without.feature_level(), FeatureLevel::FIRST);
-
-        let lowered = |metadata: &Metadata, level| {
-            let mut metadata = metadata.clone();
-            metadata.lower_to(level);
-            metadata
-        };
-        assert_eq!(lowered(&with, KEEPS_PAYLOAD_FORMAT_0), with);
-        assert_eq!(lowered(&with, FeatureLevel::FIRST), without);
-        assert_eq!(
-            lowered(&full(), FeatureLevel::FIRST),
-            full(),
-            "payload format 1 is supported at all levels"
-        );
     }
 
     #[test]

@@ -198,7 +198,7 @@ impl Origin {
         let bytes = command.operation.held_bytes();
         let received = Instant::now();
         let deadline = received + self.shared.write_timeout;
-        let too_low = self.check_level(command.need()).err();
+        let too_low = self.check_level(command.operation.need()).err();
         let party = || access.map_or(Party::Administrator, |access| access.party());
         let reserved = self.shared.room.try_take(bytes, party);
         let mut queue = self.shared.queue.lock();
@@ -444,7 +444,7 @@ impl Driver {
         let level = self.replica.feature_level().max(FeatureLevel::FLOOR);
         self.origin.swap_queue(&mut self.arrived);
         for queued in &mut self.arrived {
-            queued.command.lower_to(level);
+            queued.command.operation.lower_to(level);
         }
         self.stream.enqueue(self.arrived.drain(..));
         self.arrived.shrink_to(ARRIVED_KEPT_MAX);

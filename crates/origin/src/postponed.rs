@@ -36,7 +36,7 @@ impl Origin {
     pub fn postpone(&self, key: &str, command: Command) -> bool {
         let bytes = command.operation.held_bytes();
         let reserved = self.shared.room.try_take(bytes, || Party::Administrator);
-        let Some(reserved) = reserved.filter(|_| self.check_level(command.need()).is_ok()) else {
+        let Some(reserved) = reserved.filter(|_| self.check_level(command.operation.need()).is_ok()) else {
             return false;
         };
         let mut queue = self.shared.queue.lock();

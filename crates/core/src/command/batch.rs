@@ -168,7 +168,7 @@ impl Batch {
     /// The first command that is malformed.
     pub fn validate(&self) -> Result<FeatureLevel, DecodeError> {
         self.commands().try_fold(FeatureLevel::FLOOR, |level, command| {
-            Ok(level.max(command?.feature_level()))
+            Ok(level.max(command?.operation.feature_level()))
         })
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::{MemberGoal, *};
-use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_SECURITY, KEEPS_PAYLOAD_FORMAT_0, LEVELS};
+use crate::feature::FeatureLevel;
 use crate::metadata::{Metadata, MetadataBuilder};
 use crate::position::MessagePosition;
 use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Token, User};
@@ -662,18 +662,15 @@ fn raw_batch(body: &[u8]) -> Bytes {
 }
 
 #[test]
-fn window_and_gaps_need_their_level() {
-    let mut operation = Operation::from(Progress {
+fn window_and_gaps_round_trip() {
+    let operation = Operation::from(Progress {
         window: Some(512),
         noticed: Some(crate::gap::Gap { from: 1, through: 2 }),
         gap: Some(crate::gap::Gap { from: 3, through: 4 }),
         ..Progress::default()
     });
-    let commands = vec![Command::of(1, operation.clone())];
+    let commands = vec![Command::of(1, operation)];
     assert_eq!(decoded(&batch_of(&commands)), Ok(commands));
-    assert_eq!(operation.feature_level(), crate::feature::HAS_GROUP_WINDOWS);
-    operation.lower_to(DELIVERS_EMPTY_RETAINED);
-    assert_eq!(operation, Operation::from(Progress::default()));
 }
 
 #[test]
@@ -684,7 +681,7 @@ fn commands_round_trip() {
         (batch.id(), batch.deadline_us(), batch.count()),
         (ID, 99, commands().len())
     );
-    assert_eq!(batch.validate(), Ok(crate::feature::RESCUES_FOR_SINKS));
+    assert_eq!(batch.validate(), Ok(FeatureLevel::FLOOR));
     assert_eq!(decoded(&bytes), Ok(commands()));
 }
 
@@ -699,66 +696,6 @@ fn the_topics_of_puts_and_deletes_are_found_without_decoding() {
     assert_eq!(batch.peek_topics().collect::<Vec<_>>(), expected);
 }
 
-/// Nodes of a lower level can decode the result, and nothing else is removed.
-#[test]
-fn operations_are_lowered_to_a_level() {
-    let format_0 = MetadataBuilder::new().payload_format(0).build().unwrap();
-    let put = Put {
-        metadata: format_0.clone(),
-        ..put()
-    };
-    let connect = Connect {
-        client_id: Bytes::from_static(b"probe"),
-        clean_start: false,
-        expiry_s: 0,
-        will: Some(Will {
-            metadata: format_0.clone(),
-            ..will()
-        }),
-        credential: None,
-        reads: 0,
-    };
-    let event = Event {
-        topic: put.topic.clone(),
-        payload: Bytes::new(),
-        metadata: format_0.clone(),
-        publisher: Bytes::new(),
-        qos: 1,
-        expiry_s: None,
-    };
-    let delete = Delete {
-        topic: put.topic.clone(),
-        publisher: Bytes::new(),
-        timestamp_us: None,
-        condition: Condition::None,
-        metadata: format_0,
-        qos: 1,
-        is_publish: true,
-    };
-    let level_2 = FeatureLevel::new(2).unwrap();
-    let operations: [Operation; 4] = [put.into(), connect.into(), event.into(), delete.into()];
-    for operation in operations {
-        let validated = |operation: &Operation| {
-            let batch = Batch::parse(batch_of(&[operation.clone().into()])).unwrap();
-            batch.validate()
-        };
-        assert_eq!(validated(&operation), Ok(KEEPS_PAYLOAD_FORMAT_0), "{operation:?}");
-        let mut same = operation.clone();
-        same.lower_to(KEEPS_PAYLOAD_FORMAT_0);
-        assert_eq!(same, operation);
-        let mut lowered = operation;
-        lowered.lower_to(level_2);
-        assert_eq!(validated(&lowered), Ok(FeatureLevel::FIRST), "{lowered:?}");
-    }
-    for command in commands() {
-        let mut lowered = command.operation.clone();
-        lowered.lower_to(level_2);
-        if command.operation.feature_level() <= level_2 {
-            assert_eq!(lowered, command.operation);
-        }
-    }
-}
-
 /// The origin checks the need of a command, and the leader the level of its bytes.
 #[test]
 fn a_lowered_command_has_no_field_above_its_need() {
@@ -771,14 +708,14 @@ fn a_lowered_command_has_no_field_above_its_need() {
     );
     for (command, level) in commands
         .iter()
-        .flat_map(|command| LEVELS.map(|info| (command, info.level)))
+        .flat_map(|command| [FeatureLevel::FLOOR, FeatureLevel::KNOWN].map(|level| (command, level)))
     {
         let mut lowered = command.clone();
-        lowered.lower_to(level);
+        lowered.operation.lower_to(level);
         let of_bytes = Batch::parse(batch_of(&[lowered])).unwrap().validate().unwrap();
         assert_eq!(
             of_bytes <= level,
-            command.need().level <= level,
+            command.operation.need().level <= level,
             "{command:?} at {level}"
         );
     }
@@ -901,7 +838,7 @@ fn a_batch_names_the_rules_it_was_authorized_by() {
         let batch = Batch::parse(bytes.clone()).unwrap();
         assert_eq!((batch.rules(), batch.commands().count()), (rules, 1));
         assert!(batch.commands().all(|command| command.is_ok()));
-        assert_eq!(batch.validate().unwrap() >= HAS_SECURITY, rules > 0);
+        assert_eq!(batch.validate(), Ok(FeatureLevel::FLOOR));
         let cut = Batch::parse(bytes.slice(..bytes.len() - 1));
         assert!(cut.is_err() || cut.unwrap().commands().any(|command| command.is_err()));
     }

@@ -5,10 +5,6 @@ use bytes::Bytes;
 use super::Will;
 use super::body::Body;
 use crate::cause::Cause;
-use crate::feature::{
-    FeatureLevel, HAS_CAUSES, HAS_CONDITIONAL_KICKS, HAS_SECURITY, HAS_TENANTS, Need, SENDS_UNRECORDED,
-};
-use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::position::MessagePosition;
 use crate::security::Credential;
 use crate::tenant::Qualified;
@@ -91,18 +87,6 @@ impl Body for Connect {
     fn subject(&self) -> String {
         Qualified::of_bytes(&self.client_id).to_string()
     }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        let will = self.will.as_ref().map(|will| will.metadata.feature_level());
-        will.max(self.credential.as_ref().map(|_| HAS_SECURITY))
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        self.credential.take_if(|_| level < HAS_SECURITY);
-        if let Some(will) = &mut self.will {
-            will.metadata.lower_to(level);
-        }
-    }
 }
 
 const PUBLISHES_WILL: u8 = 0b01;
@@ -157,15 +141,6 @@ impl Body for Disconnect {
 
     fn held_bytes(&self) -> usize {
         0
-    }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        (self.sent_through.map(|_| SENDS_UNRECORDED)).or(self.cause.map(|_| HAS_CAUSES))
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        self.cause.take_if(|_| level < HAS_CAUSES);
-        self.sent_through.take_if(|_| level < SENDS_UNRECORDED);
     }
 }
 
@@ -230,14 +205,5 @@ impl Body for Kick {
 
     fn subject(&self) -> String {
         Qualified::of_bytes(&self.client_id).to_string()
-    }
-
-    fn need(&self) -> Option<Need> {
-        // Earlier versions could name any shorter identifier.
-        if self.client_id.len() > CLIENT_ID_BYTES_MAX {
-            return Some(Need::of(HAS_TENANTS, "a tenant"));
-        }
-        self.fence
-            .map(|_| Need::of(HAS_CONDITIONAL_KICKS, "ending sessions by `connected` or `address`"))
     }
 }

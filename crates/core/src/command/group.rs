@@ -12,7 +12,6 @@ use std::num::{NonZeroU8, NonZeroU32};
 
 use super::body::Body;
 use crate::dead_letter::LetterOwner;
-use crate::feature::{HAS_IDLE_GROUPS, HAS_TENANTS, MARKS_MEANINGS, Need, SCOPES_POLICIES};
 use crate::meaning::Meaning;
 use crate::position::MessagePosition;
 use crate::tenant::Qualified;
@@ -219,22 +218,5 @@ impl Body for ChangeGroup {
             }
             Self::Skip { filter, .. } => filter.as_bytes().len(),
         }
-    }
-
-    fn need(&self) -> Option<Need> {
-        let Self::SetPolicy { scope, policy } = self else {
-            return None;
-        };
-        if policy.as_ref().is_some_and(|policy| policy.meaning.is_some()) {
-            return Some(Need::of(MARKS_MEANINGS, "a policy with this `meaning`"));
-        }
-        if Qualified::of(scope).tenant.is_some() {
-            return Some(Need::of(HAS_TENANTS, "a tenant"));
-        }
-        if PolicyScope::of(scope).filter.is_some() || policy.as_ref()?.is_shared {
-            return Some(Need::of(SCOPES_POLICIES, "a policy with `filter` or `shared`"));
-        }
-        let timeout = policy.as_ref()?.idle_timeout_s;
-        timeout.map(|_| Need::of(HAS_IDLE_GROUPS, "idle_timeout_s"))
     }
 }

@@ -11,7 +11,6 @@ use bytes::Bytes;
 
 use super::body::{Body, PART_BYTES};
 use super::{Operation, OperationKind};
-use crate::feature::{DENIES_KEEPING, FeatureLevel, MARKS_KEPT_VALUES, Need};
 use crate::keep::KeepRule;
 use crate::limits::JOB_NAME_BYTES_MAX;
 use crate::security::Subject;
@@ -88,11 +87,6 @@ impl Body for SetKeep {
     fn subject(&self) -> String {
         self.name.clone()
     }
-
-    fn need(&self) -> Option<Need> {
-        let follows = self.rule.as_ref().is_some_and(|rule| rule.follows_deletes);
-        follows.then_some(Need::of(MARKS_KEPT_VALUES, "a keep rule that follows deletes"))
-    }
 }
 
 impl Body for Withdraw {
@@ -155,13 +149,5 @@ impl Body for Attributed {
 
     fn subject(&self) -> String {
         self.message.subject()
-    }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        self.is_event_only.then_some(DENIES_KEEPING)
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        self.is_event_only &= level >= DENIES_KEEPING;
     }
 }

@@ -7,11 +7,7 @@ use super::{
     Import, Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults, SetKeep, SetPresence, SetQuota,
     Shed, Subscribe, Transaction, Transitions, Unsubscribe, Withdraw,
 };
-use crate::feature::{
-    COUNTS_UNSTORED, DELAYS_WILLS, ERASES_WITHOUT_LIMIT, HAS_ALERTS, HAS_GROUP_POLICIES, HAS_HISTORY, HAS_KEEPS,
-    HAS_LINKS, HAS_QUOTAS, HAS_SECURITY, HAS_SINKS, HAS_SYNC, HAS_TRANSACTIONS, HAS_VIEWS, MARKS_KEPT_VALUES, Need,
-    RETRIES_LETTERS, SENDS_UNRECORDED, SHEDS_UNACKNOWLEDGED,
-};
+use crate::feature::Need;
 use crate::wire::{DecodeError, FieldReader};
 
 /// The number of [`Operation::WriteOnly`], which precedes the number of the operation within.
@@ -34,11 +30,12 @@ pub enum Proposer {
     Connection,
 }
 
-/// Defines [`Operation`] and [`OperationKind`] from rows of: number in the log, variant, name, proposer, and the level that added it.
+/// Defines [`Operation`] and [`OperationKind`] from rows of: number in the log, variant, name, proposer, and the [`Need`] of a kind
+/// that is newer than the floor of the feature level.
 macro_rules! operations {
     ($(
         $(#[$doc:meta])+
-        $number:literal => $kind:ident($body:ident $(<$boxed:ident>)?), $name:literal, $proposer:ident, $need:expr;
+        $number:literal => $kind:ident($body:ident $(<$boxed:ident>)?), $name:literal, $proposer:ident $(, $need:expr)?;
     )+) => {
         /// One request of a client, or of a node on behalf of its clients. Each operation has its own outcome: a batch is not
         /// atomic.
@@ -74,10 +71,10 @@ macro_rules! operations {
                 match self { $(Self::$kind => Proposer::$proposer,)+ }
             }
 
-            /// The level that added this kind.
+            /// The level that added this kind, or else the floor.
             #[must_use]
             pub const fn need(self) -> Need {
-                match self { $(Self::$kind => $need,)+ }
+                match self { $(Self::$kind => operations!(@need $($need)?),)+ }
             }
 
             /// The kind with `number` in the log; `None` for [`WRITE_ONLY`] and for unknown numbers.
@@ -128,83 +125,85 @@ macro_rules! operations {
         // The numbers from 0x20 to 0x23 begin the prefixes of a command.
         const _: () = assert!($(!matches!($number, WRITE_ONLY | DELETE_UNCHANGED | 0x20..=0x23))&&+);
     };
+    (@need) => { Need::NONE };
+    (@need $need:expr) => { $need };
     (@fields Box $fields:ident) => { $fields };
     (@fields $fields:ident) => { $fields };
 }
 
 operations! {
     /// Write a topic.
-    1 => Put(Put), "put", Publisher, Need::NONE;
+    1 => Put(Put), "put", Publisher;
     /// Delete a topic.
-    2 => Delete(Delete), "delete", Publisher, Need::NONE;
+    2 => Delete(Delete), "delete", Publisher;
     /// Delete all topics that match a filter.
-    3 => DeleteFilter(DeleteFilter), "delete filter", Client, Need::NONE;
+    3 => DeleteFilter(DeleteFilter), "delete filter", Client;
     /// Deliver a message without storing it.
-    4 => Event(Event), "event", Publisher, Need::NONE;
+    4 => Event(Event), "event", Publisher;
     /// A client connects.
-    5 => Connect(Box<Connect>), "connect", Node, Need::NONE;
+    5 => Connect(Box<Connect>), "connect", Node;
     /// A connection ends.
-    6 => Disconnect(Disconnect), "disconnect", Connection, Need::NONE;
+    6 => Disconnect(Disconnect), "disconnect", Connection;
     /// A session subscribes.
-    7 => Subscribe(Subscribe), "subscribe", Connection, Need::NONE;
+    7 => Subscribe(Subscribe), "subscribe", Connection;
     /// A session unsubscribes.
-    8 => Unsubscribe(Unsubscribe), "unsubscribe", Connection, Need::NONE;
+    8 => Unsubscribe(Unsubscribe), "unsubscribe", Connection;
     /// Release the packet identifier of a QoS 2 message from the client.
-    9 => Release(Release), "release", Connection, Need::NONE;
+    9 => Release(Release), "release", Connection;
     /// Record the progress of a session with its messages.
-    10 => Progress(Box<Progress>), "progress", Connection, Need::NONE;
+    10 => Progress(Box<Progress>), "progress", Connection;
     /// Record that no messages wait for these sessions.
-    11 => CaughtUp(CaughtUp), "caught up", Node, Need::NONE;
+    11 => CaughtUp(CaughtUp), "caught up", Node;
     /// End a session and its connection.
-    12 => Kick(Kick), "kick", Node, Need::NONE;
+    12 => Kick(Kick), "kick", Node;
     /// Change users, roles, tokens, or whether the rules apply.
-    13 => Security(Box<ChangeSecurity>), "security", Operator, Need::of(HAS_SECURITY, "security");
+    13 => Security(Box<ChangeSecurity>), "security", Operator;
     /// Read and write several topics at one revision.
-    16 => Transaction(Box<Transaction>), "transaction", Publisher, Need::of(HAS_TRANSACTIONS, "a transaction");
+    16 => Transaction(Box<Transaction>), "transaction", Publisher;
     /// Set the defaults of a subtree.
-    17 => SetDefaults(SetDefaults), "set defaults", Operator, Need::of(HAS_TRANSACTIONS, "a default");
+    17 => SetDefaults(SetDefaults), "set defaults", Operator;
     /// Define, replace or remove a view.
-    18 => ChangeView(ChangeView), "change view", Operator, Need::of(HAS_VIEWS, "a view");
+    18 => ChangeView(ChangeView), "change view", Operator;
     /// Change a database or a document.
-    19 => Sync(Box<ChangeSync>), "sync", Operator, Need::of(HAS_SYNC, "a database");
+    19 => Sync(Box<ChangeSync>), "sync", Operator;
     /// A connection is about to be redirected to another node.
-    20 => Redirect(Redirect), "redirect", Connection, Need::of(DELAYS_WILLS, "delaying a will");
+    20 => Redirect(Redirect), "redirect", Connection;
     /// Create, change or delete a history.
-    21 => ChangeHistory(ChangeHistory), "change history", Operator, Need::of(HAS_HISTORY, "a history");
+    21 => ChangeHistory(ChangeHistory), "change history", Operator;
     /// Give topics their earlier values.
-    22 => Revert(Revert), "revert", Operator, Need::of(HAS_HISTORY, "a revert");
+    22 => Revert(Revert), "revert", Operator;
     /// Switch presence on or off.
-    23 => SetPresence(SetPresence), "set presence", Operator, Need::of(HAS_HISTORY, "presence");
+    23 => SetPresence(SetPresence), "set presence", Operator;
     /// Set the policy of a group, or take a message from it.
-    24 => ChangeGroup(Box<ChangeGroup>), "change group", Operator, Need::of(HAS_GROUP_POLICIES, "the policy of a group");
+    24 => ChangeGroup(Box<ChangeGroup>), "change group", Operator;
     /// Set or remove a sink, or store its progress.
-    25 => ChangeSink(Box<ChangeSink>), "change sink", Node, Need::of(HAS_SINKS, "a sink");
+    25 => ChangeSink(Box<ChangeSink>), "change sink", Node;
     /// Send dead letters again.
-    26 => RetryLetters(Box<RetryLetters>), "retry letters", Operator, Need::of(RETRIES_LETTERS, "sending a dead letter again");
+    26 => RetryLetters(Box<RetryLetters>), "retry letters", Operator;
     /// Drop the unacknowledged messages of a session or a group.
-    27 => Shed(Box<Shed>), "shed", Node, Need::of(SHEDS_UNACKNOWLEDGED, "dropping unacknowledged messages");
+    27 => Shed(Box<Shed>), "shed", Node;
     /// Set the quota of a subtree.
-    28 => SetQuota(SetQuota), "set quota", Operator, Need::of(HAS_QUOTAS, "a quota");
+    28 => SetQuota(SetQuota), "set quota", Operator;
     /// Set a keep rule.
-    29 => SetKeep(Box<SetKeep>), "set keep", Operator, Need::of(HAS_KEEPS, "a keep rule");
+    29 => SetKeep(Box<SetKeep>), "set keep", Operator;
     /// A message with the placeholders of its client, for keep rules.
-    30 => Attributed(Box<Attributed>), "attributed message", Publisher, Need::of(HAS_KEEPS, "a keep rule");
+    30 => Attributed(Box<Attributed>), "attributed message", Publisher;
     /// Set or remove a source, or store its progress.
-    31 => ChangeSource(Box<ChangeSource>), "change source", Node, Need::of(HAS_LINKS, "a source");
+    31 => ChangeSource(Box<ChangeSource>), "change source", Node;
     /// Write the messages of a source.
-    36 => Import(Box<Import>), "import", Node, Need::of(HAS_LINKS, "a message of a source");
+    36 => Import(Box<Import>), "import", Node;
     /// Erase earlier values from the histories.
-    37 => EraseHistory(EraseHistory), "erase history", Operator, Need::of(ERASES_WITHOUT_LIMIT, "erasing earlier values");
+    37 => EraseHistory(EraseHistory), "erase history", Operator;
     /// Delete values that a keep rule has left.
-    38 => Withdraw(Box<Withdraw>), "withdraw", Operator, Need::of(MARKS_KEPT_VALUES, "deleting the values of a former keep rule");
+    38 => Withdraw(Box<Withdraw>), "withdraw", Operator;
     /// Count the messages of QoS 0 that the log could not take.
-    39 => CountUnstored(Box<CountUnstored>), "count unstored", Node, Need::of(COUNTS_UNSTORED, "counting unstored messages");
+    39 => CountUnstored(Box<CountUnstored>), "count unstored", Node;
     /// Set or delete an alert, or store its progress.
-    40 => ChangeAlert(Box<ChangeAlert>), "change alert", Node, Need::of(HAS_ALERTS, "an alert");
+    40 => ChangeAlert(Box<ChangeAlert>), "change alert", Node;
     /// Raise and clear an alert for some of its objects.
-    41 => Transitions(Box<Transitions>), "alert transitions", Node, Need::of(HAS_ALERTS, "an alert");
+    41 => Transitions(Box<Transitions>), "alert transitions", Node;
     /// Record the messages that these sessions have acknowledged.
-    42 => Delivered(Delivered), "delivered", Node, Need::of(SENDS_UNRECORDED, "recording delivered messages");
+    42 => Delivered(Delivered), "delivered", Node;
 }
 
 // Each write is moved about a dozen times. The larger operations are therefore boxed.

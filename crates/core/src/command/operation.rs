@@ -4,7 +4,7 @@ use super::body::{Body, PART_BYTES};
 use super::header::{DELETE_FLAGS, Header, PUT_FLAGS};
 use super::kinds::{DELETE_UNCHANGED, WRITE_ONLY};
 use super::{DeleteFilter, Operation, OperationKind, Step, SyncChange};
-use crate::feature::{FeatureLevel, HAS_SECURITY, Need};
+use crate::feature::{FeatureLevel, Need};
 use crate::wire::{DecodeError, FieldReader};
 
 /// A SUBSCRIBE or UNSUBSCRIBE of this size can take milliseconds to apply, bytes.
@@ -14,8 +14,7 @@ impl Operation {
     /// The level below which this operation is refused, because [`lower_to`](Self::lower_to) cannot make it readable.
     #[must_use]
     pub fn need(&self) -> Need {
-        let write_only = matches!(self, Self::WriteOnly(_)).then_some(Need::of(HAS_SECURITY, "security"));
-        self.kind().need().and(self.body().need()).and(write_only)
+        self.kind().need().and(self.body().need())
     }
 
     /// The level at which every member can decode this operation, with its optional fields.

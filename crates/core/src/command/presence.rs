@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 
 use super::body::Body;
-use crate::feature::{Need, PLACES_PRESENCE};
 use crate::security::{Placeholder, Subject};
 use crate::tenant::Qualified;
 use crate::topic::{TopicFilter, TopicName};
@@ -132,10 +131,5 @@ impl Body for SetPresence {
 
     fn held_bytes(&self) -> usize {
         self.0.as_ref().map_or(0, |presence| presence.topic.len())
-    }
-
-    fn need(&self) -> Option<Need> {
-        let is_by_user = self.0.as_ref().is_some_and(Presence::is_by_user);
-        is_by_user.then_some(Need::of(PLACES_PRESENCE, "presence by user"))
     }
 }

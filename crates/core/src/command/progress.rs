@@ -3,7 +3,6 @@
 use super::body::{Body, PART_BYTES};
 use super::subscribe::{decode_replay, encode_replay, replay_kind};
 use super::{ReplayFrom, Undelivered};
-use crate::feature::{COUNTS_MESSAGES, FeatureLevel, HAS_GROUP_WINDOWS, Need, SENDS_UNRECORDED, STORES_GAPS};
 use crate::gap::Gap;
 use crate::limits::CAUGHT_UP_FENCES_MAX;
 use crate::position::MessagePosition;
@@ -180,23 +179,6 @@ impl Body for Progress {
     fn held_bytes(&self) -> usize {
         (self.settled.len() + self.sent.len() + self.replayed.len() + self.undelivered.len()) * PART_BYTES
             + size_of_val(&self.delivered[..])
-    }
-
-    fn need(&self) -> Option<Need> {
-        (self.delivered.first()).map(|_| Need::of(SENDS_UNRECORDED, "recording delivered messages"))
-    }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        let gap = self.gap.or(self.noticed).map(|_| STORES_GAPS);
-        let undelivered = self.undelivered.first().map(|_| COUNTS_MESSAGES);
-        gap.max(self.window.map(|_| HAS_GROUP_WINDOWS)).max(undelivered)
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        self.window.take_if(|_| level < HAS_GROUP_WINDOWS);
-        self.gap.take_if(|_| level < STORES_GAPS);
-        self.noticed.take_if(|_| level < STORES_GAPS);
-        self.undelivered.retain(|_| level >= COUNTS_MESSAGES);
     }
 }
 

@@ -4,14 +4,10 @@ use std::sync::Arc;
 
 use super::body::Body;
 use super::{Condition, Operation};
-use crate::feature::{
-    DENIES_JOINING, HAS_CA_ISSUERS, HAS_DEFAULT_LOGIN_SERVICE, HAS_FORMER_PASSWORDS, HAS_GENERATED_PASSWORDS,
-    HAS_IMPORTED_USERS, HAS_PROVIDERS, HAS_TENANTS, MANAGES_TENANTS, Need,
-};
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
 };
-use crate::security::{Bounds, Issuer, Limits, Mode, Rule, Token, User, is_imported_hash, is_name};
+use crate::security::{Bounds, Issuer, Limits, Mode, Rule, Token, User, is_name};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const SET_MODE: u8 = 1;
@@ -137,56 +133,6 @@ pub struct Rehash {
 }
 
 impl SecurityChange {
-    /// What the change needs beyond security itself.
-    fn need(&self) -> Option<Need> {
-        const ISSUER: &str = "an issuer with `ca`, `deny`, `keys_url` or its own claims";
-        const IMPORTED_USER: Need = Need::of(HAS_IMPORTED_USERS, "a user with such a name, or with `password_hash`");
-        const FAST_HASH: Need = Need::of(HAS_GENERATED_PASSWORDS, "the fast hash of a generated password");
-        Some(match self {
-            Self::PutIssuer {
-                login_default: Some(_), ..
-            } => Need::of(HAS_DEFAULT_LOGIN_SERVICE, "choosing the default login service"),
-            Self::PutUser { user, .. } if user.password.as_deref().is_some_and(User::is_fast_hash) => FAST_HASH,
-            Self::SetPassword { password, .. } if User::is_fast_hash(password) => FAST_HASH,
-            Self::Rehash(users) if users.iter().any(|user| User::is_fast_hash(&user.hash)) => FAST_HASH,
-            Self::PutUser { user, .. } if !user.former_passwords.is_empty() => {
-                Need::of(HAS_FORMER_PASSWORDS, "a user with former passwords")
-            }
-            Self::PutUser {
-                user: User { tenant: Some(_), .. },
-                ..
-            }
-            | Self::PutIssuer {
-                issuer: Issuer { tenancy: Some(_), .. },
-                ..
-            } => Need::of(HAS_TENANTS, "a tenant"),
-            Self::PutIssuer { issuer, .. } if issuer.login.is_some() => {
-                Need::of(issuer.feature_level(), "an issuer with `login_url`")
-            }
-            Self::PutIssuer {
-                clears_denied: true, ..
-            } => Need::of(HAS_CA_ISSUERS, ISSUER),
-            Self::PutIssuer { issuer, .. } => Need::of(issuer.feature_level(), ISSUER),
-            Self::SetKeys { .. } => Need::of(HAS_PROVIDERS, ISSUER),
-            Self::PutUser { name, user, .. }
-                if !is_name(name) || user.password.as_deref().is_some_and(is_imported_hash) =>
-            {
-                IMPORTED_USER
-            }
-            Self::Rehash(_) => IMPORTED_USER,
-            Self::Tenant(..) => Need::of(MANAGES_TENANTS, "suspending a tenant"),
-            Self::PutRole { rules, .. }
-            | Self::AddToken {
-                token: Token { rules, .. },
-                ..
-            } if rules.iter().any(Rule::denies_joining) => Need::of(DENIES_JOINING, "a rule with `join`"),
-            Self::PutRole {
-                limits: Some(limits), ..
-            } => limits.need(),
-            _ => return None,
-        })
-    }
-
     /// Whether all texts and lists are short enough. Only such a change can be encoded.
     #[must_use]
     pub fn is_within_limits(&self) -> bool {
@@ -421,10 +367,6 @@ impl Body for ChangeSecurity {
     fn held_bytes(&self) -> usize {
         // At most some hundred rules.
         16 * 1024
-    }
-
-    fn need(&self) -> Option<Need> {
-        self.change.need()
     }
 }
 

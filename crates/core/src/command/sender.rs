@@ -3,7 +3,6 @@
 use std::num::NonZeroU64;
 
 use super::{Operation, Proposer, Step};
-use crate::feature::{FeatureLevel, HAS_SEQUENCES, HAS_TRANSACTIONS, Need, SHARES_RECEIPTS};
 use crate::wire::{DecodeError, FieldReader};
 
 /// Kind byte of the prefix that contains the sender. No operation uses it.
@@ -41,15 +40,6 @@ pub struct RequestKey {
     pub number: Option<NonZeroU64>,
     /// The [user](crate::security::Credential::party) for whose share the receipt counts. Equal for equal `id`s.
     pub party: Option<u64>,
-}
-
-impl RequestKey {
-    const fn need(&self) -> Need {
-        match self.number {
-            None => Need::of(HAS_TRANSACTIONS, "an idempotency key"),
-            Some(_) => Need::of(HAS_SEQUENCES, "a numbered message"),
-        }
-    }
 }
 
 /// A connection of an MQTT client, as the replicated state identifies it. Commands of a connection that is no longer in
@@ -103,28 +93,6 @@ impl Command {
     pub fn with_key(mut self, key: Option<RequestKey>) -> Self {
         self.key = key.map(Box::new);
         self
-    }
-
-    /// As [`Operation::need`], with the key.
-    #[must_use]
-    pub fn need(&self) -> Need {
-        self.operation.need().and(self.key.as_deref().map(RequestKey::need))
-    }
-
-    /// As [`Operation::feature_level`], with the key.
-    #[must_use]
-    pub fn feature_level(&self) -> FeatureLevel {
-        let of_key = self.key.as_ref().map_or(FeatureLevel::FIRST, |key| key.need().level);
-        let of_party = self.key.as_ref().and_then(|key| key.party).map(|_| SHARES_RECEIPTS);
-        self.operation.feature_level().max(of_party.unwrap_or(of_key))
-    }
-
-    /// As [`Operation::lower_to`], with the key.
-    pub fn lower_to(&mut self, level: FeatureLevel) {
-        self.operation.lower_to(level);
-        if let Some(key) = self.key.as_mut().filter(|_| level < SHARES_RECEIPTS) {
-            key.party = None;
-        }
     }
 
     /// Appends the encoding.

@@ -7,7 +7,6 @@
 
 use super::body::Body;
 use super::{ChangeJob, GiveUp};
-use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, FeatureLevel, Need, RESCUES_FOR_SINKS, RETRIES_LETTERS};
 use crate::position::MessagePosition;
 use crate::topic::TopicFilter;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
@@ -54,7 +53,7 @@ pub struct ChangeSink {
     pub hold: SinkHold,
     /// A `Put` sets whether the sink gets late writes.
     pub sends_late: bool,
-    /// A `Report` is accepted only if retention has dropped exactly this many messages of the sink. Used below the level of `passed`.
+    /// A `Report` is accepted only if retention has dropped exactly this many messages of the sink. Only old entries of the log have it.
     pub seen_lost: Option<u64>,
     /// A `Report` writes this dead letter in the same step.
     pub give_up: Option<GiveUp>,
@@ -124,24 +123,5 @@ impl Body for ChangeSink {
 
     fn subject(&self) -> String {
         self.job.name.clone()
-    }
-
-    fn need(&self) -> Option<Need> {
-        let letter = self
-            .give_up
-            .as_ref()
-            .map(|_| Need::of(RETRIES_LETTERS, "a dead letter of a sink"));
-        let passed = (!self.passed.is_empty()).then_some(Need::of(RESCUES_FOR_SINKS, "the passed messages of a sink"));
-        passed
-            .or(letter)
-            .or(self.sends_late.then_some(Need::of(ADDRESSES_SINKS, "send_late")))
-    }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        self.seen_lost.map(|_| COUNTS_MESSAGES)
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        self.seen_lost.take_if(|_| level < COUNTS_MESSAGES);
     }
 }

@@ -12,7 +12,6 @@ use std::num::NonZeroU64;
 
 use super::body::Body;
 use super::{ChangeJob, Operation, OperationKind};
-use crate::feature::{CONVERGES_LINKS, FeatureLevel, Need, TELLS_COPIES_APART};
 use crate::position::MessagePosition;
 use crate::wire::{DecodeError, FieldReader, put_block, put_count, put_field, put_numbers, put_position};
 
@@ -25,7 +24,7 @@ const IS_REDELIVERY: u8 = 4;
 pub struct PeerPosition {
     /// Its position there.
     pub position: MessagePosition,
-    /// For a message of QoS 1, from [`TELLS_COPIES_APART`] on.
+    /// Present for a message of QoS 1. Old entries of the log lack it.
     pub proof: Option<DeliveryProof>,
 }
 
@@ -181,23 +180,7 @@ impl Body for Import {
             + size_of_val(&self.notes[..])
     }
 
-    fn need(&self) -> Option<Need> {
-        (!self.notes.is_empty()).then_some(Need::of(CONVERGES_LINKS, "the fingerprints of a source"))
-    }
-
     fn subject(&self) -> String {
         self.name.clone()
-    }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        let mut proofs = self.messages.iter().filter_map(|(_, place)| (*place)?.proof);
-        proofs.next().map(|_| TELLS_COPIES_APART)
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        if level < TELLS_COPIES_APART {
-            let places = self.messages.iter_mut().filter_map(|(_, place)| place.as_mut());
-            places.for_each(|place| place.proof = None);
-        }
     }
 }

@@ -1,7 +1,6 @@
 //! Adds subscriptions to a session, and removes them.
 
 use super::body::{Body, PART_BYTES};
-use crate::feature::{FeatureLevel, HAS_GROUP_POLICIES};
 use crate::position::MessagePosition;
 use crate::topic::{SubscriptionFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
@@ -222,15 +221,5 @@ impl Body for Unsubscribe {
     fn held_bytes(&self) -> usize {
         let filters = self.filters.iter().map(|filter| PART_BYTES + filter.as_str().len());
         filters.sum::<usize>() + size_of_val(&self.sending[..])
-    }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        (!self.sending.is_empty()).then_some(HAS_GROUP_POLICIES)
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        if level < HAS_GROUP_POLICIES {
-            self.sending.clear();
-        }
     }
 }

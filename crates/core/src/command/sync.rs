@@ -17,7 +17,6 @@ use bytes::Bytes;
 
 use super::body::Body;
 use super::{ChangeJob, Condition};
-use crate::feature::{HAS_LOCAL_KINDS, Need};
 use crate::sync::{BlobId, Content, DatabaseSettings, LocalKind, LocalName, Rev, RevId};
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_option};
@@ -352,14 +351,5 @@ impl Body for ChangeSync {
 
     fn subject(&self) -> String {
         self.topic.to_string()
-    }
-
-    fn need(&self) -> Option<Need> {
-        let has_kind = match &self.change {
-            SyncChange::PutDatabase { settings, .. } => settings.shares_locals,
-            SyncChange::PutLocal { name, .. } => name.kind != LocalKind::Own,
-            _ => false,
-        };
-        has_kind.then_some(Need::of(HAS_LOCAL_KINDS, "sharing local documents"))
     }
 }

@@ -6,7 +6,7 @@ use super::Found;
 use super::Operation;
 use super::body::{Body, PART_BYTES};
 use super::header::{EVENT_FLAGS, Header};
-use crate::feature::{BOUNDS_WORK, FeatureLevel, Need, PATCHES_CREATE};
+use crate::feature::{FeatureLevel, Need};
 use crate::store::Direction;
 use crate::topic::{TopicFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_block, put_count, put_field, put_long_field};
@@ -166,28 +166,17 @@ impl Body for Transaction {
     }
 
     fn need(&self) -> Option<Need> {
-        let creates = |step: &Step| matches!(step, Step::Patch(patch) if patch.creates);
-        let creating = self
-            .steps()
-            .any(creates)
-            .then_some(Need::of(PATCHES_CREATE, "a patch with create"));
-        self.writes()
-            .map(Operation::need)
-            .chain(creating)
-            .max_by_key(|need| need.level)
+        self.writes().map(Operation::need).max_by_key(|need| need.level)
     }
 
     fn optional_level(&self) -> Option<FeatureLevel> {
-        let found = self.steps().find_map(Step::found).map(|_| BOUNDS_WORK);
-        found.max(self.writes().map(Operation::feature_level).max())
+        self.writes().map(Operation::feature_level).max()
     }
 
     fn lower_to(&mut self, level: FeatureLevel) {
         for step in self.then.iter_mut().chain(&mut self.otherwise) {
-            match step {
-                Step::Write(write) => write.lower_to(level),
-                Step::List(list) => drop(list.found.take_if(|_| level < BOUNDS_WORK)),
-                Step::Get(_) | Step::Patch(_) => {}
+            if let Step::Write(write) = step {
+                write.lower_to(level);
             }
         }
     }

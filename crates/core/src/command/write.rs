@@ -6,7 +6,6 @@ use super::Condition;
 use super::Found;
 use super::body::Body;
 use super::header::{DELETE_FLAGS, EVENT_FLAGS, Header, PUT_FLAGS};
-use crate::feature::{BOUNDS_WORK, DELIVERS_EMPTY_RETAINED, FeatureLevel, HAS_NEVER_EXPIRES, HAS_TRANSACTIONS, Need};
 use crate::metadata::Metadata;
 use crate::topic::{TopicFilter, TopicName};
 use crate::wire::{DecodeError, FieldReader, put_field};
@@ -96,16 +95,6 @@ impl Body for Put {
     fn subject(&self) -> String {
         self.topic.to_string()
     }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        let flag = self.never_expires.then_some(HAS_NEVER_EXPIRES);
-        flag.max(Some(self.metadata.feature_level()))
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        self.never_expires &= level >= HAS_NEVER_EXPIRES;
-        self.metadata.lower_to(level);
-    }
 }
 
 /// Deletes a topic's value: an empty retained PUBLISH, or HTTP DELETE.
@@ -181,16 +170,6 @@ impl Body for Delete {
     fn subject(&self) -> String {
         self.topic.to_string()
     }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        let flag = self.is_publish.then_some(DELIVERS_EMPTY_RETAINED);
-        flag.max(Some(self.metadata.feature_level()))
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        self.is_publish &= level >= DELIVERS_EMPTY_RETAINED;
-        self.metadata.lower_to(level);
-    }
 }
 
 /// Deletes matching topics, in key order and at one revision.
@@ -239,19 +218,6 @@ impl Body for DeleteFilter {
 
     fn subject(&self) -> String {
         self.filter.to_string()
-    }
-
-    fn need(&self) -> Option<Need> {
-        self.unchanged_since
-            .map(|_| Need::of(HAS_TRANSACTIONS, "unchanged_since"))
-    }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        self.found.as_ref().map(|_| BOUNDS_WORK)
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        self.found.take_if(|_| level < BOUNDS_WORK);
     }
 }
 
@@ -312,13 +278,5 @@ impl Body for Event {
 
     fn subject(&self) -> String {
         self.topic.to_string()
-    }
-
-    fn optional_level(&self) -> Option<FeatureLevel> {
-        Some(self.metadata.feature_level())
-    }
-
-    fn lower_to(&mut self, level: FeatureLevel) {
-        self.metadata.lower_to(level);
     }
 }

@@ -4,9 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{ClusterRight, Limits, Rule};
-use crate::feature::{
-    FeatureLevel, HAS_CA_ISSUERS, HAS_LOGIN_SERVICES, HAS_PROVIDERS, HAS_SECURITY, HAS_TENANTS, SPLITS_ROLES,
-};
 
 /// Whether the rules apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -199,24 +196,6 @@ impl Issuer {
             Some(Tenancy::Fixed(fixed)) => tenant == Some(fixed),
             Some(Tenancy::Claimed(_)) => tenant.is_some(),
             None => tenant.is_none() || self.login.is_some(),
-        }
-    }
-
-    /// The level at which members can read it.
-    #[must_use]
-    pub fn feature_level(&self) -> FeatureLevel {
-        if self.login.is_some() {
-            HAS_LOGIN_SERVICES
-        } else if self.tenancy.is_some() {
-            HAS_TENANTS
-        } else if self.splits_roles.is_some() {
-            SPLITS_ROLES
-        } else if self.keys_url.is_some() || self.claims != ClaimPaths::default() {
-            HAS_PROVIDERS
-        } else if self.ca.is_some() || !self.denied.is_empty() {
-            HAS_CA_ISSUERS
-        } else {
-            HAS_SECURITY
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::num::NonZeroU64;
 
 use super::{Credential, Directory};
-use crate::feature::{HAS_ROLE_LIMITS, LIMITS_SUBSCRIPTIONS, Need};
 use crate::wire::{DecodeError, FieldReader, put_numbers};
 
 /// The number of kinds of limits, and of those that feature level 5 has.
@@ -62,14 +61,6 @@ impl Limits {
         match self.numbers()[FIRST_COUNT..].iter().all(|number| *number == 0) {
             true => FIRST_COUNT,
             false => COUNT,
-        }
-    }
-
-    /// The level that they need.
-    pub(crate) fn need(self) -> Need {
-        match self.stored_count() {
-            FIRST_COUNT => Need::of(HAS_ROLE_LIMITS, "a role with `limits`"),
-            _ => Need::of(LIMITS_SUBSCRIPTIONS, "a limit of subscriptions, groups or connects"),
         }
     }
 

@@ -77,12 +77,6 @@ impl Rule {
         }
     }
 
-    /// Whether it names [`Action::Join`], which members of earlier versions cannot read.
-    #[must_use]
-    pub const fn denies_joining(&self) -> bool {
-        matches!(self, Self::Topics { actions, .. } if actions.contains(Action::Join))
-    }
-
     /// Whether it takes something away.
     #[must_use]
     pub const fn is_denial(&self) -> bool {

@@ -218,7 +218,7 @@ impl Caller {
         key: Option<RequestKey>,
     ) -> Result<Outcome, Failure> {
         let command = Command::from(operation).with_key(key);
-        require_level(&self.service, command.need()).await?;
+        require_level(&self.service, command.operation.need()).await?;
         let pending = self.audit.as_ref().map(|audit| audit.begin(&command.operation));
         let written = self.service.writer().write(&self.access, command).await;
         pending.into_iter().for_each(|pending| pending.reply(&written));
