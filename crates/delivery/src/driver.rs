@@ -16,7 +16,6 @@ use std::time::Duration;
 use banyan_broker::{Delivery, Item, Message, Outbox, Workload};
 use banyan_core::command::{Progress, ReplayFrom, Verdict};
 use banyan_core::delivery_outcome::DropCause;
-use banyan_core::feature::SENDS_UNRECORDED;
 use banyan_core::gap::Gap;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::position::MessagePosition;
@@ -79,9 +78,7 @@ pub struct Driver {
     pub(crate) context: Arc<Context>,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) recording: Recording,
-    /// Whether its session outlives the connection.
-    outlives: bool,
-    /// Whether it does so in a cluster that permits unrecorded messages.
+    /// Whether its session outlives the connection, and so gets messages before the state records them.
     pub(crate) sends_unrecorded: bool,
     pub(crate) unrecorded: Unrecorded,
     pub(crate) snapshot_lease: Duration,
@@ -118,7 +115,6 @@ impl Driver {
             context: Arc::clone(context),
             outbox,
             recording,
-            outlives: false,
             sends_unrecorded: false,
             unrecorded: Unrecorded::default(),
             snapshot_lease: settings.snapshot_lease,
@@ -146,16 +142,9 @@ impl Driver {
         replays: BTreeMap<u64, Replay>,
     ) -> Self {
         self.replays.resume(replays);
-        (self.outlives, self.unrecorded) = (session.expiry_s > 0, Unrecorded::after(session.sent_through));
-        self.follow_level();
+        self.sends_unrecorded = session.expiry_s > 0;
+        self.unrecorded = Unrecorded::after(session.sent_through);
         Self { resends, ..self }
-    }
-
-    /// Begins to send unrecorded messages once the cluster permits that.
-    pub(crate) fn follow_level(&mut self) {
-        if self.outlives && !self.sends_unrecorded {
-            self.sends_unrecorded = self.context.state.feature_level() >= SENDS_UNRECORDED;
-        }
     }
 
     /// The messages to send.

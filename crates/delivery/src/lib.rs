@@ -66,7 +66,6 @@ use std::time::Duration;
 use banyan_broker::Broker;
 use banyan_budget::Budget;
 use banyan_consensus::Replica;
-use banyan_core::feature::FeatureLevel;
 use banyan_core::state::StateSnapshot;
 use banyan_views::Views;
 
@@ -81,10 +80,6 @@ pub trait AppliedState: Send + Sync {
     fn snapshot(&self) -> StateSnapshot;
     /// Current log time, microseconds since the epoch.
     fn log_time_us(&self) -> u64;
-    /// Its feature level.
-    fn feature_level(&self) -> FeatureLevel {
-        self.snapshot().feature_level
-    }
 }
 
 impl AppliedState for Replica {
@@ -94,10 +89,6 @@ impl AppliedState for Replica {
 
     fn log_time_us(&self) -> u64 {
         Self::log_time_us(self)
-    }
-
-    fn feature_level(&self) -> FeatureLevel {
-        Self::feature_level(self)
     }
 }
 

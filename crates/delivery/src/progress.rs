@@ -184,7 +184,6 @@ impl Driver {
         let Some(Pending { messages, received, .. }) = self.pending.take().map(|pending| *pending) else {
             return;
         };
-        self.follow_level();
         self.send(messages, connection, out);
         for packet_id in received {
             connection.release(packet_id, effects);

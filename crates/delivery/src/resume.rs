@@ -125,9 +125,7 @@ pub fn begin_assigned(
             continue;
         };
         let group = snapshot.group(row.subscription.filter.as_str());
-        let assignment = group
-            .map(|group| group.assignment_of(*position).at(snapshot.feature_level))
-            .unwrap_or_default();
+        let assignment = group.map(|group| group.assignment_of(*position)).unwrap_or_default();
         let message = Message::of_change(&change, snapshot.log_time_us).assigned(assignment);
         room = room.saturating_sub(message.bytes());
         let SessionSubscription {

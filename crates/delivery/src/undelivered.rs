@@ -3,7 +3,6 @@
 
 use banyan_core::command::{Undelivered, Verdict, failure_text};
 use banyan_core::delivery_outcome::DropCause;
-use banyan_core::feature::HAS_VERDICTS;
 use banyan_core::limits::GROUP_WINDOW_MAX;
 use banyan_core::position::MessagePosition;
 use banyan_mqtt::connection::Connection;
@@ -63,8 +62,7 @@ impl Driver {
             let group = str::from_utf8(text).ok().and_then(|text| snapshot.group(text));
             group.is_some_and(|group| group.key_levels().is_none() && group.connected_count() > 1)
         };
-        if snapshot.feature_level < HAS_VERDICTS
-            || unsent_count as u64 <= WAITING_INTERVALS_MAX * answered_count
+        if unsent_count as u64 <= WAITING_INTERVALS_MAX * answered_count
             || !session.assigned.keys().all(|(_, text)| has_others(text))
         {
             return;

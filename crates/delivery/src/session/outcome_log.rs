@@ -21,7 +21,7 @@ pub struct OutcomeLog {
 pub struct OutcomeTotals {
     /// By [`ConsumerKind`].
     pub counters: [DeliveryCounters; ConsumerKind::ALL.len()],
-    /// The number of dead letters, also below the feature level of counters.
+    /// The number of dead letters.
     pub letter_count: u64,
     /// The last drop of a group or session that an operator should know of, with its log time in microseconds.
     pub last_drop: Option<(Dropped, u64)>,

@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Renaming, Session};
 
-/// The id of the start of another Banyan's node. It is missing below the feature level that has short marks.
+/// The id of the start of another Banyan's node. A cluster without it reads no short marks.
 pub(super) fn start_of(ack: &ConnAck) -> Option<u64> {
     let (_, id) = ack.user_properties.iter().find(|(name, _)| name == "banyan-start")?;
     u64::from_str_radix(str::from_utf8(id).ok()?, 16).ok()

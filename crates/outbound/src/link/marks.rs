@@ -2,16 +2,16 @@
 //!
 //! | form | content | written |
 //! |---|---|---|
-//! | short | 18 digits of base 64: cluster 24 bits, link 24, topic 28, content 32 | from [`TELLS_COPIES_APART`] on |
-//! | long | `CLUSTER:CONTENT`, each 16 hexadecimal digits | below that level, and for a Banyan below it |
+//! | short | 18 digits of base 64: cluster 24 bits, link 24, topic 28, content 32 | always |
+//! | long | `CLUSTER:CONTENT`, each 16 hexadecimal digits | also, for another cluster that reads no short marks |
+//!
+//! Stored values and the messages of such a cluster may have only the long form.
 //!
 //! The content is the hash of the payload, and between Banyans also the timestamp. So a mark does not apply to a later value that has
 //! inherited the properties, as that of a patch or a revert has. A long mark counts only if its cluster has no short one, because it
 //! is the same for copies of a cluster, and for copies of a message under other topics.
 
-use banyan_core::feature::TELLS_COPIES_APART;
 use banyan_core::metadata::{Metadata, MetadataError};
-use banyan_service::jobs::local_node::NodeHandle;
 use banyan_service::jobs::sinks::short_id;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -120,16 +120,13 @@ impl Marks {
         self.long.contains(&cluster) && self.short_of(cluster).next().is_none()
     }
 
-    /// Adds the passage from `cluster` over `link`, in the forms that `node` and the other side can read.
-    pub(crate) fn add(&mut self, node: &NodeHandle, (cluster, link): (u64, u32), topic: &str, is_peer_older: bool) {
-        let (has_short, mark) = (
-            node.feature_level() >= TELLS_COPIES_APART,
-            Mark::new(cluster, link, topic),
-        );
-        if has_short && !self.short.contains(&mark) {
+    /// Adds the passage from `cluster` over `link`. With `needs_long`, it also adds the long form.
+    pub(crate) fn add(&mut self, cluster: u64, link: u32, topic: &str, needs_long: bool) {
+        let mark = Mark::new(cluster, link, topic);
+        if !self.short.contains(&mark) {
             self.short.push(mark);
         }
-        if (is_peer_older || !has_short) && !self.long.contains(&cluster) {
+        if needs_long && !self.long.contains(&cluster) {
             self.long.push(cluster);
         }
     }

@@ -10,7 +10,6 @@
 use banyan_api::sink::{GapReason, RefusedItem, SinkGap};
 use banyan_core::command::{GiveUp, failure_text};
 use banyan_core::dead_letter::{Failure, LetterCause, LetterOwner};
-use banyan_core::feature::RETRIES_LETTERS;
 use banyan_core::topic::TopicName;
 use banyan_service::jobs::sinks::{Batch, Content, Item, ItemKey, SinkOffset, SinkReport};
 
@@ -199,8 +198,7 @@ impl SinkRunner<'_> {
         self.failure_count = 0;
         let owner = LetterOwner::Sink(self.job.name.clone());
         let subtree = owner.subtree(self.definition.settings.dead_letters.as_deref());
-        let has_dead_letters =
-            self.job.node.feature_level() >= RETRIES_LETTERS && self.definition.settings.writes_letters();
+        let has_dead_letters = self.definition.settings.writes_letters();
         let dead_letter = TopicName::parse(&format!("{subtree}/{}", key.position()))
             .ok()
             .filter(|_| has_dead_letters);

@@ -1,4 +1,4 @@
-//! Events of QoS 0 that bypass the log: those of a node without a leader, and all of them below feature level 6. They are sent at most once,
+//! Events of QoS 0 that bypass the log: those of a node without a leader. They are sent at most once,
 //! and never before a stored message that preceded them: the target would take the older one for the newer, or discard it as late.
 
 use banyan_core::state::StateSnapshot;

@@ -110,7 +110,7 @@ impl Converter<'_> {
         let (mut metadata, time_us) = match self.peer {
             Some(peer) => {
                 let link = self.peer_start.map_or(0, short_id);
-                marks.add(self.node, (peer, link), &theirs, self.peer_start.is_none());
+                marks.add(peer, link, &theirs, self.peer_start.is_none());
                 let written = as_published(&publish).and_then(|metadata| marks.write(&metadata, time_us, &[]));
                 (written.map_err(|error| error.to_string())?, time_us)
             }

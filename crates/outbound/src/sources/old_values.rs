@@ -1,4 +1,4 @@
-//! A source from below the feature level of fingerprints has had the broker's values, but cannot compare them. So its first refresh
+//! A source that was stored without fingerprints has had the broker's values, but cannot compare them. So its first refresh
 //! takes the values that answer its SUBSCRIBE as unchanged, and must tell them from retained messages that are published meanwhile.
 
 use banyan_core::timestamp::parse_timestamp_us;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use banyan_api::link::MqttVersion;
 use banyan_api::source::SourceGap;
 use banyan_core::command::{FingerprintNote, Import, Operation, PeerPosition};
-use banyan_core::feature::CONVERGES_LINKS;
 use banyan_core::publisher::SOURCE_PREFIX;
 use banyan_core::state::Outcome;
 use banyan_mqtt::packet::{Ack, Publish};
@@ -54,6 +53,7 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SourceKind>) {
     let report = SourceKind::report(&job.row, &definition);
     let mut runner = SourceRunner {
         retries: Retries::new(&job.node, BACKOFF),
+        refresh: Refresh::new(Arc::clone(&job.node), &job.name, Vec::new()),
         parts,
         job,
         definition,
@@ -61,7 +61,6 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SourceKind>) {
         stored: None,
         is_subscribed: false,
         subscribing: Subscribing::default(),
-        refresh: None,
         old_values: OldValues::None,
         has_lost_session: false,
         gap_lines: LogLimit::default(),
@@ -84,8 +83,8 @@ struct SourceRunner {
     /// Whether this runner has seen that the session has its subscriptions. A CONNECT without an answer may have replaced the session.
     is_subscribed: bool,
     subscribing: Subscribing,
-    /// `None` below the feature level of fingerprints.
-    refresh: Option<Refresh>,
+    /// Replaced for each connection.
+    refresh: Refresh,
     old_values: OldValues,
     /// Whether the present connection has found its session lost.
     has_lost_session: bool,
@@ -207,27 +206,26 @@ impl SourceRunner {
         self.subscribing.unsubscribe(session, &former);
         let is_v3 = session.version == ProtocolVersion::V3;
         // With 3.1.1 each SUBSCRIBE requests the retained messages, which would mix with the queue.
-        let is_deferred = is_v3 && !has_new_filter && self.refresh.as_ref().is_some_and(Refresh::has_filters);
+        let is_deferred = is_v3 && !has_new_filter && self.refresh.has_filters();
         let subscribes = !self.is_subscribed && !is_deferred;
         match subscribes {
             true => self.subscribing.subscribe(session, &upstream.filters),
             false => self.set_connected(session),
         }
-        match &mut self.refresh {
-            Some(refresh) if subscribes && (is_v3 || !has_session) => refresh.compare(),
+        if subscribes && (is_v3 || !has_session) {
+            self.refresh.compare();
+        } else {
             // Another Banyan too may have sent values of QoS 0 into a connection that was dead.
-            Some(refresh) => refresh.drain(),
-            None => {}
+            self.refresh.drain();
         }
         Ok(())
     }
 
     fn create_refresh(&mut self, upstream: &Upstream, session: &Session) -> Result<()> {
-        let is_supported = self.job.node.feature_level() >= CONVERGES_LINKS;
-        self.report.has_fingerprints |= is_supported && self.report.filters.is_empty();
+        self.report.has_fingerprints |= self.report.filters.is_empty();
         let unshared = upstream.filters.iter().filter(|text| !text.starts_with("$share/"));
         let filters = upstream.endpoint.renaming.filters(&Vec::from_iter(unshared.cloned()))?;
-        self.refresh = is_supported.then(|| Refresh::new(Arc::clone(&self.job.node), &self.job.name, filters));
+        self.refresh = Refresh::new(Arc::clone(&self.job.node), &self.job.name, filters);
         self.old_values = match self.report.has_fingerprints {
             true => OldValues::None,
             false => OldValues::of(session),
@@ -238,9 +236,10 @@ impl SourceRunner {
     /// Takes the next step of the refresh. Returns the time of the next round.
     async fn advance_refresh(&mut self, upstream: &Upstream, session: &mut Session) -> Result<Instant> {
         let latest = Instant::now() + REPORT_INTERVAL;
-        let Some(refresh) = self.refresh.as_mut().filter(|_| !self.subscribing.is_pending()) else {
+        if self.subscribing.is_pending() {
             return Ok(latest);
-        };
+        }
+        let refresh = &mut self.refresh;
         match refresh.step() {
             None => return Ok(refresh.due().map_or(latest, |due| due.min(latest))),
             Some(Step::Ping) => session.queue(&Packet::PingReq),
@@ -268,9 +267,7 @@ impl SourceRunner {
 
     /// Converts a message that would follow `index` others in its batch. `None` if the cluster has had it.
     fn convert(&mut self, converter: &Converter<'_>, publish: Publish, index: usize) -> Result<Option<Converted>> {
-        let Some(refresh) = self.refresh.as_mut() else {
-            return Ok(Some(converter.convert(publish)));
-        };
+        let refresh = &mut self.refresh;
         if publish.retain || publish.qos > QoS::AtMostOnce {
             refresh.note_message();
         }
@@ -333,7 +330,7 @@ impl SourceRunner {
                     continue;
                 }
                 Some(Incoming::Packet(Packet::SubAck(ack))) => {
-                    self.refresh.iter_mut().for_each(Refresh::note_message);
+                    self.refresh.note_message();
                     if let Some(qos0_filters) = self.subscribing.note_suback(&ack)? {
                         self.report.progress.granted.qos0_filters = qos0_filters;
                         (self.is_subscribed, batch.is_urgent) = (true, true);
@@ -349,7 +346,7 @@ impl SourceRunner {
                 }
                 Some(Incoming::Packet(Packet::PingResp)) => {
                     // The broker may still refuse the subscription that follows.
-                    if !self.refresh.as_mut().is_some_and(Refresh::note_pong) {
+                    if !self.refresh.note_pong() {
                         self.note_success();
                     }
                     continue;
@@ -387,7 +384,7 @@ impl SourceRunner {
                 .acks
                 .extend(packet_id.map(|packet_id| (batch.messages.len(), answer(ack(packet_id)))));
         }
-        batch.notes = self.refresh.as_mut().map(Refresh::take_notes).unwrap_or_default();
+        batch.notes = self.refresh.take_notes();
         Ok(batch)
     }
 

@@ -171,8 +171,15 @@ impl Cluster {
 
     pub fn write(&self, operation: impl Into<Operation>) -> Outcome {
         let mut operation = operation.into();
-        // As the origin of a node does.
-        operation.lower_to(self.snapshot().feature_level);
+        // The messages that a source has stored below the floor have no proofs and no fingerprints.
+        if let Operation::Import(import) = &mut operation
+            && self.snapshot().feature_level < FeatureLevel::FLOOR
+        {
+            import.notes.clear();
+            for place in import.messages.iter_mut().filter_map(|(_, place)| place.as_mut()) {
+                place.proof = None;
+            }
+        }
         let mut batch = BatchBuilder::new();
         batch.push(&operation.into());
         self.state.lock().1 += 1;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use banyan_api::sink::GapReason;
 use banyan_core::command::{Condition, Delete, JobChange};
-use banyan_core::feature::{CONVERGES_LINKS, FeatureLevel, TELLS_COPIES_APART};
+use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::job::SourceOffset;
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{Ack, ConnAck, Publish, RetainHandling, SubAck, Subscribe};
@@ -174,17 +174,19 @@ async fn an_old_command_is_not_replayed_and_a_repeated_one_is_delivered() {
 
 #[tokio::test(start_paused = true)]
 async fn after_an_upgrade_a_source_leaves_out_the_old_values_and_no_new_one() {
-    let cluster = Cluster::at(FeatureLevel::new(CONVERGES_LINKS.number() - 1).unwrap());
+    let cluster = Cluster::new();
     let mut broker = FakeBroker::start(&cluster);
     add_source(&cluster, &["t/#"], &json!({}));
-    cluster.start(1);
+    let mut without_fingerprints = cluster.report::<SourceKind>();
+    without_fingerprints.filters = vec!["t/#".to_owned()];
+    let report = serde_json::to_vec(&without_fingerprints).unwrap();
+    cluster.change::<SourceKind>(JobChange::Report(1, report.into()));
     let old = [("t/edited", "1")];
-    serve_source(&mut broker, ConnAck::default(), &[], &old).await;
     for topic in ["t/edited", "t/before", "t/after"] {
         cluster.put(topic, "local");
     }
-    cluster.raise_level(CONVERGES_LINKS);
     written(&cluster);
+    cluster.start(1);
 
     let (mut script, mut subscription_id) = (broker.accept(connack(None)).await, None);
     while let Ok(packet) = timeout(Duration::from_secs(1), script.next()).await {
@@ -338,7 +340,7 @@ async fn a_value_that_was_left_out_as_older_stays_out_after_the_tombstone_is_gon
 
 #[tokio::test(start_paused = true)]
 async fn messages_from_before_the_fingerprints_are_left_out_when_they_are_repeated() {
-    let cluster = Cluster::at(FeatureLevel::new(TELLS_COPIES_APART.number() - 1).unwrap());
+    let cluster = Cluster::at(FeatureLevel::new(6).unwrap());
     let mut broker = FakeBroker::start(&cluster);
     add_source(&cluster, &["t/#"], &json!({}));
     cluster.start(1);
@@ -350,7 +352,7 @@ async fn messages_from_before_the_fingerprints_are_left_out_when_they_are_repeat
     assert_eq!(written(&cluster), ["t/value", "t/event"]);
 
     drop(script);
-    cluster.raise_level(TELLS_COPIES_APART);
+    cluster.raise_level(FeatureLevel::FLOOR);
     let mut script = broker.accept(connack(Some(("9", "1")))).await;
     deliver(&mut script, &messages, true).await;
     assert_eq!(written(&cluster), [""; 0]);

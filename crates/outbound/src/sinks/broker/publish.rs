@@ -35,13 +35,8 @@ impl Broker {
             Passage::Ask(ids) => Some(ids),
             Passage::LeaveOut => return Ok(None),
         };
-        let is_peer_older = session.peer.is_some() && session.peer_start().is_none();
-        marks.add(
-            &self.node,
-            (self.node.cluster_id(), self.link_id),
-            &topic,
-            is_peer_older,
-        );
+        let needs_long = session.peer.is_some() && session.peer_start().is_none();
+        marks.add(self.node.cluster_id(), self.link_id, &topic, needs_long);
         if topic.is_empty() {
             return Err("strip leaves no level of the topic; add a prefix, or skip the item".to_owned());
         }
