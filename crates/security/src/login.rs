@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use banyan_api::security::{CheckedJwt, CheckedLogin};
 use banyan_core::command::Rehash;
-use banyan_core::feature::FeatureLevel;
 use banyan_core::security::{Credential, Directory, EVERYONE, Mode, USER_NAME_BYTES_MAX};
 use banyan_runtime::log_limit::LogLimit;
 use banyan_runtime::net::tls::certificate::ClientCertificate;
@@ -237,9 +236,9 @@ impl Authenticator {
         self.services.explain(login).await
     }
 
-    /// Waits until users with outdated hashes have logged in, and returns the hashes to store instead at the cluster's `level`.
-    pub async fn next_rehashes(&self, level: impl Fn() -> FeatureLevel) -> Vec<Rehash> {
-        self.rehashes.next(&self.rules, &self.passwords, level).await
+    /// Waits until users with outdated hashes have logged in, and returns the hashes to store instead.
+    pub async fn next_rehashes(&self) -> Vec<Rehash> {
+        self.rehashes.next(&self.rules, &self.passwords).await
     }
 
     /// Whether another node may know what the client has presented.

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use banyan_core::feature::FeatureLevel;
 use banyan_core::security::User;
 use banyan_runtime::blocking;
 use banyan_runtime::random::Random;
@@ -47,17 +46,17 @@ impl Succession<'_> {
         false
     }
 
-    /// The hash to store in a cluster of `level`.
+    /// The hash to store.
     ///
     /// It continues the [series](banyan_core::security::password_series) of the current one if `keeps_connections`. The same password
     /// keeps its hash, or at least its series: tools that set all users at each run must not disconnect their clients.
-    pub async fn hash(&self, keeps_connections: bool, level: FeatureLevel, random: &dyn Random) -> Arc<str> {
+    pub async fn hash(&self, keeps_connections: bool, random: &dyn Random) -> Arc<str> {
         let same = self.current_if_same().await;
         let text = match self.password {
             NewPassword::Imported(imported) => return Arc::clone(same.unwrap_or(imported)),
             NewPassword::Text(text) => text.as_bytes(),
         };
-        let kind = HashKind::of(text, level);
+        let kind = HashKind::of(text);
         let salt = match (same, self.current()) {
             (Some(same), _) if !kind.supersedes(same) => return self.checked(text, Arc::clone(same)),
             (Some(same), _) => Salt::superseding(same),

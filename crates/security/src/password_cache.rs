@@ -9,9 +9,6 @@
 //! response  epoch u64 | position u64 | 0x01, check*; or 0x02, the same checks sealed
 //! check     owner u64 | fingerprint, 32 bytes
 //! ```
-//!
-//! Versions up to 0.5 end their request after the position. Their responses, and those to them, continue with fingerprints alone, so
-//! only these have an even length.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -26,8 +23,8 @@ use crate::PasswordKey;
 
 /// Number of successful checks: one for each user, and those of former passwords until they are swept. Further ones are not cached.
 const RIGHT_MAX: usize = 1_000_000;
-/// Number of failed checks, and of those from nodes of version 0.5.
-const OTHERS_MAX: usize = 200_000;
+/// Number of failed checks.
+const WRONG_MAX: usize = 200_000;
 /// Number of checks in one response to another node, or in one frame of the file.
 const PAGE: usize = 1_000;
 const CHECK_BYTES: usize = 40;
@@ -100,7 +97,6 @@ pub struct PasswordCacheCursor {
     /// Differs when the other node has restarted.
     epoch: u64,
     position: u64,
-    is_of_0_5: bool,
 }
 
 /// The verdicts of one node.
@@ -120,8 +116,6 @@ struct Known {
     end: u64,
     /// `end` at the last sweep.
     swept_end: u64,
-    /// Successful checks from nodes of version 0.5. A login moves them to `right`.
-    ownerless: BTreeSet<Fingerprint>,
     wrong: BTreeSet<Fingerprint>,
 }
 
@@ -152,11 +146,8 @@ impl PasswordCache {
     }
 
     pub(crate) fn get(&self, check: Check) -> Option<bool> {
-        let mut known = self.known.lock();
+        let known = self.known.lock();
         if known.right.get(&check.owner) == Some(&check.fingerprint) {
-            Some(true)
-        } else if known.ownerless.remove(&check.fingerprint) {
-            known.add(check);
             Some(true)
         } else {
             known.wrong.contains(&check.fingerprint).then_some(false)
@@ -168,7 +159,7 @@ impl PasswordCache {
         if is_right {
             known.add(check);
         } else {
-            if known.wrong.len() >= OTHERS_MAX {
+            if known.wrong.len() >= WRONG_MAX {
                 known.wrong.clear();
             }
             known.wrong.insert(check.fingerprint);
@@ -244,12 +235,9 @@ impl PasswordCache {
         let position = if cursor.epoch == self.epoch { cursor.position } else { 0 };
         let (content, next) = if self.are_peers_private {
             let (checks, next) = self.checks_from(position);
-            match cursor.is_of_0_5 {
-                true => (checks.iter().flat_map(|check| check.fingerprint.0).collect(), next),
-                false => ([vec![PLAIN], Check::encode_all(&checks)].concat(), next),
-            }
+            ([vec![PLAIN], Check::encode_all(&checks)].concat(), next)
         } else {
-            let (sealed, next) = self.sealed_from(position).filter(|_| !cursor.is_of_0_5)?;
+            let (sealed, next) = self.sealed_from(position)?;
             ([vec![SEALED], sealed].concat(), next)
         };
         Some(
@@ -264,17 +252,10 @@ impl PasswordCache {
         let cursor = PasswordCacheCursor {
             epoch: page.try_get_u64().ok()?,
             position: page.try_get_u64().ok()?,
-            is_of_0_5: false,
         };
-        let count = match (page.as_chunks::<32>(), &page[..]) {
-            ((fingerprints, []), _) => {
-                let ownerless = &mut self.known.lock().ownerless;
-                let room = OTHERS_MAX - ownerless.len();
-                ownerless.extend(fingerprints.iter().take(room).copied().map(Fingerprint));
-                fingerprints.len()
-            }
-            (_, [PLAIN, checks @ ..]) => self.add_encoded(checks)?,
-            (_, [SEALED, sealed @ ..]) => self.add_sealed(sealed)?,
+        let count = match &page[..] {
+            [PLAIN, checks @ ..] => self.add_encoded(checks)?,
+            [SEALED, sealed @ ..] => self.add_sealed(sealed)?,
             _ => return None,
         };
         Some((cursor, count == PAGE))
@@ -314,7 +295,6 @@ impl PasswordCacheCursor {
         Some(Self {
             epoch: body.try_get_u64().ok()?,
             position: body.try_get_u64().ok()?,
-            is_of_0_5: body.is_empty(),
         })
     }
 }
@@ -373,17 +353,6 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn nodes_of_version_0_5_send_and_get_fingerprints_alone() {
-        let request = PasswordCacheCursor::decode(&[0; 16]).unwrap();
-        let page = with_checks(7, 2).page(request).unwrap();
-        assert_eq!(page[16..], [check(0).fingerprint.0, check(1).fingerprint.0].concat());
-        let upgraded = with_checks(8, 0);
-        upgraded.learn(page).unwrap();
-        assert_eq!([upgraded.get(check(1)), upgraded.get(check(1))], [Some(true); 2]);
-        assert_eq!(upgraded.end(), 1, "the login has made it a check like others");
-    }
-
-    #[test]
     fn checks_cross_a_readable_network_only_under_a_key() {
         let exposed = |key: Option<&[u8]>| {
             let cache = PasswordCache::new(1, false);
@@ -393,7 +362,6 @@ pub(crate) mod tests {
         let [without, one, same, other] = [None, Some(&b"key"[..]), Some(b"key"), Some(b"other")].map(exposed);
         [&without, &one].iter().for_each(|cache| cache.note(check(7), true));
         assert_eq!(first_page(&without), None);
-        assert_eq!(one.page(PasswordCacheCursor::decode(&[0; 16]).unwrap()), None);
         let page = first_page(&one).unwrap();
         assert!(!page.windows(32).any(|bytes| bytes == check(7).fingerprint.0));
         assert_eq!(other.learn(page.clone()), None);

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use argon2::password_hash::phc::{self, PasswordHash, SaltString};
 use argon2::{Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version};
-use banyan_core::feature::{FeatureLevel, HAS_GENERATED_PASSWORDS};
 use banyan_core::security::{User, is_imported_hash, password_series};
 use banyan_runtime::random::Random;
 use base64::Engine;
@@ -33,9 +32,9 @@ pub(crate) enum HashKind {
 }
 
 impl HashKind {
-    /// The kind that a cluster of `level` stores for `password`.
-    pub(crate) fn of(password: &[u8], level: FeatureLevel) -> Self {
-        match level >= HAS_GENERATED_PASSWORDS && is_generated(password) {
+    /// The kind that is stored for `password`.
+    pub(crate) fn of(password: &[u8]) -> Self {
+        match is_generated(password) {
             true => Self::Fast,
             false => Self::Slow,
         }

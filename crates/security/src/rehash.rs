@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use banyan_core::command::Rehash;
-use banyan_core::feature::FeatureLevel;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -29,9 +28,9 @@ struct Verified {
 }
 
 impl RehashQueue {
-    /// Notes a login, if its hash is outdated at some feature level.
+    /// Notes a login, if its hash is outdated.
     pub(crate) fn add(&self, name: &Arc<str>, hash: &Arc<str>, password: &[u8]) {
-        if !HashKind::of(password, FeatureLevel::KNOWN).supersedes(hash) {
+        if !HashKind::of(password).supersedes(hash) {
             return;
         }
         let verified = Verified {
@@ -42,13 +41,8 @@ impl RehashQueue {
         self.added.notify_one();
     }
 
-    /// Waits for passwords, and hashes some of them as the cluster's `level` permits.
-    pub(crate) async fn next(
-        &self,
-        rules: &Rules,
-        passwords: &Passwords,
-        level: impl Fn() -> FeatureLevel,
-    ) -> Vec<Rehash> {
+    /// Waits for passwords, and hashes some of them.
+    pub(crate) async fn next(&self, rules: &Rules, passwords: &Passwords) -> Vec<Rehash> {
         let mut batch = Vec::<Rehash>::new();
         while batch.len() < BATCH {
             let Some((name, Verified { hash, password })) = self.waiting.lock().pop_first() else {
@@ -58,10 +52,9 @@ impl RehashQueue {
                 self.added.notified().await;
                 continue;
             };
-            let kind = HashKind::of(&password, level());
+            let kind = HashKind::of(&password);
             let user = rules.directory().user(&name).cloned();
             if let Some(user) = user.filter(|user| user.password.as_ref() == Some(&hash))
-                && kind.supersedes(&hash)
                 && batch.iter().all(|done| done.name != name)
                 && let Some(hash) = passwords.rehash(&name, password, &hash, kind).await
             {

@@ -2,8 +2,7 @@
 //! the others. Like the [results of password checks](crate::password_cache) they contain fingerprints, and are kept in memory alone.
 //!
 //! A refusal is an answer without a grant. It removes the grant from each answer for that user and password that is not newer, also
-//! from those that arrive later. Those answers stay as refusals of their clients, because nodes of 0.5 compare only answers for the
-//! same client.
+//! from those that arrive later. Those answers stay as refusals of their clients.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +48,7 @@ pub(super) struct Answer {
     pub(super) until_us: u64,
     /// `None`: the service has refused a password that it once accepted.
     pub(super) grant: Option<Grant>,
-    /// The user with its certificate. `None` in a refusal, and from a node of 0.5.
+    /// The user with its certificate. `None` in a refusal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) holder: Option<Fingerprint>,
 }
@@ -223,7 +222,7 @@ impl Answers {
 
     /// Keeps `answer`, unless a later one is known. Of two with the same time, a refusal counts.
     fn store(&mut self, key: Key, answer: Arc<Answer>) {
-        let rank = |answer: &Answer| (answer.at_us, answer.grant.is_none(), answer.holder.is_some());
+        let rank = |answer: &Answer| (answer.at_us, answer.grant.is_none());
         if self
             .by_key
             .get(&key)
@@ -395,21 +394,6 @@ mod tests {
                 assert!(admits(node, 1) && !node.recall(key(1, 1), &accepted(6)).is_due());
             }
         }
-    }
-
-    #[test]
-    fn refusals_pass_to_and_from_nodes_of_0_5() {
-        let (mut answers, mut other) = (Answers::new(1), Answers::new(2));
-        (1..3).for_each(|client| answers.add(key(1, client), accepted(client), 0));
-        // Such a node replaces the answer of the one client.
-        other.store(key(1, 1), Arc::new(accepted(5).refused()));
-        copy_all(&other, &mut answers);
-        assert!(!admits(&answers, 2));
-        other.store(key(1, 2), accepted(2));
-        for (key, answer) in answers.page(AnswersCursor::default()).answers {
-            other.store(key, Arc::new(answer));
-        }
-        assert!(!admits(&other, 2));
     }
 
     #[test]

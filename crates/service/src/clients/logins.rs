@@ -103,8 +103,7 @@ impl Logins {
     /// Replaces the outdated hashes of the users who log in at this node; never returns.
     pub(crate) async fn replace_outdated_hashes(self: Arc<Self>) {
         loop {
-            let change =
-                SecurityChange::Rehash(self.authenticator.next_rehashes(|| self.replica.feature_level()).await);
+            let change = SecurityChange::Rehash(self.authenticator.next_rehashes().await);
             if let Err(error) = self.writer.write(&Access::free(), Operation::from(change)).await {
                 tracing::info!(%error, "outdated password hashes stay until their next login");
             }

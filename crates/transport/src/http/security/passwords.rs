@@ -57,10 +57,8 @@ impl<'a> PasswordChange<'a> {
             self.refuse_if_replaced(&password).await?;
         }
         let service = &self.caller.service;
-        let (succession, level) = (self.succession(&password), service.levels().current());
-        let hash = succession
-            .hash(self.keeps_connections, level, service.randomness())
-            .await;
+        let succession = self.succession(&password);
+        let hash = succession.hash(self.keeps_connections, service.randomness()).await;
         self.guarded = self.unless_replaced.then_some(password);
         Ok(hash)
     }
