@@ -81,12 +81,6 @@ pub trait DataLossCheck: Send + Sync {
 
     /// Called when another process runs under the id of this node.
     fn on_duplicate(&self) {}
-
-    /// Whether all members run version 0.3 or later. A node of an earlier version then has lost its data, and may have founded
-    /// another cluster of the same id.
-    fn refuses_earlier_versions(&self) -> bool {
-        false
-    }
 }
 
 /// For a new node, which is unknown to others and has no state to check them against.

@@ -5,14 +5,13 @@
 //!
 //! Hello (33 bytes): magic `BNYN`, lowest protocol version u16, cluster id u64, own node id u64, requested node id u64
 //! (0 = any), purpose u8 (a channel, 253 to ask about the founding, 254 to join, 255 to identify the node), highest protocol version
-//! u16. The cluster id is that of the founding ([`ClusterIds`](crate::ClusterIds)). Welcome: node id u64, protocol version u16 of the connection. Refusal: kind = [`HandshakeRefusal`], body = text. The kind of a
+//! u16. The cluster id is that of the founding ([`ClusterIds`](crate::ClusterIds)). Welcome: node id u64, protocol version u16 of the connection, and two
+//! values of [`Progress`]: the sender's own, and what it has witnessed of the opener. Refusal: kind = [`HandshakeRefusal`], body = text. The kind of a
 //! hello or a welcome is 1 if its sender has no data yet, otherwise 0 ([`DataLossCheck`](crate::DataLossCheck)).
 //!
-//! From version 3, the id of both frames is that of the sender's process, and the welcome continues with two values of [`Progress`]: the sender's
-//! own, and what it has witnessed of the opener. An opener that has witnessed more of the other side sends that in a refusal.
+//! The id of both frames is that of the sender's process. An opener that has witnessed more progress of the other side sends that in a refusal.
 //!
-//! Both sides support a range of versions, and a connection uses the highest common one. Programs that support only
-//! version 1 send 0 as the highest version, and accept only a welcome of 8 bytes, which they get. So nodes of two
+//! Both sides support a range of versions, and a connection uses the highest common one. So nodes of two
 //! consecutive versions can always communicate. ADR 11 defines which changes need a new version.
 
 use std::io;
@@ -27,11 +26,7 @@ use crate::frame::{FRAME_HEADER_BYTES, Frame, FrameError, FrameType};
 use crate::{Channel, ClusterIdentity, PeerHandler, Peers};
 
 /// Protocol versions that this program supports, for all communication between nodes.
-const PROTOCOL_VERSIONS: RangeInclusive<u16> = 1..=3;
-/// The version of nodes that give each founding an id of its own. Its formats are those of version 1.
-const FOUNDING_VERSION: u16 = 2;
-/// The version of nodes that detect rolled-back disks and clones. Only its handshake differs.
-const PROGRESS_VERSION: u16 = 3;
+const PROTOCOL_VERSIONS: RangeInclusive<u16> = 3..=3;
 
 const MAGIC: u32 = u32::from_be_bytes(*b"BNYN");
 const HELLO_BYTES: usize = 33;
@@ -88,7 +83,9 @@ pub enum HandshakeRefusal {
     #[error("the connection does not begin with a hello of this protocol")]
     NotAHello,
     /// There is no common protocol version.
-    #[error("the nodes have no version of the peer protocol in common: upgrade one version at a time")]
+    #[error(
+        "the nodes have no version of the peer protocol in common: stop all nodes first, or upgrade one version at a time"
+    )]
     Version,
     /// The nodes belong to different clusters.
     #[error("the node belongs to another cluster")]
@@ -196,8 +193,8 @@ impl Hello {
         Frame::of(FrameType::Hello, 0, self.process_id, body.freeze())
     }
 
-    /// Parses a hello and selects a version: `None` for an opener that supports only version 1.
-    fn decode(frame: &Frame) -> Result<(Self, Option<u16>), HandshakeRefusal> {
+    /// Parses a hello and selects a version.
+    fn decode(frame: &Frame) -> Result<(Self, u16), HandshakeRefusal> {
         let mut body = &frame.body[..];
         if frame.frame_type != FrameType::Hello || body.len() < 6 || body.get_u32() != MAGIC {
             return Err(HandshakeRefusal::NotAHello);
@@ -214,12 +211,7 @@ impl Hello {
         }
         let (cluster_id, from, to, purpose) = (body.get_u64(), body.get_u64(), body.get_u64(), body.get_u8());
         let purpose = Purpose::from_u8(purpose).ok_or(HandshakeRefusal::NotAHello)?;
-        let version = match body.get_u16() {
-            0 => None,
-            highest => Some(highest),
-        };
-        let settled =
-            settle(lowest..=version.unwrap_or(lowest), &PROTOCOL_VERSIONS).ok_or(HandshakeRefusal::Version)?;
+        let version = settle(lowest..=body.get_u16(), &PROTOCOL_VERSIONS).ok_or(HandshakeRefusal::Version)?;
         let hello = Self {
             cluster_id,
             from,
@@ -227,7 +219,7 @@ impl Hello {
             purpose,
             process_id: frame.id,
         };
-        Ok((hello, version.map(|_| settled)))
+        Ok((hello, version))
     }
 }
 
@@ -245,8 +237,6 @@ pub(crate) struct Welcome {
     pub(crate) process_id: u64,
     /// Whether it has no data yet.
     pub(crate) is_blank: bool,
-    /// Whether it runs a version before 0.3.
-    pub(crate) is_earlier_version: bool,
 }
 
 /// Opens a connection: sends `hello` and returns the node that accepts it.
@@ -267,13 +257,10 @@ pub(crate) async fn open(
     let frame = read(stream, buffer).await?;
     match frame.frame_type {
         FrameType::Welcome => {
-            let (node_id, version, [theirs, own]) = welcomed(&frame.body).ok_or(HandshakeError::Unexpected)?;
+            let (node_id, [theirs, own]) = welcomed(&frame.body).ok_or(HandshakeError::Unexpected)?;
             let is_blank = frame.kind == BLANK;
             if is_blank && data_loss_check.has_taken_part(node_id) {
                 return Err(HandshakeError::DataGone(node_id));
-            }
-            if is_outdated(version, data_loss_check) {
-                return Err(HandshakeError::Refused(HandshakeRefusal::Version));
             }
             if !is_blank && !theirs.covers(witnessed) {
                 // It may open no connection itself, for example if it once was the only member.
@@ -289,7 +276,6 @@ pub(crate) async fn open(
                 node_id,
                 process_id: frame.id,
                 is_blank,
-                is_earlier_version: version < FOUNDING_VERSION,
             })
         }
         FrameType::Refusal => {
@@ -305,22 +291,12 @@ pub(crate) async fn open(
     }
 }
 
-fn is_outdated(version: u16, data_loss_check: &dyn DataLossCheck) -> bool {
-    version < FOUNDING_VERSION && data_loss_check.refuses_earlier_versions()
-}
-
-/// The id of the accepting node, the version that it selected, and the progress of both sides; `None` for an unsupported version.
-fn welcomed(mut body: &[u8]) -> Option<(u64, u16, [Progress; 2])> {
+/// The id of the accepting node, and the progress of both sides; `None` if it has selected an unsupported version.
+fn welcomed(mut body: &[u8]) -> Option<(u64, [Progress; 2])> {
     let node_id = body.try_get_u64().ok()?;
-    let version = match body.len() {
-        0 => 1,
-        _ => body.try_get_u16().ok()?,
-    };
-    let progress = match version {
-        ..PROGRESS_VERSION => [Progress::MAX, Progress::default()],
-        _ => [Progress::take(&mut body)?, Progress::take(&mut body)?],
-    };
-    (body.is_empty() && PROTOCOL_VERSIONS.contains(&version)).then_some((node_id, version, progress))
+    let version = body.try_get_u16().ok()?;
+    let progress = [Progress::take(&mut body)?, Progress::take(&mut body)?];
+    (body.is_empty() && PROTOCOL_VERSIONS.contains(&version)).then_some((node_id, progress))
 }
 
 /// Answers the hello of an incoming connection; refuses it if it is not for node `local` of the cluster `identity`.
@@ -359,7 +335,6 @@ pub(crate) async fn answer(
         hello if hello.from == local && hello.purpose != Purpose::Identify => Err(HandshakeRefusal::Oneself),
         hello if handler.is_removed(hello.from) => Err(HandshakeRefusal::Removed),
         hello if is_blank && data_loss_check.has_taken_part(hello.from) => Err(HandshakeRefusal::DataGone),
-        _ if is_outdated(version.unwrap_or(1), data_loss_check) => Err(HandshakeRefusal::Version),
         _ if full => Err(HandshakeRefusal::TooMany),
         hello => Ok((hello, version)),
     });
@@ -373,13 +348,9 @@ pub(crate) async fn answer(
         Ok((hello, version)) => {
             let mut body = BytesMut::new();
             body.put_u64(local);
-            if let Some(version) = version {
-                body.put_u16(version);
-            }
-            if version >= Some(PROGRESS_VERSION) {
-                data_loss_check.progress().put(&mut body);
-                data_loss_check.witnessed(hello.from).put(&mut body);
-            }
+            body.put_u16(version);
+            data_loss_check.progress().put(&mut body);
+            data_loss_check.witnessed(hello.from).put(&mut body);
             let mut welcome = Frame::new(FrameType::Welcome, body.freeze());
             welcome.id = handler.peers().map_or(0, Peers::process_id);
             welcome.kind = u8::from(data_loss_check.is_blank());

@@ -18,7 +18,6 @@ const HELLO: Hello = Hello {
 struct Known {
     is_blank: bool,
     is_notified: AtomicBool,
-    refuses_earlier_versions: bool,
     progress: Progress,
     witnessed: Progress,
 }
@@ -64,10 +63,6 @@ impl DataLossCheck for Known {
 
     fn on_data_gone(&self) {
         self.is_notified.store(true, Ordering::Relaxed);
-    }
-
-    fn refuses_earlier_versions(&self) -> bool {
-        self.refuses_earlier_versions
     }
 }
 
@@ -181,35 +176,10 @@ async fn a_node_without_a_witnessed_vote_or_entry_gets_no_connection() {
     }
 }
 
-#[tokio::test]
-async fn an_earlier_version_is_refused_once_all_members_have_left_it() {
-    for refuses_earlier_versions in [false, true] {
-        let known = Known {
-            refuses_earlier_versions,
-            ..Known::default()
-        };
-        let (near, far) = tokio::io::duplex(4096);
-        let (mut earlier, mut own) = (BoxStream::new(near), BoxStream::new(far));
-        let mut hello = HELLO.encode().body.to_vec();
-        hello[HELLO_BYTES - 1] = 1;
-        let welcome = Bytes::copy_from_slice(&1_u64.to_be_bytes());
-        write(&mut earlier, &Frame::new(FrameType::Hello, hello.into()))
-            .await
-            .unwrap();
-        write(&mut earlier, &Frame::new(FrameType::Welcome, welcome))
-            .await
-            .unwrap();
-        let (mut buffer, identity) = (BytesMut::new(), ClusterIdentity::from(9));
-        let answered = answer(&mut own, &mut buffer, 2, &identity, false, &known).await;
-        let opened = open(&mut own, &mut buffer, &HELLO, &known).await;
-        assert_eq!([answered.is_err(), opened.is_err()], [refuses_earlier_versions; 2]);
-    }
-}
-
 #[test]
 fn a_hello_is_checked_field_by_field() {
     let good = HELLO.encode();
-    assert_eq!(Hello::decode(&good), Ok((HELLO, Some(3))));
+    assert_eq!(Hello::decode(&good), Ok((HELLO, 3)));
     let with = |at: usize, byte: u8| {
         let mut body = good.body.to_vec();
         body[at] = byte;
@@ -220,11 +190,11 @@ fn a_hello_is_checked_field_by_field() {
     };
     assert_eq!(with(0, b'X'), Err(HandshakeRefusal::NotAHello));
     assert_eq!(with(5, 99), Err(HandshakeRefusal::Version), "only later versions");
-    assert_eq!(with(5, 0), Ok((HELLO, Some(3))), "earlier ones too");
-    assert_eq!(with(32, 7), Ok((HELLO, Some(3))), "later ones too");
-    assert_eq!(with(32, 2), Ok((HELLO, Some(2))), "version 0.3");
-    assert_eq!(with(32, 1), Ok((HELLO, Some(1))), "version 0.2");
-    assert_eq!(with(32, 0), Ok((HELLO, None)), "the first version of the program");
+    assert_eq!(with(5, 0), Ok((HELLO, 3)), "earlier ones too");
+    assert_eq!(with(32, 7), Ok((HELLO, 3)), "later ones too");
+    for highest in 0..3 {
+        assert_eq!(with(32, highest), Err(HandshakeRefusal::Version), "only earlier ones");
+    }
     assert_eq!(with(30, 77), Err(HandshakeRefusal::NotAHello));
     for len in 0..good.body.len() {
         assert!(Hello::decode(&Frame::new(FrameType::Hello, good.body.slice(..len))).is_err());
@@ -243,16 +213,11 @@ fn the_highest_version_of_both_is_settled_on() {
     ] {
         assert_eq!(settle(theirs.clone(), &ours), settled, "{theirs:?} and {ours:?}");
     }
-    let welcomed = |body: &[u8]| welcomed(body).map(|(node_id, version, _)| (node_id, version));
-    assert_eq!(
-        welcomed(&7_u64.to_be_bytes()),
-        Some((7, 1)),
-        "of the first version of the program"
-    );
-    assert_eq!(welcomed(&[&7_u64.to_be_bytes()[..], &[0, 2]].concat()), Some((7, 2)));
-    assert_eq!(welcomed(&[&7_u64.to_be_bytes()[..], &[0, 9]].concat()), None);
-    assert_eq!(welcomed(&[0; 9]), None);
-    assert_eq!(welcomed(&[0; 7]), None);
+    let welcome = |version: u16| [&7_u64.to_be_bytes()[..], &version.to_be_bytes(), &[0; 32]].concat();
+    assert_eq!(welcomed(&welcome(3)), Some((7, [Progress::default(); 2])));
+    assert_eq!(welcomed(&welcome(2)), None);
+    assert_eq!(welcomed(&welcome(9)), None);
+    assert_eq!(welcomed(&welcome(3)[..10]), None);
 }
 
 #[test]

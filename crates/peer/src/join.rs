@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 
 use crate::data_loss::NoDataLossCheck;
 use crate::frame::{FRAME_HEADER_BYTES, Frame, FrameType, Status};
-use crate::handshake::{HandshakeError, HandshakeRefusal, Hello, Purpose, Welcome};
+use crate::handshake::{HandshakeError, HandshakeRefusal, Hello, Purpose};
 use crate::{PeerHandler, handshake};
 
 /// Largest request and response, bytes: room for two lists of nodes.
@@ -25,9 +25,6 @@ pub enum JoinError {
     /// The node could not be reached, or did not respond. It may have accepted the request; repeating it is safe.
     #[error("{0}")]
     Unreachable(String),
-    /// The node runs a version before 0.3 and could not handle the request, perhaps because it does not know it.
-    #[error("{0}")]
-    FailedInEarlierVersion(String),
     /// The node refused the connection.
     #[error("{0}")]
     Refused(HandshakeRefusal),
@@ -38,7 +35,7 @@ pub enum JoinError {
 pub enum Topic {
     /// [`PeerHandler::on_join`]
     Join,
-    /// [`PeerHandler::on_founding`]. Versions before 0.3 refuse it with [`HandshakeRefusal::NotAHello`].
+    /// [`PeerHandler::on_founding`]
     Founding,
 }
 
@@ -59,32 +56,17 @@ pub struct Question<'a> {
     pub timeout: Duration,
 }
 
-/// The response to a [`Question`].
-#[derive(Debug, Clone)]
-pub struct Reply {
-    /// Its contents.
-    pub body: Bytes,
-    /// Whether the other node has no data yet.
-    pub is_blank: bool,
-}
-
 impl Question<'_> {
     /// Sends the request `body`, and waits for the response.
     ///
     /// # Errors
     /// [`JoinError`].
-    pub async fn ask(&self, net: &dyn Net, body: Bytes) -> Result<Reply, JoinError> {
+    pub async fn ask(&self, net: &dyn Net, body: Bytes) -> Result<Bytes, JoinError> {
         let unreachable = |reason: &dyn std::fmt::Display| JoinError::Unreachable(reason.to_string());
         match tokio::time::timeout(self.timeout, self.exchange(net, body)).await {
-            Ok(Ok((response, welcome))) => match Status::from_u8(response.kind) {
+            Ok(Ok(response)) => match Status::from_u8(response.kind) {
                 _ if response.frame_type != FrameType::Response => Err(unreachable(&HandshakeError::Unexpected)),
-                Some(Status::Ok) => Ok(Reply {
-                    body: response.body,
-                    is_blank: welcome.is_blank,
-                }),
-                _ if welcome.is_earlier_version => Err(JoinError::FailedInEarlierVersion(
-                    String::from_utf8_lossy(&response.body).into_owned(),
-                )),
+                Some(Status::Ok) => Ok(response.body),
                 _ => Err(unreachable(&String::from_utf8_lossy(&response.body))),
             },
             Ok(Err(HandshakeError::Refused(refusal))) => Err(JoinError::Refused(refusal)),
@@ -93,7 +75,7 @@ impl Question<'_> {
         }
     }
 
-    async fn exchange(&self, net: &dyn Net, body: Bytes) -> Result<(Frame, Welcome), HandshakeError> {
+    async fn exchange(&self, net: &dyn Net, body: Bytes) -> Result<Frame, HandshakeError> {
         let mut stream = net.connect(self.address).await?;
         let mut buffer = BytesMut::new();
         let hello = Hello {
@@ -106,7 +88,7 @@ impl Question<'_> {
                 Topic::Founding => Purpose::Founding,
             },
         };
-        let welcome = handshake::open(&mut stream, &mut buffer, &hello, &NoDataLossCheck).await?;
+        handshake::open(&mut stream, &mut buffer, &hello, &NoDataLossCheck).await?;
         let request = Frame {
             frame_type: FrameType::Request,
             kind: 0,
@@ -115,8 +97,7 @@ impl Question<'_> {
             body,
         };
         handshake::write(&mut stream, &request).await?;
-        let response = handshake::read_bounded(&mut stream, &mut buffer, FRAME_BYTES_MAX).await?;
-        Ok((response, welcome))
+        handshake::read_bounded(&mut stream, &mut buffer, FRAME_BYTES_MAX).await
     }
 }
 

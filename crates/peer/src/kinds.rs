@@ -1,4 +1,4 @@
-//! Everything that nodes send to each other. The numbers are part of released versions: never change or reuse one.
+//! Everything that nodes send to each other. The numbers are part of released versions: never change or reuse one. 0x42 is retired.
 //!
 //! The crate that answers a request defines its types, in a [`Request`](crate::Request) of the same name.
 
@@ -33,8 +33,6 @@ kinds! {
     READ_INDEX = 0x40,
     /// Requests the leader to open an origin.
     OPEN_ORIGIN = 0x41,
-    /// [`STATUS`] of version 0.1.
-    FIRST_STATUS = 0x42,
     /// Requests a page of a list whose snapshot the receiver holds.
     PAGE = 0x43,
     /// Requests the progress that the receiver has witnessed of each node.
@@ -90,6 +88,6 @@ kinds! {
     /// An event of QoS 0 for one connection of the receiver, selected by a shared subscription: its fence (u64,
     /// big-endian), subscription identifier (u32, big-endian; 0: none), then as `EVENT`.
     SHARED_EVENT = 0x04,
-    /// As `EVENT`, but not for sinks: the sender counts it as not stored. From feature level 7 on.
+    /// As `EVENT`, but not for sinks: the sender counts it as not stored.
     UNSTORED_EVENT = 0x05,
 }

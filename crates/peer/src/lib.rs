@@ -64,7 +64,7 @@ pub use self::frame::FrameError;
 pub use self::handshake::HandshakeRefusal;
 pub use self::identity::{ClusterIdentity, ClusterIds};
 pub use self::incoming::serve;
-pub use self::join::{JoinError, Question, Reply, Topic};
+pub use self::join::{JoinError, Question, Topic};
 use self::outgoing::{Connection, Link, LinkContext};
 pub use self::request::{Codec, Request, Response};
 pub use self::stream::{PeerStream, STREAM_QUEUE_BYTES_MAX, StreamReceiver, StreamSender};

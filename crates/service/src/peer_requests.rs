@@ -16,7 +16,7 @@ use crate::clients::issuer_keys::ISSUER_KEYS;
 use crate::clients::logins::{LOGIN_ANSWERS, PASSWORD_CHECKS, REFUSALS};
 use crate::cluster::drainer::DRAIN;
 use crate::cluster::members::{ADDRESS, MEMBERS};
-use crate::cluster::status::{FIRST_STATUS, STATUS};
+use crate::cluster::status::STATUS;
 use crate::read::lists::PAGE;
 use crate::write::deletes::STORAGE_BEHIND;
 use crate::write::keeps::LISTENERS;
@@ -61,9 +61,6 @@ impl ServiceRequests {
             }),
             kinds::COMMON_SETTINGS => COMMON_SETTINGS.answer(body, |()| ready(Ok(self.alarms.common_settings()))),
             kinds::STATUS => self.ask(|service| STATUS.answer(body, async move |()| Ok(service.status().of_node()))),
-            kinds::FIRST_STATUS => {
-                self.ask(|service| FIRST_STATUS.answer(body, async move |()| Ok(service.status().of_node().into())))
-            }
             kinds::DRAIN => {
                 self.ask(|service| DRAIN.answer(body, async move |order| Ok(service.drainer().obey(order).await)))
             }

@@ -19,8 +19,6 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(12);
 /// Wait before the next attempt if no member could be reached.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// Programs that read JSON numbers as doubles keep this many bits.
-const EXACT_BITS: u32 = 53;
 
 /// Why one member has not admitted the node.
 enum Failure {
@@ -36,7 +34,7 @@ impl From<JoinError> for Failure {
     fn from(error: JoinError) -> Self {
         match error {
             JoinError::Refused(refusal) => Self::Handshake(refusal),
-            JoinError::Unreachable(reason) | JoinError::FailedInEarlierVersion(reason) => Self::Temporary(reason),
+            JoinError::Unreachable(reason) => Self::Temporary(reason),
         }
     }
 }
@@ -69,11 +67,7 @@ pub(super) async fn request_admission(
         token,
         net: &*net,
         nonce,
-        node_id: match settings.node_id {
-            // For members before version 0.3, which offer no id.
-            Settings::NO_NODE_ID => (nonce >> (u64::BITS - EXACT_BITS)).max(1),
-            given => given,
-        },
+        node_id: settings.node_id,
         cluster_id: token.cluster_id,
     };
     let deadline = Instant::now() + JOIN_TIMEOUT;
@@ -159,17 +153,15 @@ impl Applicant<'_> {
 
     async fn request_ids(&mut self, address: &Address) -> Result<(), Failure> {
         let question = JoinQuestion::Ids { nonce: self.nonce };
-        match self.ask(address, self.settings.node_id, &question).await {
-            Ok(JoinAnswer::Ids { node_id, cluster_id }) => {
+        match self.ask(address, self.settings.node_id, &question).await? {
+            JoinAnswer::Ids { node_id, cluster_id } => {
                 self.cluster_id = cluster_id;
                 if self.settings.node_id == Settings::NO_NODE_ID {
                     self.node_id = node_id;
                 }
                 Ok(())
             }
-            Ok(other) => Err(unavailable(other)),
-            Err(JoinError::FailedInEarlierVersion(_)) => Ok(()),
-            Err(error) => Err(error.into()),
+            other => Err(unavailable(other)),
         }
     }
 
@@ -184,7 +176,7 @@ impl Applicant<'_> {
             timeout: ANSWER_TIMEOUT,
         };
         let reply = question.ask(self.net, body).await?;
-        wire::decode(&reply.body).map_err(|error| JoinError::Unreachable(format!("invalid answer: {error}")))
+        wire::decode(&reply).map_err(|error| JoinError::Unreachable(format!("invalid answer: {error}")))
     }
 }
 

@@ -9,7 +9,6 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use banyan_core::feature::HAS_FOUNDING_IDS;
 use banyan_core::planted::{Bug, planted};
 use banyan_peer::{DataLossCheck, Peers, Progress};
 use banyan_runtime::blocking;
@@ -139,7 +138,7 @@ impl ReplicaDataLossCheck {
     }
 
     async fn collect(&self, peers: &Peers, from: NodeId) {
-        // The member may be down, or run an earlier version.
+        // The member may be down.
         let report = WITNESSED.send(peers, from, &(), EXCHANGE_TIMEOUT).await;
         for (node_id, progress) in witness::decode(&report.unwrap_or_default()) {
             if node_id == self.node_id {
@@ -206,9 +205,5 @@ impl DataLossCheck for ReplicaDataLossCheck {
 
     fn on_duplicate(&self) {
         self.fatal.stop(FatalError::Duplicate(self.node_id));
-    }
-
-    fn refuses_earlier_versions(&self) -> bool {
-        *self.shared.feature_level.borrow() >= HAS_FOUNDING_IDS
     }
 }

@@ -13,7 +13,6 @@ use banyan_peer::{Channel, Codec, PeerError, Peers, Request, kinds, wire};
 use banyan_runtime::random::Random;
 use banyan_settings::Address;
 use banyan_settings::join_token::{JoinToken, hash_of};
-use banyan_storage::fatal::FatalError;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -51,10 +50,9 @@ pub enum JoinQuestion {
         /// Address of its peer listener.
         address: String,
     },
-    /// The node is about to form the cluster together with the receiver, and asks whether it has done so before. One of the two
-    /// runs a version before 0.3.
-    Begin,
-    /// The node asks for its id and that of the cluster, before it requests to join. Since version 0.3.
+    /// Never sent. The encoding numbers the variants by their position.
+    Retired,
+    /// The node asks for its id and that of the cluster, before it requests to join.
     Ids {
         /// Identifies its data directory.
         nonce: u64,
@@ -217,7 +215,7 @@ impl Members {
         let question: JoinQuestion = wire::decode(&body).map_err(|error| error.to_string())?;
         let answer = match question {
             JoinQuestion::Enter { secret, nonce, address } => self.admit(from, secret, nonce, address).await,
-            JoinQuestion::Begin => self.may_begin(from),
+            JoinQuestion::Retired => return Err("unknown request".to_owned()),
             JoinQuestion::Ids { nonce } => self.offer_ids(nonce).await,
         };
         Ok(wire::encode(&answer))
@@ -317,18 +315,6 @@ impl Members {
             JoinAnswer::Unavailable(_) | JoinAnswer::Ids { .. } => {}
         }
         answer
-    }
-
-    /// Whether node `from` may form this cluster with the others. A node that has taken part before and has lost its
-    /// data may not: it could vote a second time in the same term.
-    fn may_begin(&self, from: u64) -> JoinAnswer {
-        match self.replica.data_loss_check().has_taken_part(from) {
-            false => JoinAnswer::Accepted,
-            true => {
-                tracing::warn!(node = from, "refused to start a member that has lost its data");
-                JoinAnswer::Refused(FatalError::DataGone(from).to_string())
-            }
-        }
     }
 
     /// Handles the announcement that node `from` is reachable at `address`: updates this node's own connections at

@@ -22,7 +22,6 @@ use std::time::Duration;
 
 use banyan_consensus::Replica;
 use banyan_consensus::replica::ClusterMember;
-use banyan_core::feature::HAS_FOUNDING_IDS;
 use banyan_core::store::Scrub;
 use banyan_peer::Peers;
 use banyan_runtime::backoff::Backoff;
@@ -86,7 +85,8 @@ impl Founder {
             let candidate = candidate(settings, replica, nonce, plan, members, is_restored);
             (Record::Waiting { nonce, claimed_by }, Some(candidate))
         };
-        let of_earlier_version = |plan| (Record::Founded(Founding::of_plan(plan)), None);
+        // The data of the first releases has no file `founding`.
+        let without_record = |plan| (Record::Founded(Founding::of_plan(plan)), None);
         let (record, candidate) = match (stored, cluster_id, &settings.entry) {
             (Some(Record::HasData(_)), ..) if !has_log => return Err(FatalError::DataGone(settings.node_id).into()),
             (Some(record @ (Record::Founded(_) | Record::HasData(_))), ..) => (record, None),
@@ -95,8 +95,8 @@ impl Founder {
             }
             (_, _, Entry::Bootstrap(members)) if !has_log => waiting(plan_of(members), members.clone(), false),
             (_, None, Entry::Listed(_)) if !has_log => (Record::Waiting { nonce, claimed_by }, None),
-            (_, Some(cluster_id), _) => of_earlier_version(cluster_id),
-            (_, None, Entry::Bootstrap(members)) => of_earlier_version(plan_of(members)),
+            (_, Some(cluster_id), _) => without_record(cluster_id),
+            (_, None, Entry::Bootstrap(members)) => without_record(plan_of(members)),
             (_, None, _) => return Err(files::unreadable(&data_dir.join(files::CLUSTER_ID), &"it is missing")),
         };
         if let Some(restored) = candidate.as_ref().filter(|candidate| candidate.is_restored) {
@@ -120,8 +120,7 @@ impl Founder {
                     && founder.listening_time(candidate).is_zero() =>
             {
                 let founders = BTreeMap::from([(candidate.node_id, nonce)]);
-                let keeps_plan = candidate.is_restored && candidate.permits_downgrade;
-                founder.found(candidate, founders, keeps_plan).await?;
+                founder.found(candidate, founders).await?;
             }
             (record, _) => founder.store(record).await?,
         }
@@ -237,11 +236,11 @@ impl Founder {
                 Decision::Enter(founding) if is_repeated || founding.founders.contains_key(&candidate.node_id) => {
                     return self.enter(founding).await;
                 }
-                Decision::Found { founders, keeps_plan }
+                Decision::Found { founders }
                     if is_repeated && (founders.len() > candidate.others.len() || since.elapsed() >= ABSENCE_MIN) =>
                 {
                     if Instant::now() >= earliest {
-                        return self.found(candidate, founders, keeps_plan).await;
+                        return self.found(candidate, founders).await;
                     }
                     pause = earliest.saturating_duration_since(Instant::now());
                 }
@@ -258,18 +257,9 @@ impl Founder {
         }
     }
 
-    async fn found(
-        &self,
-        candidate: &Candidate,
-        founders: BTreeMap<u64, u64>,
-        keeps_plan: bool,
-    ) -> Result<(), RunError> {
+    async fn found(&self, candidate: &Candidate, founders: BTreeMap<u64, u64>) -> Result<(), RunError> {
         let plan = candidate.plan;
-        let id = if keeps_plan {
-            plan
-        } else {
-            self.components.random.next_u64()
-        };
+        let id = self.components.random.next_u64();
         let founding = Founding {
             id,
             cluster_id: if candidate.is_restored { plan } else { id },
@@ -355,12 +345,11 @@ fn candidate(
         others: members,
         is_restored,
         incarnation: incarnation(replica, settings.node_id),
-        permits_downgrade: permits_downgrade(replica),
         accepts_majority: settings.bootstrap_majority,
     }
 }
 
-/// The plan of a cluster of `members`. Versions before 0.3 use it as the cluster's id.
+/// The plan of a cluster of `members`. It is the id of a cluster that has no file `founding`.
 fn plan_of(members: &[InitialMember]) -> u64 {
     let mut sorted: Vec<_> = members
         .iter()
@@ -384,8 +373,4 @@ fn incarnation(replica: &Replica, node_id: u64) -> u64 {
         .snapshot()
         .origin(node_id)
         .map_or(0, |origin| origin.incarnation)
-}
-
-fn permits_downgrade(replica: &Replica) -> bool {
-    replica.feature_level_max() < HAS_FOUNDING_IDS
 }

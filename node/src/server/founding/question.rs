@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use banyan_consensus::Replica;
-use banyan_peer::{HandshakeRefusal, JoinError, Question, Topic, wire};
+use banyan_peer::{Question, Topic};
 use banyan_runtime::net::Net;
-use banyan_service::cluster::members::{JoinAnswer, JoinQuestion};
 use banyan_settings::InitialMember;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -26,8 +25,8 @@ struct Request {
 
 /// Asks `member` about its cluster.
 pub(super) async fn ask(net: &dyn Net, candidate: &Candidate, member: &InitialMember) -> Answer {
-    let question = |topic| Question {
-        topic,
+    let question = Question {
+        topic: Topic::Founding,
         cluster_id: candidate.plan,
         from: candidate.node_id,
         to: member.node_id,
@@ -35,42 +34,12 @@ pub(super) async fn ask(net: &dyn Net, candidate: &Candidate, member: &InitialMe
         timeout: ANSWER_TIMEOUT,
     };
     let request = serde_json::to_vec(&Request { plan: candidate.plan }).expect("numbers are valid JSON");
-    match question(Topic::Founding).ask(net, request.into()).await {
-        Ok(reply) => serde_json::from_slice(&reply.body).unwrap_or_else(|error| invalid(&error)),
-        Err(JoinError::Refused(HandshakeRefusal::NotAHello)) => {
-            ask_earlier_version(net, candidate, &question(Topic::Join)).await
+    match question.ask(net, request.into()).await {
+        Ok(reply) => {
+            serde_json::from_slice(&reply).unwrap_or_else(|error| Answer::Silent(format!("invalid answer: {error}")))
         }
         Err(error) => Answer::Silent(error.to_string()),
     }
-}
-
-/// Asks a node of a version before 0.3. It has founded a cluster at its first start, with its plan as the id.
-async fn ask_earlier_version(net: &dyn Net, candidate: &Candidate, question: &Question<'_>) -> Answer {
-    let request = wire::encode(&JoinQuestion::Begin);
-    let reply = match question.ask(net, request).await {
-        Ok(reply) => reply,
-        Err(JoinError::Refused(HandshakeRefusal::Cluster)) => return Answer::OtherCluster,
-        Err(JoinError::Refused(HandshakeRefusal::Removed)) => return Answer::Removed,
-        Err(error) => return Answer::Silent(error.to_string()),
-    };
-    let (incarnation, freshness) = match wire::decode(&reply.body) {
-        // It refuses every node that its state knows, also from the backup.
-        Ok(JoinAnswer::Accepted | JoinAnswer::Refused(_)) if candidate.is_restored => (0, Freshness::Unknown),
-        Ok(JoinAnswer::Accepted) if reply.is_blank => (0, Freshness::Current),
-        Ok(JoinAnswer::Accepted) => (0, Freshness::Unknown),
-        Ok(JoinAnswer::Refused(_)) => (1, Freshness::Unknown),
-        Ok(other) => return invalid(&format_args!("{other:?}")),
-        Err(error) => return invalid(&error),
-    };
-    Answer::Member(Report {
-        founding: Founding::of_plan(candidate.plan),
-        incarnation,
-        freshness,
-    })
-}
-
-fn invalid(why: &dyn std::fmt::Display) -> Answer {
-    Answer::Silent(format!("invalid answer: {why}"))
 }
 
 /// Answers the `request` of node `from`. This node has `record`, and waits for `own_plan` if it has no cluster.
@@ -87,7 +56,7 @@ pub(super) async fn answer(
             claimed_by,
             plan: own_plan,
             nonce,
-            permits_downgrade: super::permits_downgrade(replica),
+            permits_downgrade: false,
         },
         Record::Founded(founding) | Record::HasData(founding) if founding.plan != plan => Answer::OtherCluster,
         _ if replica.member_goals().is_gone(from) => Answer::Removed,

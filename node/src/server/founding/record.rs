@@ -35,7 +35,7 @@ impl Founding {
         }
     }
 
-    /// A founding whose id is its plan, as with every founding by a version before 0.3.
+    /// A founding whose id is its plan, as in data that has no file `founding`.
     pub(in crate::server) fn of_plan(plan: u64) -> Self {
         Self {
             id: plan,
@@ -79,7 +79,7 @@ impl Record {
         files::read(disk, &path)?.map(parse).transpose()
     }
 
-    /// Stores the record, and then the cluster's id in the file that earlier versions and `banyanctl` read.
+    /// Stores the record, and then the cluster's id in the file that `banyanctl` reads.
     pub(in crate::server) fn write(&self, disk: &dyn Disk, data_dir: &Path) -> Result<(), RunError> {
         let bytes = serde_json::to_vec(self).expect("numbers are valid JSON");
         files::write(disk, &data_dir.join(files::FOUNDING), &bytes)?;

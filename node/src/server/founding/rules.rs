@@ -23,8 +23,6 @@ pub(super) struct Candidate {
     pub(super) is_restored: bool,
     /// The incarnation of its origin in its own state: 0 unless that was restored.
     pub(super) incarnation: u64,
-    /// Whether it must stay usable for versions before 0.3 (`feature_level_max`).
-    pub(super) permits_downgrade: bool,
     /// The setting `bootstrap_majority`.
     pub(super) accepts_majority: bool,
 }
@@ -39,6 +37,7 @@ pub(super) enum Answer {
     Waiting {
         plan: u64,
         nonce: u64,
+        /// Always `false`. A node of 0.6 requires the field.
         permits_downgrade: bool,
         /// An unlisted node that has a cluster with this member.
         claimed_by: Option<u64>,
@@ -68,8 +67,6 @@ pub(super) enum Freshness {
     Current,
     /// The member has data, but no quorum.
     Stale,
-    /// The member has data, and runs a version that does not report this.
-    Unknown,
 }
 
 /// The next step of a candidate.
@@ -77,11 +74,8 @@ pub(super) enum Freshness {
 pub(super) enum Decision {
     /// Ask again.
     Wait(String),
-    /// Found the cluster with these data directories. With `keeps_plan`, the plan is the id of the founding.
-    Found {
-        founders: BTreeMap<u64, u64>,
-        keeps_plan: bool,
-    },
+    /// Found the cluster with these data directories.
+    Found { founders: BTreeMap<u64, u64> },
     /// Enter the founding of another member.
     Enter(Founding),
     /// Stop: the cluster has had this node with another data directory.
@@ -176,11 +170,7 @@ impl Candidate {
             Answer::Waiting { .. } | Answer::Removed => return None,
             Answer::Member(report) => match report.freshness {
                 Freshness::Current => return None,
-                Freshness::Unknown if member_count >= self.quorum() => return None,
-                Freshness::Unknown if self.is_restored => {
-                    "runs an earlier version, which cannot tell whether it has run since its restore: upgrade it"
-                }
-                Freshness::Unknown | Freshness::Stale => {
+                Freshness::Stale => {
                     "has data of this cluster, but no quorum: start the members that have data; if a majority has lost its \
                      data, run `banyanctl recover` on that node"
                 }
@@ -192,18 +182,11 @@ impl Candidate {
     /// Decides when no listed member has a cluster. Only the waiting node with the lowest id founds it.
     fn decide_founding(&self, answers: &[Answer]) -> Decision {
         let mut founders = BTreeMap::from([(self.node_id, self.nonce)]);
-        let mut any_permits_downgrade = self.permits_downgrade;
         for (member, answer) in self.others.iter().zip(answers) {
-            if let Answer::Waiting {
-                plan,
-                nonce,
-                permits_downgrade,
-                ..
-            } = answer
+            if let Answer::Waiting { plan, nonce, .. } = answer
                 && *plan == self.plan
             {
                 founders.insert(member.node_id, *nonce);
-                any_permits_downgrade |= permits_downgrade;
             }
         }
         if founders.len() < self.quorum() {
@@ -216,10 +199,7 @@ impl Candidate {
         }
         match founders.keys().next() {
             Some(lowest) if *lowest != self.node_id => Decision::Wait(format!("node {lowest} is to found it")),
-            _ => Decision::Found {
-                founders,
-                keeps_plan: self.is_restored && any_permits_downgrade,
-            },
+            _ => Decision::Found { founders },
         }
     }
 }

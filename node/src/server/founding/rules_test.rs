@@ -14,7 +14,6 @@ fn candidate(node_id: u64) -> Candidate {
             .collect(),
         is_restored: false,
         incarnation: 0,
-        permits_downgrade: false,
         accepts_majority: false,
     }
 }
@@ -58,7 +57,6 @@ fn member(founders: &[(u64, u64)], incarnation: u64, freshness: Freshness) -> An
 fn found(founders: &[(u64, u64)]) -> Decision {
     Decision::Found {
         founders: founders.iter().copied().collect(),
-        keeps_plan: false,
     }
 }
 
@@ -119,17 +117,14 @@ fn a_late_member_enters_only_if_all_confirm_that_it_is_new() {
         late.decide(&[new(Freshness::Current), new(Freshness::Current)], None),
         enters
     );
-    assert_eq!(
-        late.decide(&[new(Freshness::Unknown), new(Freshness::Unknown)], None),
-        enters
-    );
     assert_waits(
         late.decide(&[new(Freshness::Current), silent()], None),
         "has not answered",
     );
-    for freshness in [Freshness::Stale, Freshness::Unknown] {
-        assert_waits(late.decide(&[new(freshness), waiting(2)], None), "banyanctl recover");
-    }
+    assert_waits(
+        late.decide(&[new(Freshness::Stale), waiting(2)], None),
+        "banyanctl recover",
+    );
     let known = member(&[], 1, Freshness::Stale);
     assert_eq!(late.decide(&[known, silent()], None), Decision::DataGone);
     assert_eq!(late.decide(&[Answer::Removed, silent()], None), Decision::Removed);

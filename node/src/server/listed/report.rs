@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use banyan_peer::{HandshakeRefusal, JoinError, Question, Topic};
+use banyan_peer::{JoinError, Question, Topic};
 use banyan_runtime::net::Net;
 use banyan_runtime::random::Random;
 use banyan_service::cluster::drain::DrainState;
@@ -132,14 +132,10 @@ impl Poller<'_> {
             .ask(self.net, request.into())
             .await
             .map_err(|error| match error {
-                JoinError::Refused(HandshakeRefusal::NotAHello) => "runs a version before 0.3: upgrade it".to_owned(),
                 JoinError::Unreachable(answer) if answer == DAMAGED => answer,
                 error => format!("has not answered ({error}): start it with the same list"),
             })?;
-        let (signature, report) = reply
-            .body
-            .split_at_checked(JoinSecret::SIGNATURE_BYTES)
-            .unwrap_or_default();
+        let (signature, report) = reply.split_at_checked(JoinSecret::SIGNATURE_BYTES).unwrap_or_default();
         if !self.secret.has_signed(&poll.signed_bytes(report), signature) {
             return Err("has another `join_secret`: set the same on every node".to_owned());
         }

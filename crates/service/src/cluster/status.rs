@@ -1,7 +1,5 @@
 //! The status that a node reports about itself and its cluster.
 
-mod first;
-
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +13,13 @@ use banyan_consensus::replica::{ClusterMember, Leadership};
 use banyan_core::command::{MemberGoal, TokenHash};
 use banyan_core::keyspace::member::{MemberRow, TokenRow};
 use banyan_origin::Origin;
-use banyan_peer::{Codec, PeerError, Peers, Request, kinds};
+use banyan_peer::{Codec, Peers, Request, kinds};
 use banyan_runtime::memory::Resident;
 use banyan_runtime::metrics::{Recorded, Window};
 use banyan_runtime::simulation;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use self::first::FirstStatus;
 use crate::cluster::expiry::Expiry;
 use crate::cluster::last_backup::LastBackup;
 use crate::cluster::readiness::Readiness;
@@ -33,10 +30,6 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Unknown fields are ignored, and missing ones have their default values. Fields are only added, and never change their meaning.
 pub const STATUS: Request<(), NodeStatus> = Request::new(kinds::STATUS, Codec::EMPTY, Codec::JSON);
-
-/// The same for nodes of version 0.1.
-pub(crate) const FIRST_STATUS: Request<(), FirstStatus> =
-    Request::new(kinds::FIRST_STATUS, Codec::EMPTY, Codec::BINCODE);
 
 /// A node's addresses.
 #[derive(Debug, Clone, Default)]
@@ -57,9 +50,9 @@ pub struct Identity {
 pub struct NodeStatus {
     /// Version of the program.
     pub version: String,
-    /// Feature level of its state; 0 from versions without feature levels, which have the first level.
+    /// Feature level of its state; 0 while it has none.
     pub feature_level: u16,
-    /// The highest feature level that it supports; 0 as above.
+    /// The highest feature level that it supports.
     pub feature_level_max: u16,
     /// Address to which MQTT clients can be redirected; empty if there is none.
     pub mqtt_address: String,
@@ -115,7 +108,7 @@ pub struct NodeStatus {
     pub log_fsync_p99_us: Option<u64>,
     /// Memory of the process, bytes.
     pub memory_bytes: Option<u64>,
-    /// Its memory by parts, and its limit; `None` before version 0.6.
+    /// Its memory by parts, and its limit; `None` while it has no state.
     pub memory: Option<MemberMemory>,
     /// Time since the process started to serve, seconds.
     pub uptime_s: u64,
@@ -386,7 +379,7 @@ impl Status {
             let node = if member.node_id == self.replica.node_id() {
                 Some(self.of_node())
             } else {
-                self.ask_status(member.node_id).await
+                STATUS.send(&self.peers, member.node_id, &(), STATUS_TIMEOUT).await.ok()
             };
             let role = match (leadership.leader == Some(member.node_id), member.voter) {
                 (true, _) => MemberRole::Leader,
@@ -424,17 +417,6 @@ impl Status {
                 .filter(is_open)
                 .map(|(_, row)| (row.expires_at_us, row.voter))
                 .collect(),
-        }
-    }
-
-    async fn ask_status(&self, node_id: u64) -> Option<NodeStatus> {
-        match STATUS.send(&self.peers, node_id, &(), STATUS_TIMEOUT).await {
-            Ok(status) => Some(status),
-            Err(PeerError::Failed(_)) => {
-                let status = FIRST_STATUS.send(&self.peers, node_id, &(), STATUS_TIMEOUT).await;
-                status.ok().map(NodeStatus::from)
-            }
-            Err(_) => None,
         }
     }
 }
