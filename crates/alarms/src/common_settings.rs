@@ -8,7 +8,7 @@ use banyan_core::state::Retention;
 use banyan_peer::{Codec, Request, kinds};
 use serde::{Deserialize, Serialize};
 
-/// Requests the settings of a node. Versions before 0.5 refuse.
+/// Requests the settings of a node.
 pub const COMMON_SETTINGS: Request<(), CommonSettings> =
     Request::new(kinds::COMMON_SETTINGS, Codec::EMPTY, Codec::JSON);
 
@@ -36,14 +36,14 @@ impl CommonSettings {
     }
 }
 
-/// The last answer of each member, this node included; `None` from a version that does not report its settings.
-pub(crate) type Reported = BTreeMap<u64, Option<CommonSettings>>;
+/// The last answer of each member, this node included.
+pub(crate) type Reported = BTreeMap<u64, CommonSettings>;
 
 /// The largest value of each limit among `voters`, once a majority has answered. Every majority overlaps that one, so the leader discards
 /// nothing that a majority would keep.
 pub(crate) fn discard_limits(reported: &Reported, voters: &[u64]) -> Option<DiscardLimits> {
     let answers = Vec::from_iter(voters.iter().filter_map(|id| reported.get(id)));
-    let largest = |value: fn(&CommonSettings) -> u64| answers.iter().copied().flatten().map(value).max();
+    let largest = |value: fn(&CommonSettings) -> u64| answers.iter().copied().map(value).max();
     let limits = DiscardLimits {
         retention: Retention {
             keep_bytes: largest(|settings| settings.message_keep_bytes)?,
@@ -56,11 +56,7 @@ pub(crate) fn discard_limits(reported: &Reported, voters: &[u64]) -> Option<Disc
 
 /// Describes the settings in which `node_id` differs from another member, and has no majority on its side.
 pub(crate) fn difference(reported: &Reported, node_id: u64) -> Option<String> {
-    let all = BTreeMap::from_iter(
-        reported
-            .iter()
-            .filter_map(|(id, settings)| Some((*id, settings.as_ref()?.values()))),
-    );
+    let all = BTreeMap::from_iter(reported.iter().map(|(id, settings)| (*id, settings.values())));
     let differences = all.get(&node_id)?.iter().enumerate().filter_map(|(at, (name, own))| {
         let others = all.iter().filter(|(_, values)| values[at].1 != *own);
         let others = Vec::from_iter(others.map(|(id, values)| format!("{} at node {id}", values[at].1)));
@@ -73,7 +69,7 @@ pub(crate) fn difference(reported: &Reported, node_id: u64) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// The nodes from 1 with these values of `message_keep_bytes`; 0 stands for an earlier version.
+    /// The nodes from 1 with these values of `message_keep_bytes`.
     fn reported(keep_bytes: &[u64]) -> Reported {
         let settings = |message_keep_bytes| CommonSettings {
             message_keep_bytes,
@@ -81,9 +77,7 @@ mod tests {
             node_lost_s: 10,
             plain_user_properties: Vec::new(),
         };
-        (1..)
-            .zip(keep_bytes.iter().map(|bytes| (*bytes > 0).then(|| settings(*bytes))))
-            .collect()
+        (1..).zip(keep_bytes.iter().map(|bytes| settings(*bytes))).collect()
     }
 
     #[test]
@@ -93,7 +87,6 @@ mod tests {
         };
         assert_eq!(limit(&[5]), None);
         assert_eq!(limit(&[5, 9]), Some(9));
-        assert_eq!(limit(&[5, 0, 0]), Some(5));
         assert_eq!(limit(&[5, 5, 5, 9]), Some(5), "node 4 is a learner");
     }
 
@@ -103,7 +96,7 @@ mod tests {
             |keep_bytes: &[u64]| Vec::from_iter((1..=3).filter(|id| difference(&reported(keep_bytes), *id).is_some()));
         assert!(blamed(&[9, 9, 9]).is_empty());
         assert_eq!(blamed(&[9, 5, 9]), [2]);
-        assert_eq!(blamed(&[9, 5, 0]), [1, 2]);
+        assert_eq!(blamed(&[9, 5]), [1, 2]);
         let text = difference(&reported(&[5, 9, 9]), 1).unwrap();
         assert_eq!(text, "message_keep_bytes is 5 here, but 9 at node 2 and 9 at node 3");
     }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use banyan_peer::PeerError;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
@@ -17,7 +16,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(alarms: Alarms, Watched { replica, peers, .. }: Watched) {
     let (node_id, peers) = (replica.node_id(), &peers);
-    let mut reported = Reported::from([(node_id, Some(alarms.common_settings()))]);
+    let mut reported = Reported::from([(node_id, alarms.common_settings())]);
     let mut changes = replica.follow_members();
     loop {
         let members = changes.borrow_and_update().clone();
@@ -36,8 +35,8 @@ pub(crate) async fn run(alarms: Alarms, Watched { replica, peers, .. }: Watched)
             let Some((id, answer)) = answers.next().await else {
                 break;
             };
-            if let Ok(_) | Err(PeerError::Failed(_) | PeerError::InvalidResponse(_)) = answer {
-                reported.insert(id, answer.ok());
+            if let Ok(settings) = answer {
+                reported.insert(id, settings);
             }
         }
         alarms.set(AlarmKind::SettingsDiffer, node_id, difference(&reported, node_id));

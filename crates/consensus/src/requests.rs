@@ -29,7 +29,7 @@ pub(crate) const APPEND: Request<AppendEntriesRequest, HeartbeatResponse> = Requ
 /// The response is a log index.
 pub(crate) const READ_INDEX: Request<(), u64> = Request::new(kinds::READ_INDEX, Codec::EMPTY, Codec::NUMBER);
 
-/// [`READ_INDEX`] with a body, which allows the leader to answer from its lease. Versions up to 0.5 ignore the body.
+/// [`READ_INDEX`] with a body, which allows the leader to answer from its lease.
 pub(crate) const CONFIRM: Request<(), u64> = Request::new(
     kinds::READ_INDEX,
     Codec {

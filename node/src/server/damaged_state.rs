@@ -137,14 +137,12 @@ async fn run_stateless(settings: &Settings, components: &Components, reason: &st
     let handler = Arc::clone(&node);
     let serving = banyan_peer::serve(listeners.peer, node_id, identity, handler, stop_peers.clone());
     let running = async {
-        // A listed node has another way back: under a new id.
-        let waits_for_upgrade = !matches!(&settings.entry, Entry::Listed(list) if list.nodes.addresses().count() > 2);
         let (report, mut removed) = (|phase| node.report(&phase), node.peers.removed());
         let end = tokio::select! {
             biased;
             error = fatal.wait() => Err(error.into()),
             _ = removed.wait_for(|is_removed| *is_removed) => Ok(End::Removed),
-            outcome = node.replica.find_state(waits_for_upgrade, &report) => outcome.map(End::Searched).map_err(RunError::from),
+            outcome = node.replica.find_state(&report) => outcome.map(End::Searched).map_err(RunError::from),
             () = node.keep_addresses() => Err(FatalError::Duplicate(node_id).into()),
             _ = listeners.clients.answer_unavailable(node.condition.subscribe()) => Err(FatalError::TaskEnded("clients").into()),
         };
@@ -234,7 +232,7 @@ impl PeerHandler for StatelessNode {
             kinds::STATUS => Some(STATUS.answer(&body, |()| ready(Ok(self.status())))),
             kinds::VITALS => {
                 let mut vitals = self.alarms.vitals();
-                // No leader of any version hands over to a draining node.
+                // No leader hands over to a draining node.
                 vitals.is_draining = true;
                 Some(VITALS.answer(&body, |()| ready(Ok(vitals))))
             }

@@ -1,8 +1,7 @@
 //! Contact with the cluster: with a leader that a quorum confirms, and that commits its entries.
 //!
 //! Heartbeats prove only that a leader runs. A leader without a quorum still sends them, in search of one. So each node, the leader too,
-//! requests a *confirmation* several times a second. It is a read index that the leader takes from its lease, so it costs no heartbeat. A
-//! leader of version 0.5 or earlier answers it as any other request for a read index.
+//! requests a *confirmation* several times a second. It is a read index that the leader takes from its lease, so it costs no heartbeat.
 
 use std::sync::Weak;
 use std::time::Duration;

@@ -360,7 +360,7 @@ pub(crate) fn raft_config(timings: &Timings) -> Result<openraft::Config, openraf
         backoff: Some("20ms 40ms 80ms ..200ms".to_owned()),
         enable_elect: false,
         enable_pre_vote: Some(true),
-        // A follower that has lost entries stops itself (`data_loss`), except in earlier versions. Those get the entries again.
+        // A follower that has lost entries stops itself (`data_loss`). Its leader must not stop with it.
         allow_log_reversion: Some(true),
         // Otherwise a restarted leader stands for election without a pre-vote, and disturbs its successor.
         enable_leader_restore: Some(false),

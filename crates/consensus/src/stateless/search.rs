@@ -61,37 +61,22 @@ pub enum Outcome {
     NoSource(String),
 }
 
-/// The reason why a member has sent no copy.
-enum Failure {
-    /// It runs a version before 0.6.
-    Unsupported,
-    Other(String),
-}
-
-impl From<TransferError> for Failure {
-    fn from(error: TransferError) -> Self {
-        match error {
-            TransferError::Peer(PeerError::Failed(reason)) if reason.starts_with("unknown stream") => Self::Unsupported,
-            TransferError::Peer(PeerError::Failed(reason)) => Self::Other(reason),
-            // The causes alternate while a node is down.
-            TransferError::Peer(_) => Self::Other("it does not answer".to_owned()),
-            other => Self::Other(other.to_string()),
-        }
+/// The reason why a member has sent no copy, as readable text.
+fn reason_of(error: TransferError) -> String {
+    match error {
+        TransferError::Peer(PeerError::Failed(reason)) => reason,
+        // The causes alternate while a node is down.
+        TransferError::Peer(_) => "it does not answer".to_owned(),
+        other => other.to_string(),
     }
 }
 
 impl StatelessReplica {
     /// Searches for as long as it takes. Unless the outcome is [`Outcome::NoSource`], a normal replica can start afterwards.
     ///
-    /// With `waits_for_upgrade`, the search also continues if all other members run a version that sends no copies.
-    ///
     /// # Errors
     /// The disk cannot be used, or the state has a feature level that this node does not support.
-    pub async fn find_state(
-        &self,
-        waits_for_upgrade: bool,
-        report: &(dyn Fn(Phase) + Sync),
-    ) -> Result<Outcome, ReplicaOpenError> {
+    pub async fn find_state(&self, report: &(dyn Fn(Phase) + Sync)) -> Result<Outcome, ReplicaOpenError> {
         report(Phase::Checking);
         let Some(damage) = self.on_disk(Slot::check).await? else {
             return Ok(Outcome::Sound);
@@ -113,7 +98,7 @@ impl StatelessReplica {
                 biased;
                 () = self.slot.installed.notified() => {}
                 error = self.keep_room() => return Err(error.into()),
-                () = self.request_copies(first, waits_for_upgrade, report) => return Ok(Outcome::NoSource(damage)),
+                never = self.request_copies(first, report) => never,
             }
             match self.on_disk(Slot::check_copy).await? {
                 None => return Ok(Outcome::Replaced),
@@ -151,55 +136,48 @@ impl StatelessReplica {
         others.iter().map(|member| member.node_id).collect()
     }
 
-    /// Requests a copy from one member after the other. Returns only if it gives up.
-    async fn request_copies(&self, first: usize, waits_for_upgrade: bool, report: &(dyn Fn(Phase) + Sync)) {
+    /// Requests a copy from one member after the other, until one has sent it.
+    async fn request_copies(&self, first: usize, report: &(dyn Fn(Phase) + Sync)) -> ! {
         loop {
             let sources = self.sources();
-            let (mut reasons, mut is_hopeless) = (Vec::new(), !waits_for_upgrade && !sources.is_empty());
+            let mut reasons = Vec::new();
             for from in sources.iter().cycle().skip(first).take(sources.len()) {
-                let reason = match self.request_copy(*from, report).await {
+                match self.request_copy(*from, report).await {
+                    // The installation notifies the caller.
                     Ok(()) => std::future::pending().await,
-                    Err(Failure::Unsupported) => "its version sends no copies, so upgrade it".to_owned(),
-                    Err(Failure::Other(reason)) => {
-                        is_hopeless = false;
-                        reason
-                    }
-                };
-                reasons.push((*from, reason));
-            }
-            if is_hopeless {
-                return;
+                    Err(reason) => reasons.push((*from, reason)),
+                }
             }
             report(Phase::Waiting(reasons));
             tokio::time::sleep(PAUSE).await;
         }
     }
 
-    async fn request_copy(&self, from: NodeId, report: &(dyn Fn(Phase) + Sync)) -> Result<(), Failure> {
-        let offer = Offer::request(&self.peers, from, self.log.purged_index()).await?;
+    async fn request_copy(&self, from: NodeId, report: &(dyn Fn(Phase) + Sync)) -> Result<(), String> {
+        let offer = Offer::request(&self.peers, from, self.log.purged_index())
+            .await
+            .map_err(reason_of)?;
         let Some(end) = offer.meta.last_log_id else {
-            return Err(Failure::Other("its state is empty".to_owned()));
+            return Err("its state is empty".to_owned());
         };
         let _ = tokio::time::timeout(LOG_TIMEOUT, self.log.wait_flushed(end.index)).await;
         if !self.has_stored(end) {
             let reason = "its copy is ahead of this node's log, which a leader must continue first";
-            return Err(Failure::Other(reason.to_owned()));
+            return Err(reason.to_owned());
         }
-        let inbox = self.slot.inbox().await.map_err(Failure::Other)?;
+        let inbox = self.slot.inbox().await?;
         report(Phase::Copying(from));
         let slot = Arc::clone(&self.slot);
         let install = move |replacement| slot.install(replacement, end.index);
         match inbox.fetch(offer, install).await {
             // The leader's snapshot takes the place of this copy.
-            Err(TransferError::Replaced) => Err(Failure::Other("the leader is sending its snapshot".to_owned())),
-            Err(TransferError::NoRoom) => Err(Failure::Other(
-                "its copy does not fit on this disk, so make room".to_owned(),
-            )),
+            Err(TransferError::Replaced) => Err("the leader is sending its snapshot".to_owned()),
+            Err(TransferError::NoRoom) => Err("its copy does not fit on this disk, so make room".to_owned()),
             Err(TransferError::Store(error)) => {
                 self.slot.fatal.stop(FatalError::Storage(error.0.clone()));
-                Err(Failure::Other(error.0))
+                Err(error.0)
             }
-            fetched => Ok(fetched?),
+            fetched => fetched.map_err(reason_of),
         }
     }
 

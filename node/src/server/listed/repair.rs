@@ -236,7 +236,7 @@ struct Waiting {
     answer: watch::Sender<String>,
 }
 
-/// Answers polls with an error, which every version takes for a node that has not answered.
+/// Answers polls with an error, so that this node counts as one that has not answered.
 struct DamagedPeer;
 
 impl PeerHandler for DamagedPeer {
