@@ -1,8 +1,6 @@
 //! Writes log lines to standard error, as text or JSON. All fields are [escaped](escape) here, so any of them may contain a
 //! client's text. [Tokens](secrets) are removed from each line.
 
-mod former_targets;
-
 use std::{fmt, io};
 
 use banyan_runtime::{escape, log_queue, secrets};
@@ -16,7 +14,7 @@ use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 ///
 /// `filter` was validated with the settings; an invalid one logs from `info` up.
 pub fn start(format: LogFormat, filter: &str) {
-    let filter = EnvFilter::try_new(former_targets::translate(filter)).unwrap_or_else(|_| EnvFilter::new("info"));
+    let filter = EnvFilter::try_new(filter).unwrap_or_else(|_| EnvFilter::new("info"));
     log_queue::start();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
