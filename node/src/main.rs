@@ -5,7 +5,7 @@
 //! | 0 | success, or stopped on request |
 //! | 1 | any other error |
 //! | 2 | arguments or settings are invalid |
-//! | 3 | storage is damaged or in use |
+//! | 3 | storage is damaged or in use, or the versions of the members do not fit |
 //! | 4 | the cluster is unreachable or has refused the request |
 
 use std::fmt::Display;
@@ -20,7 +20,7 @@ use banyan_core::state::TombstoneBounds;
 use banyan_core::store::seed_key_hashes;
 use banyan_function::ChildProcesses;
 use banyan_node::playground::{self, STOP_WHEN_STDIN_CLOSES};
-use banyan_node::server::Ending;
+use banyan_node::server::{Ending, Node};
 use banyan_node::{allocator, logging, server};
 use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::files::private;
@@ -218,7 +218,13 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
         if matches.get_flag(STOP_WHEN_STDIN_CLOSES) {
             watch_stdin(shutdown.clone());
         }
-        match Box::pin(server::run(settings, components, reload, shutdown)).await {
+        let node = Node {
+            settings,
+            components,
+            reload,
+            shutdown,
+        };
+        match Box::pin(node.run()).await {
             Ok(Ending::Stopped) => Ok(()),
             Ok(Ending::Restart) => Err(restart(&program)),
             Err(error) => Err(Failure::new(error.exit_code(), error)),

@@ -57,11 +57,6 @@ pub(super) fn record(settings: &Settings, disk: &dyn Disk, reason: &str) -> Resu
 /// [`FatalError::Damaged`] if the state cannot be replaced; others as for any node.
 pub(super) async fn replace(settings: &Settings, components: &Components, reason: String) -> Result<Ending, RunError> {
     let (disk, data_dir) = (&*components.disk, &settings.data_dir);
-    if recorded(settings, disk)?.is_none() {
-        // Tasks of the failed start may still have the log or the store open.
-        tracing::error!(reason, "the state is damaged; restarting to replace it");
-        return record(settings, disk, &reason);
-    }
     let damage = match run_stateless(settings, components, &reason).await? {
         End::Removed => {
             enter::mark_removed(settings, disk)?;

@@ -1,6 +1,8 @@
 //! A complete node: starts its parts from the storage up and stops them in reverse order.
 //!
-//! The start has stages. Only a stage can create the next one, so no part runs before those that it needs:
+//! [`Life`] has the phases of a node, and [`Node::run`] passes through them. The rest of this module is the running node.
+//!
+//! Its start has stages. Only a stage can create the next one, so no part runs before those that it needs:
 //!
 //! | stage | what holds |
 //! |---|---|
@@ -17,11 +19,13 @@ mod announce;
 mod clients;
 mod damaged_state;
 mod enter;
+mod error;
 mod file_watch;
 mod files;
 mod first_administrator;
 mod founding;
 mod join;
+mod life;
 mod listed;
 mod listeners;
 mod lost_administrator;
@@ -30,7 +34,6 @@ mod old_copies;
 mod part_settings;
 mod peer_requests;
 mod resources;
-mod run;
 mod scrub;
 
 use std::collections::BTreeSet;
@@ -65,14 +68,15 @@ use tokio_util::sync::CancellationToken;
 
 use self::clients::Serving;
 pub use self::enter::stored_id_counts;
+pub use self::error::RunError;
 use self::file_watch::FileWatch;
 use self::founding::Founder;
+pub use self::life::{Ending, Life, Node};
 use self::listed::ListedNode;
 pub use self::listeners::due_certificates;
 use self::listeners::{Addresses, Certificates, ClientListeners, Listeners, sync_validities};
 use self::part_settings::{alarm_settings, replica_settings, service_settings, telemetry_settings, write_timeout};
 use self::peer_requests::PeerRequests;
-pub use self::run::{Ending, RunError, repair, run};
 
 /// Time limit for disconnecting the clients when the node stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
@@ -120,13 +124,8 @@ struct Connected {
 }
 
 impl Opened {
-    /// Enters the cluster and opens the ports. Ports come first, so that the start fails at once if one is in use.
-    async fn new(mut settings: Settings, components: Components) -> Result<Self, RunError> {
-        enter::refuse_diverged(&settings, &*components.disk)?;
-        settings.node_id = enter::enter(&settings, &components).await?;
-        if let Some(reason) = damaged_state::recorded(&settings, &*components.disk)? {
-            return Err(FatalError::StateDamaged(reason).into());
-        }
+    /// Opens the ports. They come first, so that the start fails at once if one is in use.
+    async fn new(settings: Settings, components: Components) -> Result<Self, RunError> {
         let listeners = Listeners::open(&settings, &components).await?;
         Ok(Self {
             settings,
@@ -387,7 +386,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a node.
+    /// Starts a node that has passed [`Life::Entering`], or that is one of the `members` of its settings.
     ///
     /// # Errors
     /// A listener, the log or the state could not be opened.
@@ -452,55 +451,48 @@ impl Server {
     }
 
     /// Handles the fatal `error` of this node. Damage is recorded in the data directory, and announced to the other members. A node with a damaged
-    /// state or a list of nodes then restarts, to be [repaired](repair).
+    /// state or a list of nodes then restarts, to be repaired.
     ///
     /// # Errors
     /// `error` in all other cases.
     pub async fn fail(&self, error: FatalError) -> Result<Ending, RunError> {
-        let reason = match &error {
-            FatalError::Damaged(reason) => reason,
-            FatalError::StateDamaged(reason) => return self.give_up_state(reason).await,
-            _ => return Err(error.into()),
-        };
-        let Layers {
-            alarms,
-            replica,
-            peers,
-            components,
-            ..
-        } = &self.layers;
-        let written = DirectoryVerdict::Damaged.write(&*components.disk, &self.settings.data_dir, reason);
-        let outlook = match (&self.listed, written) {
-            (Some(_), Ok(())) => Outlook::Restarts,
-            (Some(_), Err(_)) => Outlook::Stops("its data directory cannot be written, so start it on a sound disk"),
-            (None, _) => Outlook::REPLACE,
-        };
-        alarms
-            .announce_damage(replica, peers, &outlook.with_cause(reason))
-            .await;
-        match outlook {
-            Outlook::Restarts => Ok(Ending::Restart),
+        const UNWRITABLE: Outlook<'_> =
+            Outlook::Stops("its data directory cannot be written, so start it on a sound disk");
+        let disk = &*self.layers.components.disk;
+        match &error {
+            FatalError::StateDamaged(reason) => {
+                let ending = damaged_state::record(&self.settings, disk, reason);
+                let outlook = if ending.is_ok() { Outlook::Restarts } else { UNWRITABLE };
+                // Otherwise this node's log may be the longest, and no other node could be elected until it has a state again.
+                futures_util::future::join(self.hand_over(), self.announce_damage(outlook, reason)).await;
+                ending
+            }
+            FatalError::Damaged(reason) => {
+                let written = DirectoryVerdict::Damaged.write(disk, &self.settings.data_dir, reason);
+                let outlook = match (&self.listed, written) {
+                    (Some(_), Ok(())) => Outlook::Restarts,
+                    (Some(_), Err(_)) => UNWRITABLE,
+                    (None, _) => Outlook::REPLACE,
+                };
+                let restarts = matches!(outlook, Outlook::Restarts);
+                self.announce_damage(outlook, reason).await;
+                if restarts {
+                    Ok(Ending::Restart)
+                } else {
+                    Err(error.into())
+                }
+            }
             _ => Err(error.into()),
         }
     }
 
-    async fn give_up_state(&self, reason: &str) -> Result<Ending, RunError> {
+    async fn announce_damage(&self, outlook: Outlook<'_>, reason: &str) {
         let Layers {
-            alarms,
-            replica,
-            peers,
-            components,
-            ..
+            alarms, replica, peers, ..
         } = &self.layers;
-        let ending = damaged_state::record(&self.settings, &*components.disk, reason);
-        let outlook = match ending {
-            Ok(_) => Outlook::Restarts,
-            Err(_) => Outlook::Stops("its data directory cannot be written, so start it on a sound disk"),
-        };
-        let announcement = outlook.with_cause(reason);
-        // Otherwise this node's log may be the longest, and no other node could be elected until it has a state again.
-        futures_util::future::join(self.hand_over(), alarms.announce_damage(replica, peers, &announcement)).await;
-        ending
+        alarms
+            .announce_damage(replica, peers, &outlook.with_cause(reason))
+            .await;
     }
 
     /// Hands the leadership over to a voter that is not damaged, if this node leads.

@@ -3,7 +3,6 @@
 //! That is safe only while the other members have everything, which they show by having a leader without this node. Until then it waits,
 //! without a time limit, and reports its condition to the members and on its own ports.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,15 +34,12 @@ const PAUSE: Duration = Duration::from_millis(300);
 /// A machine that keeps damaging its data must not keep the cluster busy with copies.
 const DAMAGED_COPIES_MAX: usize = 3;
 
-/// Handles the `error` of a start. If it is damage that the cluster can repair, waits until that is safe, and marks the data directory so that
+/// Handles the damage that `error` describes. If the cluster can repair it, waits until that is safe, and marks the data directory so that
 /// the next start moves it aside. The ports of the node must be closed.
 ///
 /// # Errors
 /// `error` in all other cases.
 pub async fn repair(settings: &Settings, components: &Components, error: RunError) -> Result<Ending, RunError> {
-    if !error.is_damage() {
-        return Err(error);
-    }
     let (disk, data_dir) = (&*components.disk, &settings.data_dir);
     let record = Record::read(disk, data_dir).ok().flatten();
     let Some(ids) = record.as_ref().and_then(Record::founding).map(Founding::ids) else {
@@ -159,7 +155,7 @@ impl DamagedNode<'_> {
         tokio::select! {
             biased;
             () = self.poll_until_quorum(list, &*net, &waiting) => {}
-            never = self.keep_announcing(&announcer, &waiting) => match never {},
+            never = self.keep_announcing(&announcer, &waiting) => never,
             never = listeners.clients.answer_unavailable(waiting.answer.subscribe()) => match never {},
         }
         let others = self.others(waiting.nodes.borrow().addresses());
@@ -216,7 +212,7 @@ impl DamagedNode<'_> {
         waiting.answer.send_replace(answer);
     }
 
-    async fn keep_announcing(&self, announcer: &Announcer, waiting: &Waiting) -> Infallible {
+    async fn keep_announcing(&self, announcer: &Announcer, waiting: &Waiting) -> ! {
         loop {
             let others = self.others(waiting.nodes.borrow().addresses());
             let text = Outlook::Waits(&waiting.obstacle.borrow()).with_cause(&self.cause);

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use banyan_consensus::replica::ReplicaOpenError;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::state::TombstoneBounds;
-use banyan_node::server::{Ending, RunError, Server, repair};
+use banyan_node::server::{self, Ending, Life, RunError, Server};
 use banyan_service::components::Components;
 use banyan_settings::join_token::JoinToken;
 use banyan_settings::{Address, Entry, InitialMember, Settings};
@@ -372,11 +372,26 @@ impl SimNode {
         };
         self.prepare_listed_start(&mut settings);
         let was_removed = self.removals() > 0;
-        let exit = match Server::start(settings.clone(), components.clone()).await {
-            Ok(_) if was_removed => panic!("node {} was removed, but starts again", self.id),
-            Ok(server) => self.serve(server).await,
-            Err(RunError::Fatal(error)) if self.is_unprovoked(&error) => self.exit_of(Err(error.into())),
-            Err(error) => self.exit_of(repair(&settings, &components, error).await),
+        let mut node = server::Node {
+            settings,
+            components,
+            reload: tokio::sync::watch::Sender::new(()).subscribe(),
+            shutdown: Default::default(),
+        };
+        let mut phase = Life::Entering;
+        let exit = loop {
+            phase = match phase {
+                Life::Running(_) if was_removed => panic!("node {} was removed, but starts again", self.id),
+                Life::Running(server) => break self.serve(*server).await,
+                // A replacement would hide the bug that has caused this damage.
+                Life::StateDamaged(reason) if !self.stores.has_rotted() => {
+                    break self.exit_of(Err(FatalError::StateDamaged(reason).into()));
+                }
+                // The run itself replaces such a node.
+                Life::RolledBack(node_id) => break self.exit_of(Err(FatalError::RolledBack(node_id).into())),
+                Life::Ended(ending) => break self.exit_of(ending),
+                phase => Box::pin(node.advance(phase)).await,
+            };
         };
         if exit.is_refusal {
             *self.refused.lock() = Some(life);

@@ -1,28 +1,12 @@
-//! Runs a node until it is shut down, fails, or is removed from its cluster.
+//! The errors that end a node, and their exit codes.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use banyan_consensus::replica::ReplicaOpenError;
-use banyan_service::components::Components;
-use banyan_settings::{Entry, Settings};
 use banyan_storage::StoreOpenError;
 use banyan_storage::fatal::{Fatal, FatalError};
 use banyan_storage::log::LogError;
 use banyan_storage::os_error::remedy_in;
-use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-
-use super::{Server, damaged_state, enter, listed};
-
-/// How a node has ended without an error.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
-    /// It has stopped on request.
-    Stopped,
-    /// It must start again with the same settings, because its id changes or its data is damaged. Every part of a running node depends on both.
-    Restart,
-}
 
 /// The reason why a node did not start, or stopped by itself.
 #[derive(Debug, thiserror::Error)]
@@ -131,89 +115,5 @@ impl RunError {
                 | FatalError::OldMember { .. },
             ) => 3,
         }
-    }
-}
-
-/// Runs a node until `shutdown` is cancelled and everything is stopped in order. Each notification of `reload` reloads
-/// its certificates.
-///
-/// # Errors
-/// The node did not start, or had to stop by itself.
-pub async fn run(
-    mut settings: Settings,
-    components: Components,
-    reload: watch::Receiver<()>,
-    shutdown: CancellationToken,
-) -> Result<Ending, RunError> {
-    let entered = tokio::select! {
-        () = shutdown.cancelled() => return Ok(Ending::Stopped),
-        entered = enter::enter(&settings, &components) => entered,
-    };
-    settings.node_id = entered?;
-    let disk = Arc::clone(&components.disk);
-    match serve(settings.clone(), components, reload, shutdown).await {
-        // The next start moves the data aside, and the cluster admits the node as it does one with a new disk.
-        Err(RunError::Fatal(FatalError::RolledBack(node))) if matches!(settings.entry, Entry::Listed(_)) => {
-            tracing::warn!(node, "replacing this node automatically, since it has a list of nodes");
-            enter::mark_removed(&settings, &*disk).map(|()| Ending::Restart)
-        }
-        ending => ending,
-    }
-}
-
-/// Handles the `error` of a start with the smallest remedy: replaces a damaged state, or else the whole node if it has a list of nodes.
-///
-/// # Errors
-/// `error` is not damage, or neither remedy is possible.
-pub async fn repair(settings: &Settings, components: &Components, mut error: RunError) -> Result<Ending, RunError> {
-    if let RunError::Fatal(FatalError::StateDamaged(reason)) = error {
-        match Box::pin(damaged_state::replace(settings, components, reason)).await {
-            Ok(ending) => return Ok(ending),
-            Err(remaining) => error = remaining,
-        }
-    }
-    listed::repair(settings, components, error).await
-}
-
-async fn serve(
-    settings: Settings,
-    components: Components,
-    mut reload: watch::Receiver<()>,
-    shutdown: CancellationToken,
-) -> Result<Ending, RunError> {
-    let server = match Server::start(settings.clone(), components.clone()).await {
-        Ok(server) => server,
-        Err(error) => {
-            return tokio::select! {
-                biased;
-                repaired = repair(&settings, &components, error) => repaired,
-                () = shutdown.cancelled() => Ok(Ending::Stopped),
-            };
-        }
-    };
-    let reloading = async {
-        while reload.changed().await.is_ok() {
-            server.reload_certificates();
-        }
-        // All senders are dropped: no further reloads.
-        std::future::pending::<()>().await;
-    };
-    let drained = async {
-        shutdown.cancelled().await;
-        server.drain_before_stop().await;
-    };
-    let ending = tokio::select! {
-        () = reloading => Ok(Ending::Stopped),
-        () = drained => Ok(Ending::Stopped),
-        () = server.needs_restart() => Ok(Ending::Restart),
-        () = server.removed() => server.mark_removed(),
-        error = server.fatal.wait() => return server.fail(error).await,
-    };
-    let fatal = server.fatal.clone();
-    server.stop().await;
-    match (ending?, fatal.error()) {
-        (_, Some(error)) => Err(error.into()),
-        _ if shutdown.is_cancelled() => Ok(Ending::Stopped),
-        (ending, None) => Ok(ending),
     }
 }
