@@ -102,7 +102,7 @@ impl Housekeeper {
         let continues = state.trim_was_full();
         if let Some(DiscardLimits { mut retention, .. }) = limits.filter(|_| is_new || continues) {
             retention.keep_us = retention.keep_us.saturating_add(clock.doubted_us());
-            if state.trim_due(retention)?
+            if state.trim_due(retention)
                 && (continues
                     || !state.trim_can_wait(retention)
                     || !self.trim_pace.waits(now_us, state.message_bytes()))

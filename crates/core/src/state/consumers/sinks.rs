@@ -6,7 +6,7 @@ use super::Consumers;
 use super::retention::{Interest, Wants, is_waiting};
 use crate::command::{ChangeSink, JobChange, SinkHold};
 use crate::delivery_outcome::{ConsumerKind, DeliveryCounters, DeliveryOutcome, DropCause};
-use crate::feature::{ADDRESSES_SINKS, COUNTS_MESSAGES, RESCUES_FOR_SINKS, TELLS_COPIES_APART};
+use crate::feature::{ADDRESSES_SINKS, RESCUES_FOR_SINKS, TELLS_COPIES_APART};
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
 use crate::keyspace::sync::{Row, Table};
@@ -247,10 +247,7 @@ impl StateSnapshot {
     /// The last message after the cursor of `queue` that retention may have dropped.
     #[must_use]
     pub fn dropped_of(&self, queue: &SinkQueue) -> Option<MessagePosition> {
-        match self.feature_level >= COUNTS_MESSAGES {
-            true => Some(queue.lost_through).filter(|lost| *lost > queue.cursor),
-            false => self.backlogs.mark_after(queue, self.position.dropped_through),
-        }
+        Some(queue.lost_through).filter(|lost| *lost > queue.cursor)
     }
 
     /// Whether the message at `position` still waits for the sink `name`, so that retention has not counted it as dropped.

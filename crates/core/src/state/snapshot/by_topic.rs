@@ -10,7 +10,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::waiting::damaged;
-use crate::feature::COUNTS_MESSAGES;
 use crate::keyspace::job::own_backlog;
 use crate::keyspace::message::message_key;
 use crate::keyspace::name_search::{Effort, NameSearch, NextName};
@@ -68,13 +67,6 @@ impl StateSnapshot {
             .map(Some)
             .chain([None]);
         for name in names.filter(|_| !self.backlogs.by_size.is_empty()) {
-            // Starting at the mark skips the deleted rows before it. Where drops are counted, entries may precede it.
-            let mark = self
-                .backlogs
-                .marks
-                .get(&name)
-                .filter(|_| self.feature_level < COUNTS_MESSAGES);
-            let first = mark.map_or(first, |mark| first.max(*mark));
             for entry in entries_of(&self.store, &name, first).take(rows_max.max(1)) {
                 found.push(entry?.0);
             }

@@ -365,7 +365,9 @@ impl World {
                     keep_bytes: keep_bytes.unwrap_or(u64::MAX),
                     keep_us: keep_us.unwrap_or(u64::MAX),
                 };
-                let due = self.h.state.trim_due(retention).unwrap();
+                // No leader asks below the floor.
+                let due = self.h.state.feature_level() < crate::feature::FeatureLevel::FLOOR
+                    || self.h.state.trim_due(retention);
                 let before = self.h.state.snapshot();
                 self.h
                     .state

@@ -33,7 +33,7 @@ fn receive_all(h: &mut Harness, connection: Connection) {
 
 fn trim(h: &mut Harness, limit: u32, keep_bytes: u64) {
     let keep_us = u64::MAX;
-    while h.state.trim_due(Retention { keep_bytes, keep_us }).unwrap() {
+    while h.state.trim_due(Retention { keep_bytes, keep_us }) {
         h.items(&[Item::Trim {
             limit,
             keep_bytes,
@@ -196,17 +196,14 @@ fn messages_of_the_former_level_enter_the_backlogs() {
     publish(&mut h, "cmd/1", 1);
     publish(&mut h, "data/1", 50);
     receive_all(&mut h, back_end);
-    trim(&mut h, 30, u64::MAX);
+    let trim_once = Item::Trim {
+        limit: 10,
+        keep_bytes: u64::MAX,
+        keep_us: u64::MAX,
+    };
+    h.items(std::slice::from_ref(&trim_once));
     assert_eq!(h.state.message_count(), 51);
-    let (limit, keep_bytes, keep_us) = (10, u64::MAX, u64::MAX);
-    h.items(&[
-        Item::RaiseLevel(FeatureLevel::KNOWN),
-        Item::Trim {
-            limit,
-            keep_bytes,
-            keep_us,
-        },
-    ]);
+    h.items(&[Item::RaiseLevel(FeatureLevel::KNOWN), trim_once]);
     h.run(put("cmd/1", "latest"));
     publish(&mut h, "cmd/1", 1);
     assert_eq!(by_topic(&mut h, "cmd/1"), None);

@@ -326,6 +326,14 @@ fn a_record_that_moves_between_two_reads_is_read_once() {
     assert_eq!(revisions, [3, 4, 5, 6]);
 }
 
+/// Only a leader asks whether a trim is due, and it does not ask below the floor.
+#[track_caller]
+fn assert_trim_due(h: &Harness, retention: Retention, is_due: bool) {
+    if h.state.feature_level() >= crate::feature::FeatureLevel::FLOOR {
+        assert_eq!(h.state.trim_due(retention), is_due);
+    }
+}
+
 #[test]
 fn rows_go_when_the_last_cursor_has_passed() {
     for mut h in both_levels() {
@@ -333,12 +341,12 @@ fn rows_go_when_the_last_cursor_has_passed() {
         for payload in ["1", "2", "3"] {
             h.run(put("a", payload));
         }
-        assert!(!h.state.trim_due(FOREVER).unwrap());
+        assert_trim_due(&h, FOREVER, false);
         catch_up(&mut h, MessagePosition::default(), at(1));
-        assert!(h.state.trim_due(FOREVER).unwrap());
+        assert_trim_due(&h, FOREVER, true);
         trim(&mut h, FOREVER);
         assert_eq!(kept(&mut h), [2]);
-        assert!(!h.state.trim_due(FOREVER).unwrap());
+        assert_trim_due(&h, FOREVER, false);
         // A record that all cursors have passed is not moved into a row.
         catch_up(&mut h, at(1), at(3));
         h.run(put("a", "4"));
@@ -408,14 +416,14 @@ fn retention_drops_the_oldest_and_records_the_position() {
             keep_bytes: 2 * row_bytes + 1,
             ..FOREVER
         };
-        assert!(h.state.trim_due(retention).unwrap());
+        assert_trim_due(&h, retention, true);
         trim(&mut h, retention);
         assert_eq!(kept(&mut h), [2, 4, 5]);
         assert_eq!(dropped_through(&mut h.state), at(3));
         // Without backlogs, one mark moves all sessions on. With them, each filter has its own.
         let has_one_mark = h.state.position().feature_level.number() == 3;
         assert_eq!(h.state.low_water() == Some(at(3)), has_one_mark);
-        assert!(!h.state.trim_due(retention).unwrap());
+        assert_trim_due(&h, retention, false);
         let nothing = Retention {
             keep_bytes: 0,
             ..FOREVER
@@ -445,7 +453,7 @@ fn age_counts_from_when_a_message_was_kept() {
         // The first message was moved to a row later, but still has the lower position.
         h.now_us += 1;
         h.run(event("b"));
-        assert!(h.state.trim_due(retention).unwrap());
+        assert_trim_due(&h, retention, true);
         trim(&mut h, retention);
         assert_eq!(kept(&mut h), [4]);
         assert_eq!(dropped_through(&mut h.state), at(2));

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::feature::ADDRESSES_SINKS;
 use crate::position::MessagePosition;
 use crate::state::{Group, Session, StateSnapshot};
 use crate::topic::TopicName;
@@ -49,12 +48,10 @@ impl StateSnapshot {
     #[must_use]
     pub fn logs_event(&self, topic: &TopicName) -> bool {
         let has_policy = |text: &Bytes| self.groups.get(text).is_some_and(|group| group.policy().is_some());
-        self.feature_level >= ADDRESSES_SINKS
-            && (self
-                .sinks()
-                .values()
-                .any(|sink| sink.input.matches(topic, MessagePosition::END))
-                || !self.groups.policies.is_empty() && self.groups.matching(topic).iter().any(has_policy))
+        self.sinks()
+            .values()
+            .any(|sink| sink.input.matches(topic, MessagePosition::END))
+            || !self.groups.policies.is_empty() && self.groups.matching(topic).iter().any(has_policy)
     }
 
     /// The groups with a policy that an event of `topic` outside the log does not reach, because no member is connected.

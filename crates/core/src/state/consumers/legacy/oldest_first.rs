@@ -18,11 +18,7 @@ use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
 use crate::state::{ApplyError, Retention};
-use crate::store::{Direction, StoreError, StoreSnapshot};
-
-/// Rows that [`Consumers::is_oldest_due`] examines: more than one, because a recently superseded old record is stored as a young
-/// row before older ones.
-const LOOK_AHEAD_ROWS: u32 = 16;
+use crate::store::{Direction, StoreSnapshot};
 
 /// The first stored rows, and the number of those that are due.
 struct Front {
@@ -59,19 +55,6 @@ impl Consumers {
         }
         self.stored.trimmed_through = through;
         Ok(())
-    }
-
-    /// Whether [`trim_oldest_first`](Self::trim_oldest_first) would drop a message.
-    pub(in crate::state::consumers) fn is_oldest_due(
-        &self,
-        rows: &Rows,
-        retention: Retention,
-    ) -> Result<bool, StoreError> {
-        match self.front(rows, LOOK_AHEAD_ROWS, retention) {
-            Ok(front) => Ok(front.due > 0),
-            Err(ApplyError::Store(error)) => Err(error),
-            Err(other) => Err(StoreError(other.to_string())),
-        }
     }
 
     /// No session waits for a message up to here.

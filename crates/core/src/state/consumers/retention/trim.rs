@@ -5,7 +5,6 @@ use crate::limits::TRIM_CHUNK_MESSAGES_MAX;
 use crate::state::consumers::Consumers;
 use crate::state::rows::Rows;
 use crate::state::{ApplyError, State};
-use crate::store::StoreError;
 
 /// Retention limits for messages that sessions wait for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,14 +34,9 @@ impl Consumers {
 
 impl State {
     /// Whether trimming with `retention` would drop anything now.
-    ///
-    /// # Errors
-    /// The store could not be read, or is damaged.
-    pub fn trim_due(&self, retention: Retention) -> Result<bool, StoreError> {
-        if self.rows.level() >= HAS_BACKLOGS {
-            return Ok(self.consumers.backlogs_due(&self.rows, retention));
-        }
-        self.consumers.is_oldest_due(&self.rows, retention)
+    #[must_use]
+    pub fn trim_due(&self, retention: Retention) -> bool {
+        self.consumers.backlogs_due(&self.rows, retention)
     }
 
     /// Whether the last `Trim` has ended at its limit. A hint for the leader, and no part of the state.
