@@ -7,7 +7,6 @@ use axum::response::Response;
 use banyan_api::job::JobState;
 use banyan_core::command::JobChange;
 use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
-use banyan_core::feature::COUNTS_MESSAGES;
 use banyan_core::keyspace::job::SinkQueue;
 use banyan_mqtt::packet::ConnAck;
 use banyan_mqtt::{Packet, QoS, ReasonCode};
@@ -157,13 +156,13 @@ async fn an_event_outside_the_log_does_not_overtake_stored_messages() {
 
 /// Waits until the sink has reported `count` delivered messages. Returns the numbers of dropped ones, and of rescued ones among these.
 async fn dropped_and_rescued(cluster: &Cluster, count: u64) -> (u64, u64) {
-    let report = cluster
+    cluster
         .await_report::<SinkKind>(|report| report.passed.delivered == count)
         .await;
     let counters = cluster.row::<SinkKind>().input.counters;
     (
         counters.of(DeliveryOutcome::Dropped(DropCause::Retention)),
-        counters.of(DeliveryOutcome::Rescued) + report.passed.rescued,
+        counters.of(DeliveryOutcome::Rescued),
     )
 }
 
@@ -210,33 +209,29 @@ async fn a_batch_has_at_most_500_items_and_the_report_releases_them() {
 
 #[tokio::test(start_paused = true)]
 async fn a_sent_message_that_retention_drops_during_its_report_counts_once() {
-    for level in [COUNTS_MESSAGES, COUNTS_MESSAGES.next()] {
-        let cluster = Cluster::at(level);
-        let (node, hook) = start_sink(&cluster, json!({}));
-        publish(&cluster, &numbers(0..3));
-        // The messages reach the webhook before the next command of the node.
-        let sending = Arc::clone(&node);
-        hook.answer(move |_| {
-            *sending.trims_before_commit.lock() = true;
-            Some(response(200, ""))
-        });
-        assert_eq!(dropped_and_rescued(&cluster, 3).await, (3, 3), "at level {level}");
-    }
+    let cluster = Cluster::new();
+    let (node, hook) = start_sink(&cluster, json!({}));
+    publish(&cluster, &numbers(0..3));
+    // The messages reach the webhook before the next command of the node.
+    let sending = Arc::clone(&node);
+    hook.answer(move |_| {
+        *sending.trims_before_commit.lock() = true;
+        Some(response(200, ""))
+    });
+    assert_eq!(dropped_and_rescued(&cluster, 3).await, (3, 3));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_that_retention_drops_during_its_request_counts_once_at_each_level() {
-    for level in [COUNTS_MESSAGES, COUNTS_MESSAGES.next()] {
-        let cluster = Cluster::at(level);
-        let (_, hook) = start_sink(&cluster, json!({}));
-        publish(&cluster, &numbers(0..3));
-        let trimmed = Arc::clone(&cluster);
-        hook.answer(move |_| {
-            trimmed.trim();
-            Some(response(200, ""))
-        });
-        assert_eq!(dropped_and_rescued(&cluster, 3).await, (3, 3), "at level {level}");
-    }
+async fn a_message_that_retention_drops_during_its_request_counts_once() {
+    let cluster = Cluster::new();
+    let (_, hook) = start_sink(&cluster, json!({}));
+    publish(&cluster, &numbers(0..3));
+    let trimmed = Arc::clone(&cluster);
+    hook.answer(move |_| {
+        trimmed.trim();
+        Some(response(200, ""))
+    });
+    assert_eq!(dropped_and_rescued(&cluster, 3).await, (3, 3));
 }
 
 #[tokio::test(start_paused = true)]

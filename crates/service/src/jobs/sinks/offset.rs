@@ -1,7 +1,6 @@
 //! The offset of a sink: how far it has read and sent its items.
 
 use banyan_api::sink::{GapReason, SinkGap};
-use banyan_core::feature::{COUNTS_MESSAGES, FeatureLevel};
 use banyan_core::position::MessagePosition;
 use serde::{Deserialize, Serialize};
 
@@ -49,17 +48,6 @@ impl SinkOffset {
     /// Lets a sink in the mode `state` begin a new pass.
     pub fn start_over(&mut self) {
         self.read = ItemKey::default();
-    }
-
-    /// The position up to which the sink needs no stored message. Below the `level` of counts, the marks of retention are found from
-    /// there, so it stays before a gap until the target has that.
-    pub(super) fn cursor(&self, level: FeatureLevel) -> MessagePosition {
-        if level >= COUNTS_MESSAGES {
-            self.read
-        } else {
-            self.whole
-        }
-        .position()
     }
 
     pub(super) fn begin_after(&mut self, cursor: MessagePosition) {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use banyan_api::sink::{GapReason, SinkGap, SinkMode, SinkSettings};
 use banyan_api::url::BrokerUrl;
 use banyan_broker::{Broker, ChangeWatch, Message};
-use banyan_core::feature::ADDRESSES_SINKS;
 use banyan_core::keyspace::Tombstone;
 use banyan_core::keyspace::job::{Sink, SinkQueue};
 use banyan_core::position::MessagePosition;
@@ -263,7 +262,7 @@ impl ItemReader {
                     return Ok(());
                 }
                 if self.is_its_message(&row, queue, pass) {
-                    match self.has_expired(snapshot, &row.change, batch.expiry_time_us) {
+                    match self.has_expired(&row.change, batch.expiry_time_us) {
                         true => batch.expired.push(key.position()),
                         false if batch.add(key, &row, ages) => {}
                         false => return Ok(()),
@@ -340,10 +339,9 @@ impl ItemReader {
     }
 
     /// The expiry of an event is a deadline for its delivery. That of a value only ends its time as the state, and a deletion follows.
-    fn has_expired(&self, snapshot: &StateSnapshot, change: &Change, now_us: u64) -> bool {
-        let is_sent_anyway = matches!(change.kind, ChangeKind::Put { .. }) && snapshot.feature_level >= ADDRESSES_SINKS;
+    fn has_expired(&self, change: &Change, now_us: u64) -> bool {
         self.mode == SinkMode::Messages
-            && !is_sent_anyway
+            && !matches!(change.kind, ChangeKind::Put { .. })
             && change.expires_at_us().is_some_and(|at_us| at_us <= now_us)
     }
 

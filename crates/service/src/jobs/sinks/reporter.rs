@@ -3,19 +3,14 @@
 //! Retention may drop a message after the sink has read it, and apply then counts it as lost. So a report names the messages that
 //! it counts, as the progress of a session does, and apply counts those among them that were dropped as *rescued*.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::url::BrokerUrl;
 use banyan_core::command::{ChangeSink, GiveUp, JobChange, Operation};
-use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
-use banyan_core::feature::RESCUES_FOR_SINKS;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
-use banyan_core::store::StoreError;
-use banyan_runtime::blocking;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -26,8 +21,6 @@ use crate::jobs::{Assignment, JobKind, encode};
 
 /// The number of passed messages at which the sink waits for its report. With those of one more batch, they fit into one command.
 const PASSED_MAX: usize = 8_192;
-/// Attempts to store a report between two steps of retention, below the feature level at which apply counts rescued messages.
-const CHECKED_ATTEMPTS: usize = 8;
 /// The longest time for which a report waits for the next write. After a power failure within it, the sink repeats its last batch.
 const POSTPONED_MAX: Duration = Duration::from_secs(60);
 
@@ -106,7 +99,7 @@ impl Reporter {
 
     /// Notes whether a postponed report has been stored. Returns the row, if reports for it may be postponed.
     fn follow_row(&self, stored: &mut Option<SinkReport>) -> Option<Sink> {
-        if !self.is_for_broker || self.node.feature_level() < RESCUES_FOR_SINKS {
+        if !self.is_for_broker {
             return None;
         }
         let row = self.node.definitions().sinks.get(&self.name).cloned();
@@ -152,34 +145,12 @@ impl Reporter {
     }
 
     async fn propose(&self, stored: &mut Option<SinkReport>, give_up: Option<GiveUp>) -> bool {
-        // Below this level the node counts the rescued messages, and apply refuses its report if retention has dropped more since.
-        for _ in (0..CHECKED_ATTEMPTS).take_while(|_| self.node.feature_level() < RESCUES_FOR_SINKS) {
-            let Ok(seen_lost) = self.count_rescued() else {
-                return false;
-            };
-            let is_stored = self.propose_once(stored, give_up.clone(), seen_lost).await;
-            let sinks = self.node.definitions().sinks;
-            if is_stored || seen_lost.is_none() || sinks.get(&self.name).map(lost_count) == seen_lost {
-                return is_stored;
-            }
-        }
-        // Below that level, the messages that retention drops during this commit may count as delivered and as dropped.
-        let is_counted = self.node.feature_level() >= RESCUES_FOR_SINKS || self.count_rescued().is_ok();
-        is_counted && self.propose_once(stored, give_up, None).await
-    }
-
-    async fn propose_once(
-        &self,
-        stored: &mut Option<SinkReport>,
-        give_up: Option<GiveUp>,
-        seen_lost: Option<u64>,
-    ) -> bool {
         let Current { report, passed } = self.current.lock().clone();
         if give_up.is_none() && stored.as_ref() == Some(&report) {
             return true;
         }
         let mut change = self.command(&report, passed);
-        (change.give_up, change.seen_lost) = (give_up, seen_lost);
+        change.give_up = give_up;
         let is_stored = matches!(self.node.write(Operation::from(change)).await, Ok(Outcome::Synced));
         if is_stored {
             self.release(&report);
@@ -189,17 +160,12 @@ impl Reporter {
     }
 
     fn command(&self, report: &SinkReport, passed: Vec<MessagePosition>) -> ChangeSink {
-        let (job, level) = (
-            JobChange::Report(self.node.id(), encode(report)),
-            self.node.feature_level(),
-        );
+        let job = JobChange::Report(self.node.id(), encode(report));
         let mut change = SinkKind::command(&self.name, &self.sink, job);
         if !self.sink.input.filters.is_empty() {
-            change.hold.cursor = report.offset.cursor(level);
+            change.hold.cursor = report.offset.position();
         }
-        if level >= RESCUES_FOR_SINKS {
-            change.passed = passed;
-        }
+        change.passed = passed;
         change
     }
 
@@ -208,36 +174,4 @@ impl Reporter {
         let read = stored.offset.read.position();
         self.current.lock().passed.retain(|position| *position > read);
     }
-
-    /// Moves the passed messages that retention has dropped into the report's count of rescued ones. Returns the number of messages
-    /// that retention has dropped so far, if it can still drop a passed one.
-    fn count_rescued(&self) -> Result<Option<u64>, StoreError> {
-        let passed = self.current.lock().passed.clone();
-        if passed.is_empty() {
-            return Ok(None);
-        }
-        let snapshot = self.node.snapshot();
-        let Some(sink) = snapshot.sinks().get(&self.name) else {
-            return Ok(None);
-        };
-        let (queue, mut rescued) = (&sink.input, BTreeSet::new());
-        for position in passed
-            .into_iter()
-            .filter(|at| queue.cursor < *at && *at <= queue.lost_through)
-        {
-            let waits = || snapshot.waits_for_sink(&self.name, queue, position);
-            if !blocking::read(snapshot.may_block(), waits)? {
-                rescued.insert(position);
-            }
-        }
-        let current = &mut *self.current.lock();
-        current.passed.retain(|position| !rescued.contains(position));
-        current.report.passed.rescued += rescued.len() as u64;
-        Ok((!current.passed.is_empty()).then(|| lost_count(sink)))
-    }
-}
-
-/// The number of messages of `sink` that retention has dropped.
-fn lost_count(sink: &Sink) -> u64 {
-    sink.input.counters.of(DeliveryOutcome::Dropped(DropCause::Retention))
 }
