@@ -57,8 +57,8 @@ pub struct Found {
     pub client_id: String,
     /// Its client and traffic.
     pub connection: Connection,
-    /// The number of its messages without an acknowledgement; `None` from a node of an earlier version.
-    pub in_flight: Option<u16>,
+    /// The number of its messages without an acknowledgement.
+    pub in_flight: u16,
     /// The number of its subscriptions that the replicated state lacks.
     pub unstored_count: usize,
     /// Those subscriptions, if only this connection was requested.
@@ -183,7 +183,8 @@ fn describe(broker: &Broker, outbox: &Outbox, with_subscriptions: bool, now: Ins
         bytes_sent: activity.bytes_sent,
         refusals: activity.refusals,
     };
-    let (views, in_flight) = (activity.views.clone(), Some(activity.in_flight));
+    let views = activity.views.clone();
+    let in_flight = activity.in_flight;
     drop(activity);
     let mut found = Found {
         fence: outbox.id(),

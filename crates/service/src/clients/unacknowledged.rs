@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use banyan_core::command::{Operation, Shed};
-use banyan_core::feature::SHEDS_UNACKNOWLEDGED;
 use banyan_core::party::Party;
 use banyan_core::position::MessagePosition;
 use banyan_core::share::Usage;
@@ -40,8 +39,10 @@ pub(crate) async fn keep_bounding(layers: Layers) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let former = std::mem::take(&mut survey);
-        let is_active = replica.is_leader() && replica.feature_level() >= SHEDS_UNACKNOWLEDGED;
-        let Some(limits) = replica.discard_limits().filter(|_| is_active) else {
+        if !replica.is_leader() {
+            continue;
+        }
+        let Some(limits) = replica.discard_limits() else {
             continue;
         };
         let bytes_min = if simulation::sheds_early() { 0 } else { BYTES_MIN };

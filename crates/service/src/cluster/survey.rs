@@ -11,7 +11,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The answers to a request.
 pub(crate) struct Survey<A> {
     pub(crate) answers: Vec<A>,
-    /// The members without an answer. Those of an earlier version are among them.
+    /// The members without an answer.
     pub(crate) silent: Vec<u64>,
 }
 

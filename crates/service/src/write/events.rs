@@ -9,7 +9,6 @@ use banyan_alarms::{AlarmKind, Alarms};
 use banyan_broker::Broker;
 use banyan_consensus::Replica;
 use banyan_core::command::{Event, Operation};
-use banyan_core::feature::COUNTS_UNSTORED;
 use banyan_core::security::{Directory, Mode};
 use banyan_core::state::Receiver;
 use banyan_core::topic::TopicName;
@@ -130,10 +129,10 @@ impl Events {
         }
         access.authorize(&operation)?;
         if let Operation::Event(event) = operation {
-            // Below that level, each sink sends or counts the event itself.
-            let is_for_sinks = route == Route::Direct || self.replica.feature_level() < COUNTS_UNSTORED;
-            if route != Route::Direct {
-                self.unstored.count(&self.replica, &event.topic, !is_for_sinks);
+            // Sinks take an event that needed the log only from the log.
+            let is_for_sinks = route == Route::Direct;
+            if !is_for_sinks {
+                self.unstored.count(&self.replica, &event.topic);
             }
             self.send(event, Envelope { rules, after }, is_for_sinks);
         }
@@ -145,14 +144,12 @@ impl Events {
         self.unstored.keep_proposing(&layers).await;
     }
 
-    fn send(&self, mut event: Event, envelope: Envelope, is_for_sinks: bool) {
+    fn send(&self, event: Event, envelope: Envelope, is_for_sinks: bool) {
         let kind = if is_for_sinks {
             kinds::EVENT
         } else {
             kinds::UNSTORED_EVENT
         };
-        // All members at this feature level can decode it.
-        event.metadata.lower_to(self.replica.feature_level());
         let members = self.replica.members();
         if members.len() > 1 {
             let encoded = message::encode_event(&event, envelope);

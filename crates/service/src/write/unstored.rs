@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use banyan_consensus::Replica;
 use banyan_core::command::{CountUnstored, Operation};
-use banyan_core::feature::COUNTS_UNSTORED;
 use banyan_core::position::MessagePosition;
 use banyan_core::topic::TopicName;
 use banyan_origin::ProposeError;
@@ -25,21 +24,20 @@ const PART_MAX: usize = 64;
 pub(crate) struct Unstored(Mutex<CountUnstored>);
 
 impl Unstored {
-    /// Counts an event of `topic`. Sinks count only if the event does not reach them.
-    pub(crate) fn count(&self, replica: &Replica, topic: &TopicName, counts_sinks: bool) {
-        let (snapshot, mut sums) = (replica.snapshot(), CountUnstored::default());
+    /// Counts an event of `topic` for each keep rule, sink and group that misses it.
+    pub(crate) fn count(&self, replica: &Replica, topic: &TopicName) {
+        let snapshot = replica.snapshot();
         let rules = snapshot.definitions().keeps.rules.matching(topic);
-        sums.rules = rules.map(|(name, _)| (name.clone(), (1, topic.detach()))).collect();
-        if counts_sinks {
-            let sinks = snapshot.sinks().iter();
-            let sinks = sinks.filter(|(_, sink)| sink.input.matches(topic, MessagePosition::END));
-            sums.sinks = sinks.map(|(name, _)| (name.clone(), 1)).collect();
-            let groups = snapshot.groups_without_receiver(topic).into_iter();
-            sums.groups = groups
+        let sinks = snapshot.sinks().iter();
+        let sinks = sinks.filter(|(_, sink)| sink.input.matches(topic, MessagePosition::END));
+        let groups = snapshot.groups_without_receiver(topic).into_iter();
+        self.add(CountUnstored {
+            rules: rules.map(|(name, _)| (name.clone(), (1, topic.detach()))).collect(),
+            sinks: sinks.map(|(name, _)| (name.clone(), 1)).collect(),
+            groups: groups
                 .map(|text| (String::from_utf8_lossy(&text).into_owned(), 1))
-                .collect();
-        }
-        self.add(sums);
+                .collect(),
+        });
     }
 
     fn add(&self, more: CountUnstored) {
@@ -69,8 +67,7 @@ impl Unstored {
         let (replica, writer, access) = (&layers.replica, Writer::new(layers), Access::free());
         loop {
             tokio::time::sleep(INTERVAL).await;
-            while replica.feature_level() >= COUNTS_UNSTORED
-                && replica.leadership().leader.is_some()
+            while replica.leadership().leader.is_some()
                 && let Some(part) = self.take_part()
             {
                 let reply = writer.write(&access, Operation::from(part.clone())).await;

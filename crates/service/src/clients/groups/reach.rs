@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use banyan_core::command::{GroupPolicy, PolicyScope};
-use banyan_core::feature::SCOPES_POLICIES;
 use banyan_core::position::MessagePosition;
 use banyan_core::security::{Action, Credential, Mode, is_covered};
 use banyan_core::state::{Group, StateSnapshot};
@@ -16,7 +15,7 @@ const COMPARED_MAX: usize = 200;
 /// The warnings about `policy` for `scope`. Blocks.
 #[must_use]
 pub fn warnings(snapshot: &StateSnapshot, scope: PolicyScope<'_>, policy: &GroupPolicy) -> Vec<String> {
-    if policy.is_shared || snapshot.feature_level < SCOPES_POLICIES || snapshot.directory().mode() != Mode::Enforce {
+    if policy.is_shared || snapshot.directory().mode() != Mode::Enforce {
         return Vec::new();
     }
     let filter = scope.filter.and_then(|text| TopicFilter::parse(text).ok());

@@ -197,7 +197,8 @@ fn render(snapshot: &state::StateSnapshot, session: &state::Session, lag: Lag, f
     // The state takes a message that was sent unrecorded for one that waits.
     let in_flight = found
         .as_ref()
-        .and_then(|found| found.in_flight.filter(|_| session.expiry_s > 0));
+        .filter(|_| session.expiry_s > 0)
+        .map(|found| found.in_flight);
     let in_flight = in_flight.map_or(session.in_flight.len(), usize::from);
     let lag_messages = (lag.messages).saturating_sub(in_flight.saturating_sub(session.in_flight.len()) as u64);
     let (connection, unstored_count, unstored) = found.map_or_else(Default::default, |found| {
