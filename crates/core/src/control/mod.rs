@@ -274,9 +274,6 @@ pub enum ControlError {
     /// `banyan-sequence` in a transaction, or over HTTP.
     #[error("property-invalid: {SEQUENCE} applies only to single messages over MQTT; use write-id instead")]
     SequenceMisplaced,
-    /// `banyan-sequence` below its feature level.
-    #[error("upgrade-incomplete: {SEQUENCE} needs version 0.3 on all members; use write-id until then")]
-    SequenceUnsupported,
     /// The sink of another cluster returns a message that has the mark with this id of this cluster.
     #[error("came-from-here: {0}")]
     CameFromHere(u32),

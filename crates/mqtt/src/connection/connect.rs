@@ -233,7 +233,6 @@ impl Connection {
             resumed,
             cluster_id,
             time_us,
-            sequence_window,
             start_id,
             expires_at_us,
         } = registered;
@@ -241,7 +240,7 @@ impl Connection {
             connack.user_properties.extend([
                 annotation(properties::CLUSTER, &format!("{cluster_id:016x}")),
                 annotation(properties::TIME, &format_timestamp_us(time_us)),
-                annotation(properties::SEQUENCE_WINDOW, &sequence_window),
+                annotation(properties::SEQUENCE_WINDOW, &banyan_core::limits::SEQUENCE_WINDOW),
             ]);
             let start_id = start_id.filter(|_| self.client.cursors && self.client.own_properties);
             let start = start_id.map(|id| annotation(properties::START, &format!("{id:016x}")));

@@ -172,8 +172,6 @@ pub struct Registered {
     pub cluster_id: u64,
     /// For the annotation `time`: log time, microseconds since the Unix epoch.
     pub time_us: u64,
-    /// For the annotation `sequence-window`.
-    pub sequence_window: usize,
     /// For the annotation `banyan-start`, by which a link tells this cluster from its copies.
     pub start_id: Option<u64>,
     /// For the annotation `banyan-expires`: the end of the client's credentials in log time.

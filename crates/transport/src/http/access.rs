@@ -15,7 +15,6 @@ use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
 use banyan_budget::{PermitPool, PoolPermit};
 use banyan_core::command::{ChangeSync, Command, Operation, OperationKind, RequestKey, Transaction};
-use banyan_core::feature::SIGNS_MESSAGES;
 use banyan_core::publisher;
 use banyan_core::security::{ANONYMOUS, Action, ClusterRight};
 use banyan_core::state::Outcome;
@@ -134,10 +133,7 @@ impl Caller {
     /// The name under which writes are stored.
     pub(super) fn publisher(&self) -> bytes::Bytes {
         match self.user() {
-            Some(user) if self.service.levels().current() >= SIGNS_MESSAGES => {
-                publisher::sign(user.as_bytes(), Some(&user))
-            }
-            Some(user) => bytes::Bytes::copy_from_slice(user.as_bytes()),
+            Some(user) => publisher::sign(user.as_bytes(), Some(&user)),
             None => bytes::Bytes::from_static(ANONYMOUS.as_bytes()),
         }
     }

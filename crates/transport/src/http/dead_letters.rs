@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::counts::Retried;
-use banyan_core::command::{OperationKind, RetryLetters};
+use banyan_core::command::RetryLetters;
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_service::jobs::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
@@ -11,7 +11,6 @@ use banyan_service::jobs::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
 use crate::http::access::Caller;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::require_level;
 
 /// The most dead letters of one command.
 const COMMAND_TOPICS_MAX: usize = 256;
@@ -26,7 +25,6 @@ pub(super) async fn retry(
     owner: LetterOwner,
 ) -> Answer {
     let unchanged_since = target.query()?.number("unchanged_since")?.unwrap_or(snapshot.revision);
-    require_level(&http.service, OperationKind::RetryLetters.need()).await?;
     let searched = owner.clone();
     let found = http.service.inspector().run(snapshot, move |snapshot| {
         dead_letters::find(snapshot, &searched, unchanged_since, DEAD_LETTERS_MAX)

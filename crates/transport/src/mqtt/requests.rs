@@ -6,7 +6,6 @@ use std::time::Duration;
 use banyan_budget::Permit;
 use banyan_core::cause::Cause;
 use banyan_core::command::{Command, Connect, Event, Operation, Redirect, Sender};
-use banyan_core::feature::DELAYS_WILLS;
 use banyan_core::state::Outcome;
 use banyan_core::topic::{Reserved, SubscriptionFilter};
 use banyan_mqtt::codec;
@@ -16,6 +15,7 @@ use banyan_mqtt::connection::effect::{
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::{Admitted, Credentials, Ended, Login, LoginError, Refused};
 use banyan_service::clients::{ClientInfo, Driver, Outbox};
+use banyan_service::jobs::local_node::LocalNode;
 use banyan_service::write::events::Route;
 use banyan_service::{Completion, Connecting, ProposeError, Reply, RequestId};
 use bytes::Bytes;
@@ -178,7 +178,7 @@ impl Task {
     /// Gives a client that is about to be redirected time to reconnect before its will is published, if the settings allow that.
     pub(super) fn delay_will(&mut self) {
         let will_grace_s = self.settings.will_grace_s;
-        if will_grace_s > 0 && self.driver.is_attached() && self.service.levels().current() >= DELAYS_WILLS {
+        if will_grace_s > 0 && self.driver.is_attached() {
             self.request(Redirect { will_grace_s }.into(), SessionRequest::Redirect);
         }
     }
@@ -450,8 +450,7 @@ impl Task {
             Registered {
                 cluster_id: self.service.cluster_id(),
                 time_us: self.service.log_time_us(),
-                sequence_window: self.sequence_window(),
-                start_id: self.start_id(),
+                start_id: LocalNode::snapshot(&self.service).start_id(self.service.node_id()),
                 expires_at_us: self.access.expires_at_us(),
                 ..registered
             }

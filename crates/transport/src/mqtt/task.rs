@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use banyan_budget::TINY_BYTES_MAX;
 use banyan_core::cause::Cause;
-use banyan_core::feature::SIGNS_MESSAGES;
 use banyan_mqtt::codec;
 use banyan_mqtt::connection::effect::Effect;
 use banyan_mqtt::connection::effect::Token;
@@ -399,7 +398,7 @@ impl Task {
 
     /// Lets the connection refuse subscriptions, and pause, by the latest rules.
     fn follow_rules(&mut self) {
-        if !self.is_signing && self.driver.outbox().is_some() && self.service.levels().current() >= SIGNS_MESSAGES {
+        if !self.is_signing && self.driver.outbox().is_some() {
             self.connection.sign_as(self.access.user().as_deref());
             self.is_signing = true;
         }

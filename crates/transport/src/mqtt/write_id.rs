@@ -2,8 +2,6 @@
 
 use banyan_core::command::{Command, Event, Operation, RequestKey};
 use banyan_core::control::{self, ControlError};
-use banyan_core::feature::{HAS_SEQUENCES, TELLS_COPIES_APART};
-use banyan_core::limits::SEQUENCE_WINDOW;
 use banyan_service::jobs::local_node::LocalNode;
 use banyan_service::jobs::sinks::{CAME_FROM, is_own_id};
 
@@ -19,14 +17,8 @@ impl Task {
         self.refuse_own_message(&mut command.operation)?;
         let numbered = self.numbered_key(&command.operation)?;
         let id = write_id::take(&mut command.operation, self.service.control_names());
-        let key = numbered.or_else(|| write_id::key_of(&self.service, &self.access, &command.operation, &id?));
+        let key = numbered.or_else(|| write_id::key_of(&self.access, &command.operation, &id?));
         Ok(command.with_key(key))
-    }
-
-    /// The id of this start of the node, once all members can answer `banyan-came-from`.
-    pub(super) fn start_id(&self) -> Option<u64> {
-        let id = || LocalNode::snapshot(&self.service).start_id(self.service.node_id());
-        (self.service.levels().current() >= TELLS_COPIES_APART).then(id)?
     }
 
     /// Removes the question of another cluster's sink whether a message came from this cluster, or from a copy of it.
@@ -48,14 +40,6 @@ impl Task {
         Ok(())
     }
 
-    /// The number of numbered messages that a writer can have in flight.
-    pub(super) fn sequence_window(&self) -> usize {
-        match self.service.levels().current() >= HAS_SEQUENCES {
-            true => SEQUENCE_WINDOW,
-            false => 0,
-        }
-    }
-
     fn numbered_key(&self, operation: &Operation) -> Result<Option<RequestKey>, ControlError> {
         let (metadata, request): (_, [&[u8]; 3]) = match operation {
             Operation::Put(put) => (&put.metadata, [b"value", put.topic.as_bytes(), &put.payload]),
@@ -65,7 +49,6 @@ impl Task {
         };
         match control::sequence_of(metadata, self.service.control_names())? {
             None => Ok(None),
-            Some(_) if self.sequence_window() == 0 => Err(ControlError::SequenceUnsupported),
             Some((writer, number)) => Ok(Some(RequestKey {
                 number: Some(number),
                 // The first part of a write-id is its topic, which is never empty.

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{DeleteFilter, Found, Operation, Step};
-use banyan_core::feature::DELETES_WHOLE;
 use banyan_core::keyspace::Scan;
 use banyan_core::limits::{DELETE_WORK_MAX, FOUND_BYTES_MAX, TRANSACTION_DELETE_WORK_MAX, TRANSACTION_READ_BYTES_MAX};
 use banyan_core::security::meet;
@@ -74,7 +73,7 @@ fn search_with(
                     if name_work + value_bytes >= DELETE_WORK_MAX && partial.contains(&index) {
                         *limit = taken as u32;
                     } else {
-                        check_deleted(name_work, value_bytes, snapshot)?;
+                        check_deleted(name_work, value_bytes)?;
                         deleted.insert(topic.clone());
                         name_work += DeleteFilter::work_of_name(&topic);
                         value_bytes += record.as_bytes().len();
@@ -105,10 +104,8 @@ fn search_with(
 }
 
 /// Refuses a transaction that has deleted this much by filter, and would delete a further topic.
-fn check_deleted(name_work: usize, value_bytes: usize, snapshot: &StateSnapshot) -> Result<(), Failure> {
-    let bound = if snapshot.feature_level < DELETES_WHOLE && name_work + value_bytes >= DELETE_WORK_MAX {
-        format!("{DELETE_WORK_MAX} bytes, as long as not all nodes are upgraded")
-    } else if name_work >= TRANSACTION_DELETE_WORK_MAX {
+fn check_deleted(name_work: usize, value_bytes: usize) -> Result<(), Failure> {
+    let bound = if name_work >= TRANSACTION_DELETE_WORK_MAX {
         format!("{TRANSACTION_DELETE_WORK_MAX} bytes for its names, which is about 60,000 short ones")
     } else if value_bytes >= DELETED_BYTES_MAX {
         format!("{DELETED_BYTES_MAX} bytes of values")

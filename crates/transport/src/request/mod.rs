@@ -5,7 +5,6 @@
 //! | `failure` | why a request was not served |
 //! | `message` | a value or event as an operation |
 //! | `names` | unknown names: which are refused, and which are listed as ignored |
-//! | `never_expires` | writes that refuse the default expiry, during an upgrade |
 //! | `objects` | queries of objects |
 //! | `patch` | a merge patch as a step |
 //! | `query` | parameters, from a URI or a JSON object |
@@ -28,7 +27,6 @@ pub(crate) mod history;
 pub(crate) mod key;
 pub(crate) mod message;
 pub(crate) mod names;
-pub(crate) mod never_expires;
 pub(crate) mod objects;
 pub(crate) mod patch;
 pub(crate) mod query;
@@ -39,7 +37,7 @@ use std::sync::Arc;
 
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::within_bounds;
-use banyan_core::feature::{FeatureLevel, HAS_TRANSACTIONS, Need};
+use banyan_core::feature::Need;
 use banyan_security::Access;
 use banyan_service::Service;
 use bytes::Bytes;
@@ -70,16 +68,11 @@ pub const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
     packet_bytes_max.saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX)
 }
 
-/// Refuses `what`, which came with transactions, until all members support it.
-pub(crate) async fn require_upgrade(service: &Service, what: &'static str) -> Result<(), Failure> {
-    require_level(service, Need::of(HAS_TRANSACTIONS, what)).await
-}
-
 /// Refuses a request with `need` until all members support it, and names those that do not.
 ///
 /// Each write over HTTP passes this check. A handler calls it earlier if it acts or reads before it writes.
 pub(crate) async fn require_level(service: &Service, need: Need) -> Result<(), Failure> {
-    if need.level == FeatureLevel::FIRST {
+    if need.level <= Need::NONE.level {
         return Ok(());
     }
     // Boxed, so that the future of every write stays small.

@@ -94,9 +94,3 @@ fn select_warns_of_a_role_that_reads_the_alert_but_not_its_values() {
         "{warned}"
     );
 }
-
-#[test]
-fn an_alert_needs_level_7() {
-    let cluster = Cluster::start(1, &[("feature_level_max", "6")]);
-    assert_refused(&cluster, "alert set x c/+ --where $.a", "level 7");
-}

@@ -1,6 +1,5 @@
 //! A history for each of many customers.
 
-use banyan_core::feature::HAS_MANY_HISTORIES;
 use banyan_core::limits::HISTORIES_MAX;
 use banyan_testing::cluster::Cluster;
 use banyan_testing::{banyanctl, wait};
@@ -12,9 +11,6 @@ use super::{TIMEOUT, assert_refused, column, get, import, restored, run};
 #[ignore = "slow"]
 fn a_thousand_histories_are_applied_trimmed_and_survive_a_kill_and_a_restore() {
     let cluster = Cluster::start(1, &[]);
-    wait::until("the level", TIMEOUT, || {
-        (cluster.member(0)?.feature_level? >= HAS_MANY_HISTORIES.number()).then_some(())
-    });
     let file = cluster.data_dir(0).with_file_name("histories.toml");
     let table =
         |number| format!("[histories.h{number}]\nfilter = \"c/{number}/#\"\nkeep_changes = 2\nkeep_bytes = 10000\n");

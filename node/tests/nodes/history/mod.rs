@@ -11,9 +11,8 @@ mod revert;
 
 use std::time::Duration;
 
-use banyan_core::feature::HAS_HISTORY;
+use banyan_testing::banyanctl;
 use banyan_testing::cluster::Cluster;
-use banyan_testing::{banyanctl, wait};
 use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -21,12 +20,6 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// A cluster in which `plant/#` has a history.
 fn start(size: usize, settings: &[(&str, &str)]) -> Cluster {
     let cluster = Cluster::start(size, settings);
-    wait::until("the level", TIMEOUT, || {
-        cluster
-            .member(0)?
-            .feature_level
-            .filter(|level| *level >= HAS_HISTORY.number())
-    });
     run(&cluster, "history create plant plant/# --max-bytes 50M");
     cluster
 }

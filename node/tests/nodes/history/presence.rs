@@ -79,22 +79,6 @@ fn presence_equals_the_sessions_after_kills_takeovers_and_a_restore() {
     );
 }
 
-/// Members of version 0.3 must write the same bytes.
-#[test]
-fn presence_has_no_causes_below_level_5() {
-    let cluster = start(1, &[("feature_level_max", "4")]);
-    run(&cluster, "presence on");
-    let connect = |id| Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5(id));
-    let [cut, _kicked, _moved, _again] = ["cut", "kicked", "moved", "moved"].map(connect);
-    cut.cut();
-    run(&cluster, "session kick kicked");
-    assert_online(&cluster, &["moved"]);
-    assert_eq!(
-        column(&run(&cluster, "list --values"), "json"),
-        json!([{ "online": false, "reason": "lost" }, { "online": false, "reason": "closed" }, { "online": true }])
-    );
-}
-
 #[test]
 fn a_revert_leaves_presence_out_and_marks_cut_values() {
     let cluster = start(1, &[]);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use banyan_core::feature::HAS_TRANSACTIONS;
 use banyan_testing::wait;
 use serde_json::{Value, json};
 
@@ -82,19 +81,6 @@ fn a_write_refuses_the_default() {
         .is_problem(400, "invalid-header");
     node.call("PATCH", "/v1/topics/t", &[NEVER], b"{}")
         .is_problem(400, "invalid-header");
-}
-
-#[test]
-fn never_expires_needs_the_upgrade_only_where_a_default_applies() {
-    let node = Node::start_with(|settings| settings.feature_level_max = HAS_TRANSACTIONS);
-    set_default_of_cache(&node);
-    assert_lasts(&node, "other");
-    write_lasting(&node, "cache/1", |answer| {
-        answer.is_problem(409, "upgrade-incomplete");
-    });
-    let results = post(&node, "/v1/publish", &[], &json!([lasting("cache/1"), lasting("t")])).json();
-    assert_eq!(results[0]["status"], 409);
-    assert_eq!(node.get("/v1/topics").topics(), ["other", "t"]);
 }
 
 #[test]

@@ -1,10 +1,5 @@
 //! Reading one topic: payload, record view, entity tags, consistency.
 
-use std::time::Duration;
-
-use banyan_core::command::MemberChange;
-use banyan_testing::wait;
-
 use super::support::Node;
 
 #[test]
@@ -250,10 +245,6 @@ fn cluster_status_lists_members() {
 #[test]
 fn cluster_members_can_be_changed() {
     let node = Node::start();
-    wait::until("feature level of goals", Duration::from_secs(60), || {
-        let level = node.get("/v1/cluster").json()["members"][0]["feature_level"].as_u64();
-        level.filter(|level| *level >= MemberChange::FEATURE_LEVEL.number().into())
-    });
     let post = |path: &str| node.call("POST", path, &[], b"");
     let issued = post("/v1/cluster/members?expires_s=60").json();
     assert_eq!(issued["before"]["quorum"], 1);

@@ -1,8 +1,5 @@
 //! Transactions: conditions, results, refusals.
 
-use banyan_core::feature::FeatureLevel;
-use banyan_testing::client::{Client, ConnectOptions};
-use banyan_testing::packets::{state, with_properties};
 use serde_json::{Value, json};
 
 use super::support::{Answer, Node};
@@ -217,29 +214,4 @@ fn a_bulk_delete_keeps_changed_topics_and_can_be_undone() {
         .json();
     assert_eq!((&undone[0]["status"], &undone[1]["revision"]), (&json!(412), &json!(6)));
     assert_eq!(node.get("/v1/topics/t/1").text(), "new");
-}
-
-#[test]
-fn new_commands_wait_for_the_upgrade_of_all_members() {
-    let node = Node::start_with(|settings| settings.feature_level_max = FeatureLevel::FIRST.next());
-    node.put("t", "{}");
-    for (method, path, headers, body) in [
-        (
-            "POST",
-            "/v1/transactions",
-            &[][..],
-            r#"{"then":[{"delete":{"topic":"t"}}]}"#,
-        ),
-        ("PATCH", "/v1/topics/t", &[], "1"),
-        ("PUT", "/v1/topics/t", &[("Idempotency-Key", "k")], "1"),
-        ("PUT", "/v1/views/v", &[], r#"{"filter":"t","key":"$"}"#),
-        ("PUT", "/v1/defaults/t", &[], r#"{"expiry_s":1}"#),
-        ("DELETE", "/v1/topics?filter=t&unchanged_since=1", &[], ""),
-    ] {
-        node.call(method, path, headers, body.as_bytes())
-            .is_problem(409, "upgrade-incomplete");
-    }
-    Client::connect_soon(node.mqtt(), &ConnectOptions::v5("device"))
-        .put(with_properties(state("t", "1"), &[("write-id", "1")]));
-    assert_eq!(node.put("t", "2"), 3);
 }

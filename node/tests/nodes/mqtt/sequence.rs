@@ -1,6 +1,5 @@
 //! Messages with `banyan-sequence`.
 
-use banyan_core::feature::HAS_TRANSACTIONS;
 use banyan_mqtt::packet::Publish;
 use banyan_testing::client::property;
 use banyan_testing::packets::{event, state, with_properties};
@@ -68,18 +67,4 @@ fn a_number_that_would_have_no_effect_is_refused() {
         .send("1");
     assert!(matches!(answer, Err(ureq::Error::StatusCode(400))), "{answer:?}");
     assert_eq!(node.topic_status("t"), 404);
-}
-
-#[test]
-fn numbers_are_refused_until_all_members_support_them() {
-    let node = Node::start_with(|settings| settings.feature_level_max = HAS_TRANSACTIONS);
-    let mut writer = node.annotated("writer");
-    assert!(
-        writer
-            .connack()
-            .user_properties
-            .contains(&property("sequence-window", "0"))
-    );
-    assert!(refusal(&mut writer, numbered(state("t", "1"), "w:1")).starts_with("upgrade-incomplete"));
-    writer.write("t", "2");
 }

@@ -1,13 +1,12 @@
 //! `unless_replaced` refuses a password that the cluster has replaced.
 
-use banyan_core::feature::HAS_TENANTS;
 use banyan_runtime::random::SystemRandom;
 use banyan_security::generate_password;
 use banyan_testing::client::ANSWER_TIMEOUT;
 use banyan_testing::wait::until;
 use serde_json::{Value, json};
 
-use super::{ADMIN, By, PASSWORD, ask, basic, enforce, get, put, secured};
+use super::{ADMIN, By, PASSWORD, ask, basic, get, put, secured};
 use crate::in_process::Node;
 
 const USER: &str = "/v1/security/users/ana";
@@ -97,13 +96,4 @@ fn a_concurrent_replacement_is_never_undone() {
         }
     });
     assert!(!logs_in(&node, "stolen"));
-}
-
-#[test]
-fn the_parameter_has_no_effect_below_level_7() {
-    let node = Node::start_with(|settings| settings.feature_level_max = HAS_TENANTS);
-    enforce(&node);
-    for text in ["first", "second", "first"] {
-        assert!(!is_replaced(&node, &password(text)));
-    }
 }

@@ -1,13 +1,11 @@
 //! A `deny` holds against keep rules: the message stays an event.
 
-use banyan_core::feature::{DENIES_KEEPING, HAS_KEEPS};
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{Packet, QoS, Will};
-use banyan_testing::client::{ANSWER_TIMEOUT, Client, message};
-use banyan_testing::wait::until;
+use banyan_testing::client::{Client, message};
 use serde_json::{Value, json};
 
-use super::{ADMIN, By, add_token, add_user, ask, enforce, get, login, put, secured, set_role};
+use super::{ADMIN, By, add_token, add_user, ask, get, login, put, secured, set_role};
 use crate::in_process::Node;
 
 const RULES: [&str; 2] = ["allow read,write plant/#", "deny put,delete plant/+/limits"];
@@ -16,10 +14,6 @@ const LIMITS: &str = "plant/7/limits";
 /// A node with the user `device`, a value in [`LIMITS`], and the keep rule `readings` for `plant/#` with further `settings`.
 fn plant(mut settings: Value) -> Node {
     let node = secured();
-    until("the level", ANSWER_TIMEOUT, || {
-        let level = get(&node, ADMIN, "/v1/cluster").json()["members"][0]["feature_level"].as_u64()?;
-        (level >= DENIES_KEEPING.number().into()).then_some(())
-    });
     add_user(&node, "device", &RULES);
     put(&node, ADMIN, &format!("/v1/topics/{LIMITS}"), &json!({ "max": 5 })).ok();
     settings["filter"] = "plant/#".into();
@@ -144,19 +138,4 @@ fn a_cluster_that_observes_keeps_the_message_and_records_the_refusal() {
     assert_eq!(value(&node, LIMITS), json!("observed"));
     let refusal = &get(&node, ADMIN, "/v1/security/refusals").json()["items"][0];
     assert_eq!((&refusal["action"], &refusal["topic"]), (&json!("put"), &json!(LIMITS)));
-}
-
-#[test]
-fn below_level_7_the_check_admits_that_the_keep_rule_wins() {
-    let node = Node::start_with(|settings| settings.feature_level_max = HAS_KEEPS);
-    enforce(&node);
-    add_user(&node, "device", &RULES);
-    put(&node, ADMIN, "/v1/keeps/readings", &json!({ "filter": "plant/#" })).ok();
-    publish(&node, By::User("device"), LIMITS, &json!("kept"));
-    assert_eq!(value(&node, LIMITS), json!("kept"));
-    assert!(
-        note(&node, "put", LIMITS)
-            .1
-            .ends_with("until the cluster has feature level 7")
-    );
 }

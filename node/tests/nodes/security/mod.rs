@@ -88,10 +88,8 @@ mod warnings;
 
 use std::net::SocketAddr;
 
-use banyan_core::feature::FeatureLevel;
-use banyan_testing::client::{ANSWER_TIMEOUT, ConnectOptions};
+use banyan_testing::client::ConnectOptions;
 use banyan_testing::cluster::Cluster;
-use banyan_testing::wait::until;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use ureq::http::{HeaderMap, Request};
@@ -236,13 +234,9 @@ pub(crate) fn secured() -> Node {
     node
 }
 
-/// Processes at the latest feature level, on which the rules apply. Everyone may read their status.
+/// Processes on which the rules apply. Everyone may read their status.
 fn secured_cluster(size: usize, settings: &[(&str, &str)]) -> Cluster {
     let cluster = Cluster::start(size, settings);
-    for index in cluster.indexes() {
-        let has_level = || (cluster.member(index)?.feature_level? == FeatureLevel::KNOWN.number()).then_some(());
-        until("the feature level", 6 * ANSWER_TIMEOUT, has_level);
-    }
     for (by, path, body) in [
         (
             By::Nobody,

@@ -4,7 +4,6 @@ use std::io::Read;
 use std::time::Duration;
 
 use banyan_mqtt::reason::ReasonCode;
-use banyan_settings::Settings;
 use banyan_testing::client::Client;
 use banyan_testing::wait::until;
 use serde_json::{Value, json};
@@ -81,9 +80,8 @@ fn a_new_password_ends_connections_streams_and_sign_in_tokens() {
 }
 
 #[test]
-fn a_new_password_ends_connections_at_all_nodes_and_feature_levels() {
-    let level_3 = |settings: &mut Settings| settings.feature_level_max = banyan_core::feature::HAS_SECURITY;
-    let nodes: [Node; 2] = Node::cluster_with(level_3);
+fn a_new_password_ends_connections_at_all_nodes() {
+    let nodes: [Node; 2] = Node::cluster_with(|_| {});
     enforce(&nodes[0]);
     add_user(&nodes[0], "ana", &["allow read #"]);
     let signed_in = sign_in(&nodes[1]);
@@ -184,18 +182,4 @@ fn an_administrator_drops_its_own_tokens() {
     let ran = Shell::of(&node).run(&words, &format!("{PASSWORD}\nanother\n"));
     assert_eq!(ran.code, 0, "{}", ran.stderr);
     get(&node, By::Token(&token), "/v1/security/users").problem(401);
-}
-
-#[test]
-fn a_user_that_leaves_its_tenant_loses_its_tokens_also_below_level_7() {
-    let node = Node::start_with(|settings| settings.feature_level_max = banyan_core::feature::HAS_TENANTS);
-    enforce(&node);
-    let set_tenant = |tenant| put(&node, ADMIN, "/v1/security/users/d42", &json!({ "tenant": tenant })).ok();
-    set_tenant("acme");
-    let (_, token) = add_token(&node, "d42", json!({ "rules": ["allow read #"] }));
-    let status = || get(&node, By::Token(&token), "/v1/security/me").status;
-    set_tenant("acme");
-    assert_eq!(status(), 200);
-    set_tenant("globex");
-    assert_eq!(status(), 401);
 }

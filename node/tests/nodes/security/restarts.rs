@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use banyan_core::feature::FeatureLevel;
 use banyan_runtime::random::SystemRandom;
 use banyan_security::generate_password;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client};
@@ -161,21 +160,6 @@ fn another_key_a_missing_key_or_a_damaged_file_cost_one_slow_hash() {
 }
 
 #[test]
-fn a_generated_password_gets_its_fast_hash_at_the_first_login_after_the_upgrade() {
-    let cluster = Cluster::new(1, &[]);
-    cluster.spawn_with(0, &[("feature_level_max", "6")]);
-    cluster.wait_until_ready(0);
-    let generated = generate_password(&SystemRandom);
-    set_user(&cluster, "gen", &json!({ "password": generated }));
-    assert_eq!(log_in(&cluster, 0, "gen", &generated), Login::Slow);
-    restart(&cluster);
-    let has_level = || (cluster.member(0)?.feature_level? == FeatureLevel::KNOWN.number()).then_some(());
-    until("the feature level", 6 * ANSWER_TIMEOUT, has_level);
-    assert_becomes_fast(&cluster, "gen", &generated);
-    assert!(!cluster.data_dir(0).join("password-cache").exists(), "there is no key");
-}
-
-#[test]
 fn a_recovered_password_is_generated_and_replaces_the_former_one() {
     let cluster = secured_cluster(1, &[]);
     set_user(&cluster, "ana", &json!({ "password": "stolen" }));
@@ -190,6 +174,7 @@ fn a_recovered_password_is_generated_and_replaces_the_former_one() {
     );
     ask_at(cluster.http(0), ADMIN, "PUT", path, &[], &stolen).problem(409);
     assert_becomes_fast(&cluster, "ana", recovered.stdout.trim());
+    assert!(!data_dir.join("password-cache").exists(), "there is no key");
 }
 
 #[test]

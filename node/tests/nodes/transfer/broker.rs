@@ -8,14 +8,15 @@ use banyan_mqtt::codec::{DecodeLimits, decode, encode};
 use banyan_mqtt::packet::SubAck;
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
 use banyan_testing::client::message;
+use banyan_testing::cluster::Cluster;
 use banyan_testing::ports::ReservedPort;
 use bytes::BytesMut;
 
-use super::support::{assert_contains, assert_copied, enforce, numbered, publish, records, run, start, varied};
+use super::support::{assert_contains, assert_copied, enforce, numbered, publish, records, run, varied};
 
 #[test]
 fn retained_messages_are_copied_with_their_properties() {
-    let (source, target) = (start(1, &[]), start(1, &[]));
+    let (source, target) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
     publish(&source, varied());
     run(&source, "import", &numbered(2_500), 0);
     let import = format!("import mqtt://{}", source.mqtt(0));
@@ -35,7 +36,11 @@ fn retained_messages_are_copied_with_their_properties() {
 
 #[test]
 fn tls_and_login_work_in_both_versions() {
-    let (target, folder, port) = (start(1, &[]), tempfile::tempdir().unwrap(), ReservedPort::new());
+    let (target, folder, port) = (
+        Cluster::start(1, &[]),
+        tempfile::tempdir().unwrap(),
+        ReservedPort::new(),
+    );
     let authority = folder.path().join("ca").display().to_string();
     run(&target, &format!("cert ca {authority}"), "", 0);
     let issued = run(
@@ -47,7 +52,7 @@ fn tls_and_login_work_in_both_versions() {
     .stdout;
     let (certificate, key) = issued.trim().split_once('\n').unwrap();
     let address = format!("127.0.0.1:{}", port.number());
-    let source = start(
+    let source = Cluster::start(
         1,
         &[("mqtts", &address), ("tls_certificate", certificate), ("tls_key", key)],
     );
@@ -65,7 +70,7 @@ fn tls_and_login_work_in_both_versions() {
 
 #[test]
 fn dropped_messages_are_fetched_again() {
-    let target = start(1, &[]);
+    let target = Cluster::start(1, &[]);
     let ran = run(&target, &import_from_lossy_broker(vec![0..4, 0..100, 0..100]), "", 0);
     assert_contains(&ran.stderr, "using 3.1.1");
     assert_eq!(records(&target, 0).len(), 100);
@@ -73,7 +78,12 @@ fn dropped_messages_are_fetched_again() {
 
 #[test]
 fn fixed_queue_limit_is_reported() {
-    let ran = run(&start(1, &[]), &import_from_lossy_broker(vec![0..4, 0..4]), "", 1);
+    let ran = run(
+        &Cluster::start(1, &[]),
+        &import_from_lossy_broker(vec![0..4, 0..4]),
+        "",
+        1,
+    );
     assert_contains(&ran.stderr, "sent 4 retained messages, but reports 100");
 }
 

@@ -9,11 +9,11 @@ use banyan_testing::banyanctl::run_with_input;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::wait;
 
-use super::support::{assert_contains, numbered, run, start};
+use super::support::{assert_contains, numbered, run};
 
 #[test]
 fn status_fails_right_after_a_start_without_quorum() {
-    let cluster = start(3, &[]);
+    let cluster = Cluster::start(3, &[]);
     run(&cluster, "status", "", 0);
     // Both the former leader and its followers report a leader after their start.
     for index in cluster.indexes() {
@@ -28,7 +28,7 @@ fn status_fails_right_after_a_start_without_quorum() {
 
 #[test]
 fn watch_continues_at_the_revision_of_an_export() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     run(&cluster, "import", &numbered(3), 0);
     let export = run(&cluster, "export", "", 0).stdout;
     let end: serde_json::Value = serde_json::from_str(export.lines().last().unwrap()).unwrap();
@@ -39,7 +39,7 @@ fn watch_continues_at_the_revision_of_an_export() {
 
 #[test]
 fn messages_fit_a_new_cluster() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     run(&cluster, "put a 1", "", 0);
     assert_contains(&run(&cluster, "status", "", 0).stdout, "1 topic  0 sessions");
     let refused = run(&cluster, "watch --since 42", "", 1).stderr;

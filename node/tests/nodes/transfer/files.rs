@@ -4,13 +4,13 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::{state, with_properties};
 use serde_json::json;
 
-use super::support::{assert_contains, assert_copied, enforce, numbered, publish, records, run, start, varied};
+use super::support::{assert_contains, assert_copied, enforce, numbered, publish, records, run, varied};
 
 const SMALL_PACKETS: &[(&str, &str)] = &[("packet_bytes_max", "50000")];
 
 #[test]
 fn copy_keeps_payloads_properties_and_times() {
-    let (source, target) = (start(1, SMALL_PACKETS), start(1, SMALL_PACKETS));
+    let (source, target) = (Cluster::start(1, SMALL_PACKETS), Cluster::start(1, SMALL_PACKETS));
     publish(&source, varied());
     let mut large = with_properties(state("large", vec![0xff; 49_800]), &[("unit", "°C")]);
     large.message_expiry_s = Some(600);
@@ -23,7 +23,7 @@ fn copy_keeps_payloads_properties_and_times() {
 
 #[test]
 fn import_keeps_qos_and_never_expires() {
-    let source = start(1, &[]);
+    let source = Cluster::start(1, &[]);
     run(&source, "defaults set n --expiry 600", "", 0);
     let line = |qos| json!({ "topic": format!("n/{qos}"), "payload": "x", "qos": qos, "never_expires": qos != 1 });
     let lines = [0, 1, 2, 3].map(|qos| line(qos).to_string()).join("\n");
@@ -40,7 +40,7 @@ fn import_keeps_qos_and_never_expires() {
 
 #[test]
 fn newer_values_and_deletions_win_unless_overwritten() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     run(&cluster, "import", &numbered(2), 0);
     let export = run(&cluster, "export", "", 0).stdout;
     run(&cluster, "put n/0000/a newer", "", 0);
@@ -54,7 +54,7 @@ fn newer_values_and_deletions_win_unless_overwritten() {
 
 #[test]
 fn streamed_list_keeps_digits_and_order() {
-    let (source, target) = (start(1, &[]), start(1, &[]));
+    let (source, target) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
     for (topic, json) in [("a", r#"{"z": 1.0,"a":123456789012345678901}"#), ("b", "null")] {
         run(
             &source,
@@ -76,7 +76,7 @@ fn streamed_list_keeps_digits_and_order() {
 
 #[test]
 fn missing_lines_are_reported() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     run(&cluster, "import", &numbered(3), 0);
     let export = run(&cluster, "export", "", 0).stdout;
     let (first, rest) = export.split_once('\n').unwrap();
@@ -94,7 +94,7 @@ fn missing_lines_are_reported() {
 
 #[test]
 fn dry_run_rejects_the_same_lines_as_the_import() {
-    let cluster = start(1, SMALL_PACKETS);
+    let cluster = Cluster::start(1, SMALL_PACKETS);
     let largest = "x".repeat(50_000 - 128 - 1);
     let lines = [
         json!({"topic": "a/+", "payload": "x"}),
@@ -120,7 +120,7 @@ fn dry_run_rejects_the_same_lines_as_the_import() {
 
 #[test]
 fn import_needs_only_rights_to_its_topics() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let input = format!(
         "{}\n{}{}",
         enforce(&cluster),
@@ -132,11 +132,4 @@ fn import_needs_only_rights_to_its_topics() {
     assert_contains(&ran.stderr, "line 3: other: The rules do not permit");
     run(&cluster, "--login app import --filter n/#", &input, 0);
     assert_contains(&run(&cluster, "import", &numbered(1), 1).stderr, "--login");
-}
-
-#[test]
-fn import_is_refused_until_all_members_are_upgraded() {
-    let cluster = Cluster::start(1, &[("feature_level_max", "2")]);
-    assert_contains(&run(&cluster, "import", &numbered(1), 1).stderr, "feature level 3");
-    assert!(records(&cluster, 0).is_empty());
 }

@@ -4,10 +4,11 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use banyan_testing::cluster::Cluster;
 use banyan_testing::cluster::READY_TIMEOUT;
 use banyan_testing::wait;
 
-use super::support::{Running, assert_contains, numbered, records, run, start};
+use super::support::{Running, assert_contains, numbered, records, run};
 
 fn wait_for_file(path: &str) {
     wait::until(path, READY_TIMEOUT, || Path::new(path).exists().then_some(()));
@@ -15,7 +16,7 @@ fn wait_for_file(path: &str) {
 
 #[test]
 fn killed_import_resumes() {
-    let (cluster, folder) = (start(1, &[]), tempfile::tempdir().unwrap());
+    let (cluster, folder) = (Cluster::start(1, &[]), tempfile::tempdir().unwrap());
     let file = folder.path().join("values").display().to_string();
     fs::write(&file, numbered(1_000)).unwrap();
     let import = Running::start(&cluster, &format!("import {file} --overwrite --rate 20"));
@@ -35,7 +36,7 @@ fn killed_import_resumes() {
 
 #[test]
 fn killed_export_resumes_without_its_cursor() {
-    let (cluster, folder) = (start(1, &[]), tempfile::tempdir().unwrap());
+    let (cluster, folder) = (Cluster::start(1, &[]), tempfile::tempdir().unwrap());
     let file = folder.path().join("values").display().to_string();
     run(&cluster, "import", &numbered(1_000), 0);
     let expected = run(&cluster, "export --filter n/+/a", "", 0).stdout;
@@ -52,7 +53,7 @@ fn killed_export_resumes_without_its_cursor() {
     run(&cluster, "put n/0000/a later", "", 0);
     run(&cluster, &format!("export {file} --resume"), "", 2);
     let resume = format!("export {file} --filter n/+/a --resume");
-    assert_contains(&run(&start(1, &[]), &resume, "", 2).stderr, "differs");
+    assert_contains(&run(&Cluster::start(1, &[]), &resume, "", 2).stderr, "differs");
     let resumed = run(&cluster, &resume, "", 0);
     assert_contains(&resumed.stderr, "watch --since");
     assert_eq!(fs::read_to_string(&file).unwrap(), expected);
@@ -62,7 +63,7 @@ fn killed_export_resumes_without_its_cursor() {
 
 #[test]
 fn import_and_export_survive_the_loss_of_their_node() {
-    let (cluster, folder) = (start(3, &[]), tempfile::tempdir().unwrap());
+    let (cluster, folder) = (Cluster::start(3, &[]), tempfile::tempdir().unwrap());
     let file = folder.path().join("values").display().to_string();
     fs::write(&file, numbered(2_000)).unwrap();
     for verb in ["import", "export"] {

@@ -14,7 +14,7 @@ use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 
-use super::support::{assert_contains, records, start};
+use super::support::{assert_contains, records};
 
 const PASSWORD: &str = "sieben-grüne-Reiher-😀";
 
@@ -64,7 +64,7 @@ fn run(cluster: &Cluster, line: &str, bytes: &[u8], code: i32) -> Ran {
 
 #[test]
 fn import_reads_every_encoding_and_layout() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let values = [
         json!({"topic": "a", "payload": "°C 😀 \"},{\\"}),
         json!({"topic": "b", "json": {"max": [1, {"x y": null}]}}),
@@ -105,7 +105,7 @@ fn import_reads_every_encoding_and_layout() {
 
 #[test]
 fn transactions_functions_and_key_sets_have_any_encoding() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let transaction = "{\"then\":\n[{\"put\":{\"topic\":\"t\",\"payload\":\"°C\"}}]}";
     for file in forms(transaction) {
         run(&cluster, "txn FILE", &file, 0);
@@ -193,7 +193,7 @@ fn passwords_and_tokens_have_any_encoding() {
 
 #[test]
 fn invitation_survives_a_mail_program() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let port = ReservedPort::new();
     let remote = format!("http://127.0.0.1:{}/couch/far", port.number());
     let invitation = json!({"database": "far", "remote": remote, "direction": "pull", "token": null});

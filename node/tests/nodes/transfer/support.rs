@@ -6,19 +6,10 @@ use banyan_core::metadata::MetadataBuilder;
 use banyan_mqtt::packet::Publish;
 use banyan_testing::banyanctl::{Ran, run_at, run_with_input};
 use banyan_testing::client::{Client, ConnectOptions};
-use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
+use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::state;
-use banyan_testing::{programs, wait};
+use banyan_testing::programs;
 use serde_json::Value;
-
-/// A cluster that has reached the feature level of imports.
-pub fn start(size: usize, settings: &[(&str, &str)]) -> Cluster {
-    let cluster = Cluster::start(size, settings);
-    wait::until("feature level 3", READY_TIMEOUT, || {
-        cluster.member(0)?.feature_level.filter(|level| *level >= 3)
-    });
-    cluster
-}
 
 fn endpoints(cluster: &Cluster) -> String {
     cluster

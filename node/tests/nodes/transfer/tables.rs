@@ -7,7 +7,7 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::state;
 use serde_json::{Value, json};
 
-use super::support::{assert_contains, publish, records, run, start};
+use super::support::{assert_contains, publish, records, run};
 
 fn payloads(cluster: &Cluster) -> Vec<[Value; 3]> {
     let parts = |record: &Value| ["topic", "payload", "payload_base64"].map(|member| record[member].clone());
@@ -30,7 +30,7 @@ fn assert_restores(cluster: &Cluster, import: &str, input: &str) {
 
 #[test]
 fn later_line_wins_but_other_values_stay() {
-    let cluster = start(1, &[("packet_bytes_max", "50000")]);
+    let cluster = Cluster::start(1, &[("packet_bytes_max", "50000")]);
     run(&cluster, "put d/old kept", "", 0);
     let table = "id;n\na;1,5\nold;2\nb;3\na;4\nold;5\na;6,5\n";
     let preview = run(&cluster, "import --topic d/{id} --dry-run", table, 0);
@@ -59,7 +59,7 @@ fn later_line_wins_but_other_values_stay() {
 
 #[test]
 fn exported_files_restore_the_payloads() {
-    let (cluster, folder) = (start(1, &[]), tempfile::tempdir().unwrap());
+    let (cluster, folder) = (Cluster::start(1, &[]), tempfile::tempdir().unwrap());
     let values = [
         (
             "=a",
@@ -144,7 +144,7 @@ fn table_without_a_header_is_read_and_rounded_identifiers_are_named() {
 
 #[test]
 fn rows_of_other_programs_become_values() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let rows = [r#"{"_id":{"$oid":"a"},"n":1.50}"#, r#"{"_id":{"$oid":7},"n":"x"}"#];
     let (array, stored) = (format!("[{}]", rows.join(",")), [rows[1], rows[0]]);
     let drawn = [r#"{"n":2}"#, r#"{"n":1}"#];

@@ -2,15 +2,16 @@
 
 use std::fs;
 
+use banyan_testing::cluster::Cluster;
 use banyan_testing::cluster::READY_TIMEOUT;
 use banyan_testing::wait;
 use serde_json::{Value, json};
 
-use super::support::{Running, assert_contains, numbered, run, start};
+use super::support::{Running, assert_contains, numbered, run};
 
 #[test]
 fn queries_select_page_and_group() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let ok = |line: &str| run(&cluster, line, "", 0).stdout;
     let items = |options: &str| {
         let mut page: Value = serde_json::from_str(&ok(&format!("view query n -o json {options}"))).unwrap();
@@ -61,7 +62,7 @@ fn queries_select_page_and_group() {
 #[test]
 fn functions_are_tried_out_and_report_their_errors() {
     const FUNCTION: &str = "function (doc) {\n  log(doc._id)\n  emit(doc.a.b)\n}";
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let put = |options: &str, function: &str, code| {
         run(
             &cluster,
@@ -91,7 +92,7 @@ fn functions_are_tried_out_and_report_their_errors() {
 
 #[test]
 fn watch_and_put_survive_the_loss_of_a_node() {
-    let (cluster, file) = (start(3, &[]), tempfile::NamedTempFile::new().unwrap());
+    let (cluster, file) = (Cluster::start(3, &[]), tempfile::NamedTempFile::new().unwrap());
     let ok = |line: &str| run(&cluster, line, "", 0).stdout;
     let watched = |end: &str| {
         wait::until(end, READY_TIMEOUT, || {
@@ -121,7 +122,7 @@ fn watch_and_put_survive_the_loss_of_a_node() {
 
 #[test]
 fn imported_views_see_the_documents_of_their_database() {
-    let cluster = start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let ok = |line: &str| run(&cluster, line, "", 0).stdout;
     let keys = |view: &str| {
         let page: Value = serde_json::from_str(&ok(&format!("view query {view} -o json"))).unwrap();

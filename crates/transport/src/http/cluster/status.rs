@@ -114,8 +114,8 @@ fn member(member: MemberStatus) -> Member {
     let Some(node) = member.node else { return base };
     Member {
         version: Some(node.version),
-        feature_level: Some(node.feature_level.max(1)),
-        feature_level_max: Some(node.feature_level_max.max(1)),
+        feature_level: Some(node.feature_level),
+        feature_level_max: Some(node.feature_level_max),
         mqtt_address: [node.mqtt_address, node.mqtts_address]
             .into_iter()
             .find(|address| !address.is_empty()),

@@ -4,7 +4,6 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeSync, SyncChange};
-use banyan_core::feature::HAS_LOCAL_KINDS;
 use banyan_core::limits::{LOCAL_DOCUMENTS_MAX, TOPIC_BYTES_MAX};
 use banyan_core::state::Outcome;
 use banyan_core::sync::{LocalKind, LocalName};
@@ -87,9 +86,8 @@ fn name_of(scope: &Scope, id: &str) -> Result<(LocalKind, LocalName)> {
         .strip_prefix(LOCAL)
         .and_then(|id| LocalName::new(user.to_string(), id.to_owned()));
     let name = name.ok_or_else(|| Invalid::Id(format!("1 to {TOPIC_BYTES_MAX} bytes must follow {LOCAL}")))?;
-    let has_kinds = scope.http.service.levels().current() >= HAS_LOCAL_KINDS;
     let kind = match Replicator::of_checkpoint(name.id()) {
-        Some(Replicator::CouchDb) if has_kinds && scope.may_only_read() => LocalKind::Reader,
+        Some(Replicator::CouchDb) if scope.may_only_read() => LocalKind::Reader,
         None if scope.database.settings.shares_locals => LocalKind::Shared,
         _ => LocalKind::Own,
     };

@@ -46,7 +46,7 @@ pub(crate) struct Described {
     /// The header takes precedence over the user property, which may be that of an earlier value.
     pub(crate) timestamp_us: Option<u64>,
     pub(crate) metadata: Metadata,
-    /// `None` beside `Idempotency-Key`, which takes precedence.
+    /// `Idempotency-Key` takes precedence over it.
     pub(crate) write_id: Option<String>,
     ignores_write_id: bool,
 }
@@ -67,14 +67,13 @@ impl Described {
             mut metadata,
         } = message::write_properties(metadata, names).map_err(invalid)?;
         let write_id = names.and_then(|names| names.take_write_id(&mut metadata));
-        let is_key = write_id.is_some() && http.key.is_none() && write_id::is_supported(&http.service).await?;
         let in_headers = conditions::of_write(http, topic, request).await?;
         Ok(Self {
             condition: both_conditions(condition, in_headers).map_err(invalid)?,
             timestamp_us: timestamp_us(request)?.or(in_properties_us),
             metadata,
-            ignores_write_id: write_id.is_some() && !is_key,
-            write_id: write_id.filter(|_| is_key),
+            ignores_write_id: write_id.is_some() && http.key.is_some(),
+            write_id,
         })
     }
 
@@ -82,7 +81,7 @@ impl Described {
     pub(crate) async fn write(&self, http: &Caller, operation: impl Into<Operation>) -> Result<Outcome, Failure> {
         let operation = operation.into();
         let id = self.write_id.as_deref();
-        let key = id.and_then(|id| write_id::key_of(&http.service, &http.access, &operation, id));
+        let key = id.and_then(|id| write_id::key_of(&http.access, &operation, id));
         http.write_with_key(operation, http.key.or(key)).await
     }
 

@@ -10,7 +10,7 @@ use super::{body, headers};
 use crate::http::Http;
 use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;
-use crate::request::{key, require_upgrade};
+use crate::request::key;
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
@@ -40,7 +40,6 @@ pub(crate) async fn attach_key(http: &Http, parts: &mut Parts, body: &mut Body) 
         ));
     }
     let caller = Caller::of(http, &parts.extensions);
-    require_upgrade(&caller.service, "Idempotency-Key").await?;
     let bytes = body::read(&caller, &parts.headers, std::mem::take(body)).await?;
     let target = [
         parts.method.as_str(),

@@ -4,7 +4,6 @@ use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::security::{Check, Checked};
 use banyan_core::authorize::Permit;
-use banyan_core::feature::{DENIES_KEEPING, FeatureLevel};
 use banyan_core::keep::KeepRules;
 use banyan_core::security::{Action, COMMON_NAME, Claims, Credential, Directory, Rights, Rule, Subject, deciding_rule};
 use banyan_core::topic::TopicName;
@@ -95,15 +94,7 @@ pub(in crate::http) async fn post(caller: Caller, body: JsonBody<Check>) -> Answ
     let keeping = rights
         .as_ref()
         .zip(caller.service.keeps().rules())
-        .and_then(|(rights, keeps)| {
-            keeping(
-                rights,
-                (&keeps, caller.service.levels().current()),
-                &subject,
-                action,
-                &topic,
-            )
-        });
+        .and_then(|(rights, keeps)| keeping(rights, &keeps, &subject, action, &topic));
     let notes = Vec::from_iter(note.map(str::to_owned).into_iter().chain(keeping));
     let checked = Checked {
         allowed: rights.is_some_and(|rights| rights.permit(action, &topic)),
@@ -116,23 +107,12 @@ pub(in crate::http) async fn post(caller: Caller, body: JsonBody<Check>) -> Answ
 }
 
 /// What a keep rule does with the client's events of `topic`, if the answer about `action` depends on that.
-fn keeping(
-    rights: &Rights,
-    (keeps, level): (&KeepRules, FeatureLevel),
-    subject: &Subject,
-    action: Action,
-    topic: &TopicName,
-) -> Option<String> {
+fn keeping(rights: &Rights, keeps: &KeepRules, subject: &Subject, action: Action, topic: &TopicName) -> Option<String> {
     let (name, _) = keeps
         .matching(topic)
         .find(|(_, rule)| rule.stores_under(topic, subject))?;
     let permit = rights.authorize_event(topic).ok()?;
     Some(match (action, permit) {
-        (Action::Event | Action::Put, Permit::EventOnly) if level < DENIES_KEEPING => {
-            format!(
-                "but the keep rule {name} stores the user's events as the value until the cluster has feature level {DENIES_KEEPING}"
-            )
-        }
         (Action::Event, Permit::EventOnly) => {
             format!("the keep rule {name} does not store it, because a rule denies put")
         }

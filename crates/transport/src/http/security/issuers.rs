@@ -17,7 +17,7 @@ use banyan_security::{Cluster, usable_authorities, usable_keys};
 use banyan_service::Consistency;
 use banyan_service::definitions::warnings::Defined;
 
-use super::login_services::{inherited_default, lacks_default, service_of, try_service};
+use super::login_services::{lacks_default, service_of, try_service};
 use super::users::end_sessions;
 use super::{ACCOUNT_NAME, answer, apply, invalid, list_of, one_of, tenant_named};
 use crate::http::access::{Caller, sentence};
@@ -229,10 +229,8 @@ pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, heade
     let name = target.name(&ACCOUNT_NAME)?;
     let directory = caller.service.authenticator().rules().directory();
     let former = directory.issuer(&name).map(|issuer| issuer.created);
-    let was_default = directory.is_default_login_service(&name);
     let changed = apply(&caller, &headers, SecurityChange::DeleteIssuer(Arc::from(name))).await?;
-    let warnings = Vec::from_iter(inherited_default(&caller).filter(|_| was_default));
-    let answer = answer(&caller, &changed, warnings).await?;
+    let answer = answer(&caller, &changed, Vec::new()).await?;
     if let Some(created) = former {
         tasks::spawn(end_sessions(caller.service.clone(), created));
     }

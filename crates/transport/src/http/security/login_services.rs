@@ -64,16 +64,6 @@ pub(super) fn lacks_default(caller: &Caller, name: &str) -> Option<String> {
     ))
 }
 
-/// The warning after the deletion of the default service. Only a cluster that cannot store its choice yet has another one then.
-pub(super) fn inherited_default(caller: &Caller) -> Option<String> {
-    let directory = caller.service.authenticator().rules().directory();
-    let (default, _) = directory.default_login_service()?;
-    Some(format!(
-        "The login service of the issuer {default} now gets the passwords of user names without a prefix, also from the clients of the \
-         deleted issuer. From feature level 7, no service inherits the default."
-    ))
-}
-
 /// Tries an invented login at the service of the issuer `name`, and returns warnings. The issuer stays if its service is down: users
 /// must be denied during an outage too.
 pub(super) async fn try_service(caller: &Caller, name: &str) -> Vec<String> {

@@ -150,9 +150,6 @@ async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange)
         _ => "user",
     };
     let operation = Operation::from(ChangeSecurity { condition, change });
-    // These routes report the refusal with a kind of their own.
-    let level = caller.service.levels().require(operation.need()).await;
-    level.map_err(|error| Failure::new(ProblemKind::UnsafeChange, sentence(&error)))?;
     if !is_within_limits {
         return Err(refused(SecurityRefusal::TooLong));
     }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use axum::http::HeaderMap;
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::{Condition, Operation, SecurityChange};
-use banyan_core::security::{Token, User};
-use banyan_security::{Access, NewPassword, Succession};
+use banyan_core::command::{Condition, SecurityChange};
+use banyan_core::security::User;
+use banyan_security::{NewPassword, Succession};
 use banyan_service::Consistency;
 use banyan_service::definitions::warnings::Defined;
 
@@ -108,32 +108,7 @@ impl<'a> PasswordChange<'a> {
             (Condition::None, Some(former)) if self.keeps_connections => Condition::Revision(former.revision),
             (condition, _) => condition,
         };
-        let mut changed = self.apply_guarded(condition, change).await?;
-        let directory = self.caller.service.authenticator().rules().directory();
-        let users = self.former.as_ref().zip(directory.user(&self.name));
-        if users.is_some_and(|(former, user)| former.tenant.is_some() && former.tenant != user.tenant) {
-            self.delete_tokens(directory.tokens_of(&self.name), &changed).await?;
-        }
-        if users.is_some_and(|(former, user)| user.ends_logins_of(former)) {
-            changed.revokes = true;
-            self.delete_tokens(directory.sign_ins_of(&self.name), &changed).await?;
-        }
+        let changed = self.apply_guarded(condition, change).await?;
         answer(self.caller, &changed, self.caller.warnings(Defined::User(&self.name))).await
-    }
-
-    /// Deletes those of `tokens` that are from before `changed`. At the latest feature level, apply has left none.
-    async fn delete_tokens<'t>(
-        &self,
-        tokens: impl Iterator<Item = (&'t Arc<str>, &'t Arc<Token>)>,
-        changed: &Changed,
-    ) -> Result<(), Failure> {
-        let (service, access) = (&self.caller.service, Access::free());
-        let earlier = tokens.filter(|(_, token)| token.revision < changed.number);
-        for id in Vec::from_iter(earlier.map(|(id, _)| Arc::clone(id))) {
-            let operation = Operation::from(SecurityChange::DeleteToken(id));
-            let written = service.writer().write(&access, operation).await;
-            written.map_err(|error| Failure::not_written(&access, error))?;
-        }
-        Ok(())
     }
 }

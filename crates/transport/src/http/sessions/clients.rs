@@ -8,7 +8,6 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::session::{EndedSessions, Kicked, Session, Sessions, Subscription};
 use banyan_core::command::Kick;
-use banyan_core::feature::{HAS_CONDITIONAL_KICKS, Need};
 use banyan_core::limits::CLIENT_ID_BYTES_MAX;
 use banyan_core::state::{self, Outcome};
 use banyan_core::tenant::Qualified;
@@ -25,7 +24,6 @@ use crate::http::extract::consistency;
 use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{gzip, problem};
-use crate::request::require_level;
 
 /// Number of sessions that are ended at a time, so that the writes of other clients get their turns.
 const KICKS_MAX: usize = 100;
@@ -117,13 +115,6 @@ pub(crate) async fn kick_selected(http: Caller, target: RequestTarget) -> Answer
     let is_dry_run = query.flag("dry_run", false)?;
     // A client may connect or leave between the selection and the end of its session.
     let is_about_connections = selection.is_connected.is_some() || selection.selector.network.is_some();
-    if is_about_connections {
-        require_level(
-            &http.service,
-            Need::of(HAS_CONDITIONAL_KICKS, "ending sessions by `connected` or `address`"),
-        )
-        .await?;
-    }
     let read = consistency::read(&http, &query).await?;
     let mut page = selection.page(&http.service, &read.snapshot).await;
     if !is_dry_run {

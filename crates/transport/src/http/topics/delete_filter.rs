@@ -19,8 +19,8 @@ use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::cost;
 use crate::request::query::Query;
-use crate::request::{cost, require_upgrade};
 
 /// Deletes one topic or many. Without either parameter the request is refused.
 pub(crate) async fn delete_root(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
@@ -73,9 +73,6 @@ async fn delete(http: &Caller, filter: TopicFilter, query: &Query, headers: &Hea
     if query.flag("dry_run", false)? {
         http.authorize(&operation)?;
         return dry_run(http, filter, limit, unchanged_since, query).await;
-    }
-    if unchanged_since.is_some() {
-        require_upgrade(&http.service, "unchanged_since").await?;
     }
     http.authorize(&operation)?;
     let prepared = http

@@ -4,7 +4,7 @@
 //! cursor = base64url( version=2 u8 | checksum u32 | JSON of [cursor of the list, [[name, value], …]] )
 //! ```
 //!
-//! The cursor of a list has version 1. Version 0.5 takes only those, so the cluster returns them until its feature level is 7.
+//! The first byte tells it from the cursor of a list, which has version 1.
 
 use banyan_api::record::{decode_base64url, encode_base64url};
 use xxhash_rust::xxh3::xxh3_64;

@@ -7,7 +7,6 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::object::{DOUBTS_MAX, ObjectAt, ObjectEnd, ObjectItem, ObjectPage};
 use banyan_api::problem::ProblemKind;
-use banyan_core::feature::EXTENDS_QUERIES;
 use banyan_core::topic::TopicFilter;
 use banyan_document::Condition;
 use banyan_document::query::{self, Evaluation, TooLarge};
@@ -34,8 +33,7 @@ struct Pages {
     question: Arc<query::Query>,
     now_us: u64,
     coverage: Coverage,
-    /// `None` while the cluster may have members that cannot read them from a cursor.
-    carried: Option<Carried>,
+    carried: Carried,
 }
 
 pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
@@ -134,7 +132,7 @@ impl Pages {
             question: Arc::new(question),
             now_us,
             coverage,
-            carried: (http.service.levels().current() >= EXTENDS_QUERIES).then(|| Carried::of(query)),
+            carried: Carried::of(query),
         };
         Ok((pages, read))
     }
@@ -150,8 +148,8 @@ impl Pages {
         let evaluation = Evaluation::new(Arc::clone(&self.question), self.now_us);
         let page = self.list.query(&self.roots, evaluation).await;
         let mut page = page.map_err(|error| Failure::of_query(&http.access, error))?;
-        if let Some((next, carried)) = page.next.as_mut().zip(self.carried.as_ref()) {
-            *next = carried.cursor(next);
+        if let Some(next) = &mut page.next {
+            *next = self.carried.cursor(next);
         }
         Ok(ObjectPage {
             horizon: self.coverage.horizon,

@@ -21,7 +21,7 @@ use crate::http::extract::{body, headers};
 use crate::http::respond::problem;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
-use crate::request::{json_text, patch, require_upgrade, transaction, write_id};
+use crate::request::{json_text, patch, transaction, write_id};
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 
@@ -64,7 +64,6 @@ async fn patch(http: &Caller, topic: TopicName, creates: bool, request: &HeaderM
     let key = id.map(|id| write_id::key(&http.access, &topic, id, [b"patch", &changes]));
     let requester = http.requester();
     let patch = patch::step(&requester, topic.clone(), changes, expiry_s, creates)?;
-    require_upgrade(&http.service, "PATCH").await?;
     let expects = match described.condition {
         Condition::None if creates => None,
         Condition::None | Condition::Present => Some(Expectation::Present),

@@ -15,7 +15,6 @@ use crate::http::access::Caller;
 use crate::http::extract::{body, conditions, headers};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::{self, Translated};
-use crate::request::never_expires::{self, ForcedDefaults};
 use crate::request::{json_text, key, names, write_id};
 
 /// Publishes. If a message in an array fails, its result is a problem; the status is 200 nevertheless.
@@ -36,19 +35,6 @@ pub(crate) async fn post(http: Caller, headers: HeaderMap, body: Body) -> Answer
         .into_iter()
         .map(|message| message::translate(&requester, &message, names))
         .collect();
-    if translated.iter().flatten().any(|message| message.write_id.is_some()) {
-        // Otherwise each answer names its write-id as ignored.
-        write_id::is_supported(&http.service).await?;
-    }
-    if translated
-        .iter()
-        .flatten()
-        .any(|message| never_expires::is_set(&message.operation))
-    {
-        let forced = ForcedDefaults::read(&requester).await?;
-        let check = |message: Translated| forced.check(&requester, &message.operation).map(|()| message);
-        translated = translated.into_iter().map(|message| message.and_then(check)).collect();
-    }
     if !is_array && let Some(message) = translated.pop() {
         return Ok(Json(publish(&http, message, http.key, false).await?).into_response());
     }
@@ -175,7 +161,7 @@ async fn publish(
         mut ignored,
     } = message?;
     let id = write_id.as_deref().filter(|_| of_request.is_none());
-    let own = id.and_then(|id| write_id::key_of(&http.service, &http.access, &operation, id));
+    let own = id.and_then(|id| write_id::key_of(&http.access, &operation, id));
     if write_id.is_some() && own.is_none() {
         ignored.push("write_id".to_owned());
     }

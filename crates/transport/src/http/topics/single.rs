@@ -27,7 +27,6 @@ use crate::http::respond::problem::{Answer, Failure};
 use crate::http::respond::{problem, render};
 use crate::http::sync::conflicts;
 use crate::request::message::{refuse_reserved, refuse_too_large};
-use crate::request::never_expires::ForcedDefaults;
 use crate::request::query::Query;
 
 pub(crate) async fn get_by_path(http: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {
@@ -177,11 +176,6 @@ async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -
         condition: described.condition,
         qos: 1,
     };
-    if never_expires {
-        let requester = http.requester();
-        let forced = ForcedDefaults::read(&requester).await?;
-        forced.check(&requester, &put.clone().into())?;
-    }
     Ok(described.answer(match described.write(http, put).await? {
         Outcome::Published { revision } => write_only_answer(revision),
         Outcome::Applied {

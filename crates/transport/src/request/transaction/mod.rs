@@ -14,8 +14,7 @@ use tokio::time::Instant;
 
 pub(crate) use self::answer::Layout;
 use super::failure::Failure;
-use super::never_expires::{self, ForcedDefaults};
-use super::{Requester, cost, require_upgrade};
+use super::{Requester, cost};
 
 /// Size from which a request is parsed on a thread that may block, bytes.
 const LARGE_BYTES: usize = 64 * 1024;
@@ -27,13 +26,6 @@ const PATIENCE: Duration = Duration::from_secs(10);
 pub(crate) async fn prepare(requester: &Requester, body: &Bytes) -> Result<(Transaction, Layout), Failure> {
     let (mut transaction, layout, [of_then, of_else]) =
         blocking::read(body.len() >= LARGE_BYTES, || parse::transaction(requester, body))?;
-    require_upgrade(&requester.service, "a transaction").await?;
-    if transaction.writes().any(never_expires::is_set) {
-        let forced = ForcedDefaults::read(requester).await?;
-        transaction
-            .writes()
-            .try_for_each(|write| forced.check(requester, write))?;
-    }
     if !transaction.scans() {
         return Ok((transaction, layout));
     }

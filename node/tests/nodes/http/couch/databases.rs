@@ -1,6 +1,5 @@
 //! Creating, setting and dropping databases, and answers that concern no document.
 
-use banyan_core::feature::HAS_SYNC;
 use banyan_settings::PageOrigin;
 
 use super::*;
@@ -126,16 +125,4 @@ fn listed_pages_may_send_credentials_here_only() {
         ("/couch/home", "https://example.org"),
     ];
     assert_eq!(requests.map(allows), [true, false, false]);
-}
-
-#[test]
-fn sharing_and_views_of_databases_need_the_upgrade() {
-    let node = Node::start_with(|settings| settings.feature_level_max = HAS_SYNC);
-    node.create("home", &json!({"shared_local": false}));
-    for (path, body) in [
-        ("/v1/sync/databases/home", json!({"shared_local": true})),
-        ("/v1/views/ids", json!({"database": "home", "key": "$._id"})),
-    ] {
-        node.send_json("PUT", path, &body).is_problem(409, "upgrade-incomplete");
-    }
 }

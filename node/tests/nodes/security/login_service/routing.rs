@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 
-use banyan_core::feature::{FeatureLevel, HAS_LOGIN_SERVICES};
 use banyan_testing::banyanctl::Ran;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::wait::until;
@@ -174,48 +173,6 @@ fn the_order_of_a_file_does_not_choose_the_default() {
     let dump = site.dump().replace(&site.service.url, &other.service.url);
     assert_eq!(other.apply(&dump).code, 0);
     assert_eq!(other.addressee("x"), "b");
-}
-
-#[test]
-fn an_upgrade_keeps_the_oldest_service_as_the_default() {
-    let cluster = Cluster::new(1, &[]);
-    let start = |level: FeatureLevel| {
-        cluster.spawn_with(0, &[("feature_level_max", &level.number().to_string())]);
-        cluster.wait_until_ready(0);
-        until("the feature level", READY_TIMEOUT, || {
-            (cluster.member(0)?.feature_level? == level.number()).then_some(())
-        });
-    };
-    start(HAS_LOGIN_SERVICES);
-    let admin = json!({ "roles": ["admin"], "password": PASSWORD });
-    ask_at(
-        cluster.http(0),
-        By::Nobody,
-        "PUT",
-        "/v1/security/users/admin",
-        &[],
-        &admin,
-    )
-    .ok();
-    let site = Site::at(cluster.http(0));
-    assert_eq!(site.apply(&site.table("former", "")).code, 0);
-    site.add("z");
-    let deleted = site.ask("DELETE", "former", &Value::Null).ok();
-    assert!(deleted.text.contains("issuer z now gets the passwords"), "{deleted:?}");
-    site.add("a");
-    site.add("b");
-    let dump = site.dump();
-    assert_eq!(dump.matches("login_default = true").count(), 1, "{dump}");
-    site.put("z", json!({ "login_default": true })).ok();
-    assert!(site.put("a", json!({ "login_default": true })).status >= 400);
-
-    cluster.stop(0);
-    start(FeatureLevel::KNOWN);
-    assert_eq!((site.dump(), site.addressee("x")), (dump, "z".to_owned()));
-    site.delete("z");
-    cluster.restart(0);
-    cluster.wait_until_ready(0);
-    assert_eq!(["x", "z/x", "a/x"].map(|user| site.addressee(user)), ["-", "-", "a"]);
 }
 
 #[test]
