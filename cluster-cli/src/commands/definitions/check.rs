@@ -40,7 +40,7 @@ pub(super) type Secrets<'a> = BTreeMap<(&'a Id, &'a Member), String>;
 #[derive(Default)]
 pub(super) struct Findings<'a> {
     pub(super) refusals: BTreeMap<&'a Id, Problem>,
-    /// Those about the wanted definitions, and about the roles of the wanted accounts; `None` if the node cannot check a whole run.
+    /// Those about the wanted definitions, and about the roles of the wanted accounts; `None` if the node has not checked the whole run.
     pub(super) warnings: Option<Vec<Warning>>,
 }
 
@@ -90,15 +90,14 @@ pub(super) fn run<'a>(
 ) -> Result<Findings<'a>, CliError> {
     let reason = match check_together(session, steps, secrets, wanted) {
         Ok(Ok(findings)) => return Ok(findings),
-        Ok(Err(problem)) if problem.kind() == Some(ProblemKind::RouteNotFound) => None,
-        Ok(Err(problem)) => Some(CliError::from(problem)),
-        Err(error) => Some(error),
+        Ok(Err(problem)) => CliError::from(problem),
+        Err(error) => error,
     };
-    crate::warnings::print(reason.map(|reason| format!("the node has not checked the changes together: {reason}")));
+    crate::warnings::print([format!("the node has not checked the changes together: {reason}")]);
     check_singly(session, steps)
 }
 
-/// Checks the kinds that have a dry run of their own, as they do in version 0.5.
+/// Checks the kinds that have a dry run of their own. It replaces a check of the whole run that has failed, as one that is too large does.
 fn check_singly<'a>(session: &Session<'_>, steps: &[Classified<'a>]) -> Result<Findings<'a>, CliError> {
     let mut findings = Findings::default();
     for (step, _) in steps {

@@ -1,6 +1,6 @@
 //! Finds the steps that a node would refuse because of other definitions. Midway, such a refusal could follow a deletion.
 //!
-//! Nodes of version 0.5 have no [check](super::check), and a check in several requests cannot judge the deletion of a role.
+//! The node's [check](super::check) does not replace this: if it takes several requests, it cannot judge the deletion of a role.
 
 use std::collections::BTreeMap;
 

@@ -160,7 +160,7 @@ impl Run<'_> {
         refuse(&mistakes).map(|()| secrets)
     }
 
-    /// Fails if the node would refuse a step. Returns its warnings, if it can check a whole run.
+    /// Fails if the node would refuse a step. Returns its warnings, if it has checked the whole run.
     fn check(&self, steps: &Assessed<'_>, secrets: &Secrets<'_>) -> Result<Option<Vec<Warning>>, CliError> {
         let steps = Vec::from_iter(steps.iter().map(|(step, _)| (step, self.is_independent(step))));
         let findings = check::run(self.session, &steps, secrets, self.wanted)?;

@@ -1,15 +1,11 @@
 //! Login services whose table omits `login_default`: the order of the requests must not decide which one is the default.
 
-use banyan_api::cluster::ClusterStatus;
-use banyan_core::feature::HAS_DEFAULT_LOGIN_SERVICE;
 use serde_json::Value;
 
 use super::file::{Wanted, refuse};
 use super::kind::{Id, Kind};
 use super::plan::Step;
-use super::session::Session;
 use super::stored::Stored;
-use crate::client::Call;
 use crate::complain;
 use crate::error::CliError;
 
@@ -36,11 +32,7 @@ pub(super) fn skip_omitted(wanted: &Wanted, stored: &mut Stored) {
 }
 
 /// The first service of a cluster becomes the default. If `steps` create several, none does unless the files name it.
-pub(super) fn decide(
-    session: &Session<'_>,
-    (wanted, stored): (&Wanted, &Stored),
-    steps: &mut [Step<'_>],
-) -> Result<(), CliError> {
+pub(super) fn decide(wanted: &Wanted, stored: &Stored, steps: &mut [Step<'_>]) -> Result<(), CliError> {
     let defaults = Vec::from_iter(services_with(wanted, Some(true)));
     if let [first, second, ..] = defaults[..] {
         let advice = format!("{first} is the default too: choose one of them");
@@ -54,13 +46,6 @@ pub(super) fn decide(
     if has_services || created.len() < 2 || services_with(wanted, None).next().is_none() {
         return Ok(());
     }
-    if !stores_default(session)? {
-        complain(&format_args!(
-            "warning: {} is created first, so it gets the passwords of user names without a prefix; to choose, upgrade all nodes",
-            created[0].0
-        ));
-        return Ok(());
-    }
     for (_, settings) in &mut created {
         settings[KEY] = (settings[KEY] == true).into();
     }
@@ -71,12 +56,4 @@ pub(super) fn decide(
         ));
     }
     Ok(())
-}
-
-/// Whether the cluster has the level for it, or is about to.
-fn stores_default(session: &Session<'_>) -> Result<bool, CliError> {
-    let status: ClusterStatus = serde_json::from_value(session.send(&Call::get("/v1/cluster"))??)?;
-    let (members, needed) = (&status.members, Some(HAS_DEFAULT_LOGIN_SERVICE.number()));
-    Ok(members.iter().any(|member| member.feature_level >= needed)
-        || members.iter().all(|member| member.feature_level_max >= needed))
 }

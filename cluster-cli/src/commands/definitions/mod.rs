@@ -46,19 +46,15 @@ mod widening;
 
 use std::path::PathBuf;
 
-use banyan_api::cluster::ClusterStatus;
-use banyan_core::feature::CHANGES_MEANINGS;
 use clap::{Args, ValueEnum};
 
 use self::execute::{LeftOut, RunOptions};
 use self::kind::Kind;
 use self::session::Session;
-use self::stored::Stored;
 use self::users::TableFormat;
-use crate::client::{Call, Client};
-use crate::complain;
+use crate::client::Client;
 use crate::error::CliError;
-use crate::output::{Output, printable};
+use crate::output::Output;
 
 /// The definitions that a command covers.
 #[derive(Debug, Args)]
@@ -95,32 +91,7 @@ impl Dump {
         let imported = self.kinds.format.users_in(&self.kinds.imported)?;
         let mut stored = stored::read(&Session::new(client), kinds.filter(|kind| self.kinds.has(*kind)))?;
         stored.retain(|id, _| !imported.contains(id));
-        warn_of_lost_meanings(client, &stored);
         output.bytes(render::file(&stored).as_bytes())
-    }
-}
-
-/// A node before version 0.6 names no meanings, and refuses a file that has them.
-fn warn_of_lost_meanings(client: &Client, stored: &Stored) {
-    let unnamed = stored.iter().filter(|(id, definition)| {
-        matches!(id.kind, Kind::Sinks | Kind::Policies) && definition.settings["meaning"].is_null()
-    });
-    let unnamed = Vec::from_iter(unnamed.map(|(id, _)| id.to_string()));
-    let may_be_of_0_4 = || {
-        let status = client.fetch::<ClusterStatus>(&Call {
-            path: "/v1/cluster",
-            ..Call::default()
-        });
-        let members = status.into_iter().flat_map(|status| status.members);
-        let level = members.filter_map(|member| member.feature_level).max();
-        level.is_some_and(|level| level < CHANGES_MEANINGS.number())
-    };
-    if !unnamed.is_empty() && may_be_of_0_4() {
-        complain(&printable(&format!(
-            "warning: version 0.4 may have stored {}. A new cluster gives them another meaning, in which sslmode=require verifies \
-             nothing. To prevent that, add meaning = \"0.4\" to each before you apply the file there",
-            unnamed.join(", ")
-        )));
     }
 }
 
@@ -156,7 +127,7 @@ impl Apply {
         let lacking = plan::lacking(&wanted, &stored).filter(|id| self.kinds.has(id.kind) && !imported.contains(id));
         let (pruned, lacking): (Vec<_>, _) = lacking.partition(|_| self.prune);
         let mut steps = plan::steps(&wanted, &stored, &self.options.secrets, &pruned)?;
-        login_default::decide(&session, (&wanted, &stored), &mut steps)?;
+        login_default::decide(&wanted, &stored, &mut steps)?;
         let left_out = LeftOut {
             lacking,
             skipped: Vec::new(),

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use banyan_api::problem::{Problem, ProblemKind};
 use serde_json::Value;
@@ -15,8 +14,6 @@ use super::plan::Step;
 use super::widening::ALLOWS_PASSWORD;
 use crate::error::CliError;
 
-const PARAMETER: &str = "unless_replaced";
-
 /// The inner error is the refusal of a node.
 type Answer = Result<Result<Value, Problem>, CliError>;
 
@@ -25,8 +22,6 @@ pub(super) struct ReplacedPasswords {
     /// Whether they are set nevertheless.
     is_confirmed: bool,
     users: Mutex<BTreeSet<Id>>,
-    /// Whether the node is of a version that does not remember them.
-    is_unsupported: AtomicBool,
 }
 
 impl ReplacedPasswords {
@@ -34,7 +29,6 @@ impl ReplacedPasswords {
         Self {
             is_confirmed,
             users: Mutex::new(BTreeSet::new()),
-            is_unsupported: AtomicBool::new(false),
         }
     }
 
@@ -46,33 +40,22 @@ impl ReplacedPasswords {
         put: impl Fn(&Value, Option<(&str, &str)>) -> Answer,
     ) -> Answer {
         let may_restore = step.id.kind == Kind::Users && step.before.is_some() && !step.secrets.is_empty();
-        if !may_restore || self.is_unsupported.load(Ordering::Relaxed) {
+        if !may_restore {
             return put(body, None);
         }
-        let problem = match put(body, Some((PARAMETER, "true")))? {
-            Ok(answer) => return Ok(Ok(answer)),
-            Err(problem) => problem,
-        };
-        match problem.kind() {
-            Some(ProblemKind::PasswordReplaced) => {
-                let answer = match &step.after {
-                    Some(settings) if !self.is_confirmed && step.before == Some(settings) => Ok(Value::Null),
-                    Some(settings) if !self.is_confirmed => put(settings, None)?,
-                    _ => put(body, None)?,
-                };
-                if answer.is_ok() {
-                    self.users.lock().expect("no step panics").insert(step.id.clone());
-                }
-                Ok(answer)
-            }
-            Some(ProblemKind::InvalidParameter) if problem.detail.contains(PARAMETER) => {
-                self.is_unsupported.store(true, Ordering::Relaxed);
-                let text = "the node's version does not remember replaced passwords, so this run may set one again";
-                crate::warnings::print([text]);
-                put(body, None)
-            }
-            _ => Ok(Err(problem)),
+        match put(body, Some(("unless_replaced", "true")))? {
+            Err(problem) if problem.kind() == Some(ProblemKind::PasswordReplaced) => {}
+            answer => return Ok(answer),
         }
+        let answer = match &step.after {
+            Some(settings) if !self.is_confirmed && step.before == Some(settings) => Ok(Value::Null),
+            Some(settings) if !self.is_confirmed => put(settings, None)?,
+            _ => put(body, None)?,
+        };
+        if answer.is_ok() {
+            self.users.lock().expect("no step panics").insert(step.id.clone());
+        }
+        Ok(answer)
     }
 
     /// Corrects the steps to what has happened. Returns the skipped passwords, and the users whose password was set again.

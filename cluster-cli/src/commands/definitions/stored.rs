@@ -63,15 +63,7 @@ fn items(session: &Session<'_>, kind: Kind) -> Result<Vec<(Id, Value)>, CliError
     let (mut items, mut call) = (Vec::new(), Call::get(kind.route()));
     loop {
         let mut page = match session.send(&call)? {
-            // Earlier versions lack some routes.
-            Err(problem)
-                if matches!(
-                    problem.kind(),
-                    Some(ProblemKind::PresenceOff | ProblemKind::RouteNotFound)
-                ) =>
-            {
-                return Ok(items);
-            }
+            Err(problem) if problem.kind() == Some(ProblemKind::PresenceOff) => return Ok(items),
             page => page?,
         };
         match kind {
