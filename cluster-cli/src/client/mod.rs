@@ -95,6 +95,7 @@ impl Client {
         }
         let agent = |body_timeout| {
             let config = Agent::config_builder()
+                .user_agent(concat!("banyanctl/", env!("CARGO_PKG_VERSION")))
                 .http_status_as_error(false)
                 .timeout_connect(Some(CONNECT_TIMEOUT))
                 .timeout_send_body(Some(BODY_TIMEOUT))

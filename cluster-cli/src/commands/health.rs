@@ -30,7 +30,7 @@ struct Health<'a> {
     /// The problem to solve first, unless the cluster is healthy.
     #[serde(flatten)]
     cause: Option<&'a Cause>,
-    /// The current alarms, with the notices that version 0.5 has listed here.
+    /// The current alarms, with the three notices that the node also lists among them.
     alarms: &'a [Alarm],
     /// The current notices, which do not affect the status.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
@@ -54,10 +54,8 @@ pub(super) fn run(client: &Client, output: &mut Output<'_>) -> Result<(), CliErr
 
 fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Result<(), CliError> {
     let verdict = Verdict::of(status);
-    let [faults, notices] = [
-        Vec::from_iter(status.faults().cloned()),
-        Vec::from_iter(status.all_notices().cloned()),
-    ];
+    let faults = Vec::from_iter(status.faults().cloned());
+    let notices = &status.notices;
     if output.is_json() {
         output.json(&Health {
             status: verdict.condition.name(),
@@ -65,7 +63,7 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
             leader: status.leader,
             cause: verdict.cause.as_ref(),
             alarms: &status.alarms,
-            notices: &notices,
+            notices,
             last_backup_at: status.last_backup_at,
         })?;
     } else {
@@ -82,7 +80,7 @@ fn print(status: &ClusterStatus, now: Duration, output: &mut Output<'_>) -> Resu
                 format_rough((now.as_micros() as u64).saturating_sub(at))
             ))?;
         }
-        for (all, suffix) in [(&faults, ""), (&notices, " (notice)")] {
+        for (all, suffix) in [(&faults, ""), (notices, " (notice)")] {
             for alarms in all.chunk_by(|one, next| one.kind == next.kind) {
                 print_kind(alarms, suffix, now, output)?;
             }
@@ -226,16 +224,13 @@ mod tests {
         for kind in ["dead-letters", "messages-dropped", "settings-differ"] {
             let mut status = status(Some(2), vec![alarm(kind, 2, &[2])]);
             status.members[2].reachable = true;
-            // A node of 0.5 has no list of notices.
-            for notices in [vec![], status.alarms.clone()] {
-                status.notices = notices;
-                let (text, code) = shown(Format::Table, &status);
-                assert!(
-                    text.contains(&format!("; notices: {kind}\n\n{kind} (notice)\n")),
-                    "{text}"
-                );
-                assert_eq!((code, text.matches("  means ").count()), (0, 1), "{text}");
-            }
+            status.notices = status.alarms.clone();
+            let (text, code) = shown(Format::Table, &status);
+            assert!(
+                text.contains(&format!("; notices: {kind}\n\n{kind} (notice)\n")),
+                "{text}"
+            );
+            assert_eq!((code, text.matches("  means ").count()), (0, 1), "{text}");
             status.members[1].not_ready = Some("it lags".into());
             let (text, code) = shown(Format::Table, &status);
             assert!(code == 1 && text.contains("; node 2 is not ready"), "{text}");

@@ -129,7 +129,7 @@ fn change(client: &Client, name: &str, call: &Call<'_>, output: &mut Output<'_>)
 
 /// Explains an empty list of `filter`, if messages flow there.
 pub(super) fn offer_rule(client: &Client, filter: &str) {
-    // A node of an earlier version lacks the route.
+    // The list has succeeded, so a failure costs only the advice.
     let unkept: UnkeptFilters = client.fetch(&Call::get("/v1/unkept")).unwrap_or_default();
     let listed = TopicFilter::parse(filter).ok();
     let common = unkept

@@ -69,11 +69,6 @@ impl Put {
             ("Content-Type", self.content_type.clone()),
             ("Banyan-Expiry", self.expiry.map(|seconds| seconds.to_string())),
             ("Banyan-Timestamp", self.timestamp.clone()),
-            // Without it, a node could take the request for an import of version 0.2.
-            (
-                "Banyan-Verbatim",
-                (!self.user_property.is_empty()).then(|| "false".to_owned()),
-            ),
             ("If-Match", self.if_revision.map(|revision| format!("\"{revision}\""))),
             ("If-None-Match", self.if_absent.then(|| "*".to_owned())),
         ];
@@ -132,7 +127,6 @@ mod tests {
             [
                 "Banyan-Expiry: 60",
                 "Banyan-Timestamp: 1.5",
-                "Banyan-Verbatim: false",
                 "If-Match: \"7\"",
                 "Banyan-User-Property: a=b",
                 "Banyan-User-Property: a=c"

@@ -79,7 +79,7 @@ fn print(status: &ClusterStatus, output: &mut Output<'_>) -> Result<(), CliError
     Ok(())
 }
 
-/// A member's memory with its largest parts. Nodes before 0.6 do not report it.
+/// A member's memory with its largest parts.
 fn memory_line(member: &Member) -> Option<String> {
     let memory = member.memory.as_ref()?;
     let mut parts: Vec<_> = memory.parts.iter().filter(|(_, bytes)| **bytes > 0).collect();

@@ -35,12 +35,6 @@ impl ClusterStatus {
     pub fn faults(&self) -> impl Iterator<Item = &Alarm> {
         self.alarms.iter().filter(|alarm| !alarm.is_also_notice())
     }
-
-    /// The notices, also those that a node of version 0.5 lists only among its alarms.
-    pub fn all_notices(&self) -> impl Iterator<Item = &Alarm> {
-        let listed = self.alarms.iter().filter(|alarm| alarm.is_also_notice());
-        listed.chain(self.notices.iter().filter(|notice| !notice.is_also_notice()))
-    }
 }
 
 /// An active alarm.

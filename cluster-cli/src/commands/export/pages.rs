@@ -1,7 +1,6 @@
 //! Reads a list page by page. If its cursor is lost, a new list continues after the last topic.
 
 use banyan_api::list::ListPage;
-use banyan_api::problem::ProblemKind;
 use banyan_api::record::Record;
 use banyan_core::topic::{TopicFilter, TopicName};
 use serde::{Deserialize, Serialize};
@@ -50,17 +49,7 @@ impl Pages<'_> {
                 (true, Some((revision, _))) => ("as_of", Some(revision.to_string())),
                 _ => self.moment.parameter(),
             });
-            nodes.send_once(&call(query, limit))?.map_err(|mut problem| {
-                if problem.kind() == Some(ProblemKind::InvalidParameter)
-                    && self.consistency.is_none()
-                    && !self.moment.is_given()
-                {
-                    problem
-                        .detail
-                        .push_str(" An export needs a node of version 0.2 or later.");
-                }
-                problem.into()
-            })
+            nodes.send_once(&call(query, limit))?.map_err(CliError::from)
         })?;
         let ListPage {
             revision,

@@ -171,11 +171,7 @@ impl Scope {
         (call.method, call.body) = (Method::PUT, serde_json::to_vec(&policy)?);
         call.headers.push(("Content-Type", Some("application/json".to_owned())));
         call.query.push(("dry_run", Some("true".to_owned())));
-        let warnings = match client.fetch::<PolicyChanged>(&call) {
-            // An earlier version has no dry run. Any other refusal is repeated for the change itself.
-            Err(CliError::Failed(_) | CliError::Usage(_)) => Vec::new(),
-            planned => planned?.warnings,
-        };
+        let warnings = client.fetch::<PolicyChanged>(&call)?.warnings;
         if warnings.is_empty() {
             return Ok(policy);
         }

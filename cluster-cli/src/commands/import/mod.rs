@@ -8,7 +8,7 @@
 //! | `table`, `json_rows`, `tree`, `snapshot` | CSV and TSV; rows of JSON; nested JSON; a backup |
 //! | `text_rows` | rows as texts, for `user import` |
 //! | `value` | a value, and the requests that write it |
-//! | `target` | version and limits of the cluster |
+//! | `target` | id and limits of the cluster |
 //! | `writer`, `revisions` | batches, repetitions and their results |
 //! | `summary` | the counts, and the preview of a dry run |
 

@@ -1,16 +1,15 @@
-//! The cluster that receives an import: its version and its packet size.
+//! The cluster that receives an import: its id and its packet size.
 
 use banyan_api::VERBATIM_HEADER;
-use banyan_api::cluster::{ClusterStatus, Member};
+use banyan_api::cluster::ClusterStatus;
 use banyan_api::problem::ProblemKind;
-use banyan_core::feature::HAS_SECURITY;
 use banyan_core::limits::PACKET_BYTES_LIMIT;
 use ureq::http::Method;
 
 use crate::client::{Call, Client, Retrying};
 use crate::error::CliError;
 
-/// A cluster whose members all support `timestamp_us` and `if_absent`.
+/// The cluster that receives an import.
 pub(super) struct Target<'a> {
     pub(super) nodes: Retrying<'a>,
     /// `None` without the right `monitor`.
@@ -21,19 +20,13 @@ pub(super) struct Target<'a> {
 }
 
 impl<'a> Target<'a> {
-    /// Refuses a cluster that may have members of version 0.1, which would replace newer values without an error.
     pub(super) fn connect(client: &'a Client) -> Result<Self, CliError> {
         let mut nodes = Retrying::new(client);
         let cluster_id = match nodes.send(&Call {
             path: "/v1/cluster",
             ..Call::default()
         })? {
-            Ok(body) => {
-                let status: ClusterStatus = serde_json::from_slice(&body)?;
-                require_upgraded(&status.members)?;
-                Some(status.cluster_id)
-            }
-            // Access rules exist only from the required level on.
+            Ok(body) => Some(serde_json::from_slice::<ClusterStatus>(&body)?.cluster_id),
             Err(problem)
                 if matches!(
                     problem.kind(),
@@ -80,21 +73,5 @@ pub(super) fn publish_call(body: Vec<u8>) -> Call<'static> {
             (VERBATIM_HEADER, Some("true".to_owned())),
         ],
         body,
-    }
-}
-
-fn require_upgraded(members: &[Member]) -> Result<(), CliError> {
-    let required = Some(HAS_SECURITY.number());
-    if members.iter().any(|member| member.feature_level >= required) {
-        return Ok(());
-    }
-    // The level of a new cluster rises a moment after its start.
-    match members.iter().find(|member| member.feature_level_max < required) {
-        None => Ok(()),
-        Some(member) => Err(CliError::Failed(format!(
-            "an import needs feature level {HAS_SECURITY}, which node {} holds back: run version 0.2 or later on all \
-             members, without a lower `feature_level_max`",
-            member.id
-        ))),
     }
 }

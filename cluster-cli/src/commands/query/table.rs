@@ -32,11 +32,7 @@ impl Query {
     pub(super) fn warnings(&self, result: &ObjectPage) -> Vec<String> {
         let mismatched = (result.mismatched > 0).then(|| {
             let objects = counted(result.mismatched, "object");
-            match result.doubts.is_empty() {
-                // Version 0.5 names none.
-                true => format!(r#"warning: in {objects}, a value has another type than the query expects, such as "7" for a number"#),
-                false => format!("warning: in {objects}, a value has another type or size than the query expects:"),
-            }
+            format!("warning: in {objects}, a value has another type or size than the query expects:")
         });
         let doubts = (result.doubts.iter()).map(|doubt| printable(&format!("  {}: {}", doubt.topic, doubt.cause)));
         let is_cut = |count: &u64| *count > LIMIT_DEFAULT as u64 && self.limit.is_none() && !result.items.is_empty();

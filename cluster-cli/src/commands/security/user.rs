@@ -434,14 +434,11 @@ fn fetch(client: &Client, name: &str) -> Result<User, CliError> {
 
 /// Prints a table of `users`.
 pub(super) fn print(users: &[User], client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
-    let has_tenants = users.iter().any(|user| user.settings.tenant.is_some());
-    // Nodes of version 0.5 lack this route, and suspend no tenant.
-    let tenants = has_tenants.then(|| fetch_all::<Tenant>(client, "tenants", ("", None)).ok());
-    let tenants = tenants.flatten().into_iter().flat_map(|tenants| tenants.items);
-    let suspended = tenants
-        .filter(|tenant| tenant.suspended)
-        .map(|tenant| tenant.name)
-        .collect();
+    let mut suspended = BTreeSet::new();
+    if users.iter().any(|user| user.settings.tenant.is_some()) {
+        let tenants = fetch_all::<Tenant>(client, "tenants", ("", None))?.items.into_iter();
+        suspended.extend(tenants.filter(|tenant| tenant.suspended).map(|tenant| tenant.name));
+    }
     output.table(HEADER, users.iter().map(|user| row(user, &suspended)).collect())
 }
 

@@ -102,7 +102,6 @@ fn show(client: &Client, client_id: &str, tenant: Option<String>, output: &mut O
                 }
                 ends::print(&ends, output)?;
             }
-            // Nodes before 0.4 have none.
             Err(error) => complain(&format_args!("warning: cannot read its disconnects: {error}")),
         }
     }

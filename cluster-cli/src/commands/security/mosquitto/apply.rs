@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use banyan_api::cluster::ClusterStatus;
 use banyan_api::problem::ProblemKind;
 use banyan_api::security::{Role, RoleSettings, SecurityStatus, User, UserSettings};
-use banyan_core::feature::HAS_LINK_WILLS;
 use banyan_core::security::EVERYONE;
 use ureq::http::Method;
 
@@ -47,7 +45,7 @@ pub(super) fn apply(
     for (text, definition) in before.widenings(&Accounts::read(client)?) {
         notes.add("widens access", text, Some(&definition));
     }
-    let link_count = put_links(plan, client, &mut notes)?;
+    let link_count = put_links(plan, client, &mut notes);
     if !plan.roles.contains_key(EVERYONE) && roles.iter().any(|role| role.name == EVERYONE && !role.rules.is_empty()) {
         notes.add("role everyone", "its rules apply to the imported users too", None);
     }
@@ -72,22 +70,10 @@ pub(super) fn apply(
 }
 
 /// Returns the number of links that were written.
-fn put_links(plan: &Plan, client: &Client, notes: &mut Differences) -> Result<usize, CliError> {
-    if plan.links.is_empty() {
-        return Ok(0);
-    }
-    let status = client.fetch::<ClusterStatus>(&Call::get("/v1/cluster"))?;
-    let needed = Some(HAS_LINK_WILLS.number());
-    let is_current = status.members.iter().any(|member| member.feature_level >= needed)
-        || status.members.iter().all(|member| member.feature_level_max >= needed);
-    if !is_current {
-        let reason = "below feature level 7 they have no keep-alive, ALPN, will or shared client identifier, send no earlier values, \
-                      and stop at a refused message; upgrade the cluster, and import again";
-        notes.add("links", reason, None);
-    }
+fn put_links(plan: &Plan, client: &Client, notes: &mut Differences) -> usize {
     let mut link_count = 0;
     for link in &plan.links {
-        match link.put(client, is_current) {
+        match link.put(client) {
             Ok(()) => link_count += 1,
             Err(error) => notes.add(
                 format_args!("{} {}", link.kind, link.name),
@@ -96,7 +82,7 @@ fn put_links(plan: &Plan, client: &Client, notes: &mut Differences) -> Result<us
             ),
         }
     }
-    Ok(link_count)
+    link_count
 }
 
 /// Returns the number of users that were written.
@@ -162,8 +148,6 @@ fn put_user(
         match Retrying::new(client).send(&call)? {
             Ok(_) => return Ok(false),
             Err(problem) if problem.kind() == Some(ProblemKind::PasswordReplaced) => is_replaced = true,
-            // A node before 0.6 lacks the parameter.
-            Err(problem) if problem.kind() == Some(ProblemKind::InvalidParameter) => {}
             Err(problem) => return Err(problem.into()),
         }
     }

@@ -34,8 +34,8 @@ pub(in super::super) struct Link {
 
 impl Link {
     /// Sets the link without trying its broker, which this machine's Mosquitto may reach although the cluster does not yet. A link that
-    /// exists keeps running, or stays paused. `is_current`: the cluster has the settings and the behaviour of version 0.6.
-    pub(in super::super) fn put(&self, client: &Client, is_current: bool) -> Result<(), CliError> {
+    /// exists keeps running, or stays paused.
+    pub(in super::super) fn put(&self, client: &Client) -> Result<(), CliError> {
         let path = format!("/v1/{}s/{}", self.kind, encode(&self.name));
         let former = match self.kind {
             "sink" => client.fetch::<Sink>(&Call::get(&path)).map(|sink| {
@@ -71,10 +71,6 @@ impl Link {
             password,
             ..
         } = self.clone();
-        if !is_current {
-            (mqtt.keep_alive_s, mqtt.alpn, mqtt.will, mqtt.resend_values) = (None, None, None, false);
-            mqtt.client_id.take_if(|_| self.shares_connection);
-        }
         let body = match self.kind {
             "sink" => serde_json::to_vec(&SinkSettings {
                 filters,
@@ -84,7 +80,7 @@ impl Link {
                 paused,
                 password,
                 // A bridge continues after a message that the broker refuses.
-                skip_refused: is_current,
+                skip_refused: true,
                 ..SinkSettings::default()
             }),
             _ => serde_json::to_vec(&SourceSettings {
