@@ -114,7 +114,7 @@ def main():
 
         try:
             # Two panels are empty without a backup and something that expires.
-            for command in "user add app --no-password", "token create --for app --allow monitor --expires 90d", "snapshot save backup":
+            for command in "user set app --no-password", "token create --for app --allow monitor --expires 90d", "snapshot save backup":
                 subprocess.run([program("banyanctl"), "--endpoint", URL, *command.split()], cwd=directory, stdout=log, check=True)
             fetch(f"http://{NODES[0]}/couch/home", method="PUT")
             job = {"database": "home", "remote": f"http://{NODES[1]}/couch/home"}

@@ -116,7 +116,7 @@ for (const size of [1, 3])
 
 for (const size of [1, 3])
   await withCluster(`a cluster of ${size} finds the way back`, size, async (nodes) => {
-    await nodes[0].ctl('user add app --no-password')
+    await nodes[0].ctl('user set app --no-password')
     await nodes[0].ctl('token create --for app --allow monitor --expires 90d')
     await Promise.all(nodes.map((node) => boot(node, 80 * DAY)))
     await becomes(() => hasAlarm(nodes[0], 'expiring'), true)

@@ -51,7 +51,7 @@ test("CouchDB's replicator pulls every value, and pushes it back unchanged", asy
 test('a job pushes every value to CouchDB, and follows it', async () => {
   await fill('pushed')
   writeFileSync(join(directory, 'password'), PASSWORD)
-  await banyan.node.ctl(`sync job add couchdb --database pushed --remote ${couchDb.url}/pushed --remote-user admin --remote-password-file password`)
+  await banyan.node.ctl(`sync job set couchdb --database pushed --remote ${couchDb.url}/pushed --remote-user admin --remote-password-file password`)
   await eventually(async () => assert.deepEqual(await revisions(couchDb, 'pushed'), await revisions(banyan, 'pushed')))
   await couchDb.ok('PUT', 'pushed/lamp', { on: true })
   await becomes(async () => (await banyan.ok('GET', 'pushed/lamp')).on, true)

@@ -24,7 +24,7 @@ const here = async (topic) => (await node.get(`topics/${topic}?view=record`)).pa
 
 await step('a source gets a value of QoS 0 that it has missed, and names a deleted one', async () => {
   for (const topic of ['in/missed', 'in/edited', 'in/deleted']) await retain(topic, 'old')
-  await node.ctl(`source add in in/# --from ${far.url}`)
+  await node.ctl(`source set in in/# --from ${far.url}`)
   await becomes(async () => (await node.get('sources/in')).received, 3)
   await node.ctl('source pause in')
   await eventually(async () => assert.equal((await node.get('sources/in')).state, 'paused'))
@@ -41,7 +41,7 @@ await step('a source gets a value of QoS 0 that it has missed, and names a delet
 await step('a sink with --state fills a broker that has lost its values', async () => {
   await node.ctl('put out/1 kept')
   await node.ctl('put out/2 deleted')
-  await node.ctl(`sink add out out/# --state --to ${far.url}`)
+  await node.ctl(`sink set out out/# --state --to ${far.url}`)
   await becomes(() => there('out/2'), 'deleted')
   await far.stop()
   await far.start()
@@ -57,8 +57,8 @@ await step('a new pass sends the deletions that the former one owes', async () =
 })
 
 await step('values that cross each other on the way end equal', async () => {
-  await node.ctl(`source add both both/# --from ${far.url}`)
-  await node.ctl(`sink add both both/# --to ${far.url}`)
+  await node.ctl(`source set both both/# --from ${far.url}`)
+  await node.ctl(`sink set both both/# --to ${far.url}`)
   await node.ctl('sink pause both')
   await node.ctl('put both/1 ours')
   await retain('both/1', 'theirs')
@@ -73,7 +73,7 @@ await step('another Banyan gets the values again only after a start, and they ha
   const record = () => centre.get('topics/up/1?view=record')
   const resent = async () => (await node.get('sinks/up')).resent
   await node.ctl('put up/1 before')
-  await node.ctl(`sink add up up/# --resend-values --to mqtt://127.0.0.1:${centre.ports.mqtt}`)
+  await node.ctl(`sink set up up/# --resend-values --to mqtt://127.0.0.1:${centre.ports.mqtt}`)
   await becomes(resent, 1)
   const { revision } = await record()
   await node.ctl('sink run up')

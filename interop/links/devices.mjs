@@ -74,8 +74,8 @@ await step('the commands of the page run', async () => {
   // The page gives a history and an archive only to Tasmota.
   for (const [index, [topic, , , kept = topic]] of READINGS.entries()) {
     if (kept.startsWith('tele/')) continue
-    await node.ctl(`history create h${index} ${kept} --keep 1d`)
-    await node.ctl(`sink add s${index} ${kept} --to postgres://banyan@${env.DB}/iot --table readings --password-file pw`)
+    await node.ctl(`history set h${index} ${kept} --keep 1d`)
+    await node.ctl(`sink set s${index} ${kept} --to postgres://banyan@${env.DB}/iot --table readings --password-file pw`)
   }
   await untilSubscribed(0)
 })

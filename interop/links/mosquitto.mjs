@@ -21,8 +21,8 @@ async function throughFaults(version) {
   // The sink's filter includes the topics of the source. With MQTT 5, the source's filter also includes those of the sink.
   const [root, prefix] = version === '5' ? ['v5', ''] : ['v3', 'site/']
   const link = `${mosquitto.url} --mqtt-version ${version}`
-  await nodes[0].ctl(`source add ${root} ${root}/# --from ${link}`)
-  const addSink = (/** @type {string} */ more) => nodes[0].ctl(`sink add ${root} ${root}/# --to ${link}${more}`)
+  await nodes[0].ctl(`source set ${root} ${root}/# --from ${link}`)
+  const addSink = (/** @type {string} */ more) => nodes[0].ctl(`sink set ${root} ${root}/# --to ${link}${more}`)
   if (prefix) await assert.rejects(addSink(''), /keep the topics apart/)
   await addSink(prefix && ' --prefix site')
   const runners = await eventually(async () => {
@@ -72,7 +72,7 @@ async function throughFaults(version) {
 
   await mosquitto.lose()
   await eventually(async () => assert.match((await other.get(`sources/${root}`)).gap.reason, /lost the session/))
-  for (const kind of ['sink', 'source']) await other.ctl(`${kind} remove ${root}${kind === 'sink' ? ' --yes' : ''}`)
+  for (const kind of ['sink', 'source']) await other.ctl(`${kind} delete ${root}${kind === 'sink' ? ' --yes' : ''}`)
   await Promise.all([...devices, here.client, there.client].map((client) => client.endAsync(true)))
   await mosquitto.stop()
   const repeated = carried().map((count) => count - MESSAGES)
@@ -118,7 +118,7 @@ topic cmnd/# in 1 "" site-7/
   await becomes(async () => (await nodes[1].get('topics/cmnd/lamp?view=record')).payload, 'on')
   await nodes[1].ctl('put tele/lamp 21')
   assert.equal(await run('mosquitto_sub', `${client} -C 1 -v -t site-7/tele/#`.split(' ')), 'site-7/tele/lamp 21\n')
-  const stranger = nodes[0].ctl(`source add stranger x --from mqtts://localhost:${mosquitto.port} --ca-file ca.pem`)
+  const stranger = nodes[0].ctl(`source set stranger x --from mqtts://localhost:${mosquitto.port} --ca-file ca.pem`)
   await assert.rejects(stranger, /certificate/)
 })
 process.exit()

@@ -32,7 +32,7 @@ const port = await freePort()
 await once(uplink.listen(port, '127.0.0.1'), 'listening')
 Object.assign(env, { BANYAN_ENDPOINT: site.url, CENTRE: `mqtt://127.0.0.1:${port}` })
 await runPage('operate/offline-site.md')
-await centre[0].ctl('history create sites sites/# --keep 1d')
+await centre[0].ctl('history set sites sites/# --keep 1d')
 await eventually(async () => assert((await site.get('sources/down')).connected))
 
 const [local, central] = [await record(site.ports.mqtt, '#'), await record(centre[1].ports.mqtt, 'sites/7/tele/#')]

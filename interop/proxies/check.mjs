@@ -75,7 +75,7 @@ await step('topics and document ids arrive unchanged', async () => {
     await ok(`v1/topics/${topic.split('/').map(encodeURIComponent).join('/')}`, { json: 1 })
     assert.equal(await nodes[0].get(`topics?topic=${encodeURIComponent(topic)}`), '1')
   }
-  await ctl('sync create home')
+  await ctl('sync set home')
   assert.equal((await ok('couch/home/a%2Fb', { json: {} })).id, 'a/b')
 })
 

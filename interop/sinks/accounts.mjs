@@ -45,7 +45,7 @@ const sink = (name) => survivor.get(`sinks/${name}`)
 async function addTable(name, flags = '') {
   await postgres.sql(`SET ROLE banyan; CREATE TABLE ${name} (${COLUMNS}, CONSTRAINT picky CHECK (payload NOT LIKE 'refused%'));
     ALTER TABLE ${name} ALTER topic SET NOT NULL`)
-  await survivor.ctl(`sink add ${name} plant/# --to ${pooler} --table ${name} --password-file pw ${flags}`.trim())
+  await survivor.ctl(`sink set ${name} plant/# --to ${pooler} --table ${name} --password-file pw ${flags}`.trim())
   const has = async () => {
     await postgres.psql(['-c', `SELECT kind, topic, convert_from(payload, 'UTF8') FROM ${name}`, '-o', name])
     return readFileSync(join(directory, name), 'utf8').split('\n').slice(0, -1)
@@ -64,7 +64,7 @@ async function addWebhook(name, filter, flags, statusOf) {
   })
   const start = () => once(server.listen(port, '127.0.0.1'), 'listening')
   await start()
-  await survivor.ctl(`sink add ${name} ${filter} --to http://127.0.0.1:${port}/ ${flags}`.trim())
+  await survivor.ctl(`sink set ${name} ${filter} --to http://127.0.0.1:${port}/ ${flags}`.trim())
   targets.push({ name, filter, has: async () => [...received], retried: 0 })
   return { start, stop: () => server.close().closeAllConnections() }
 }

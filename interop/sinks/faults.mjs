@@ -48,8 +48,8 @@ await once(proxy.listen(port, '127.0.0.1'), 'listening')
 
 async function addSinks() {
   const target = `plant/# --to postgres://banyan@127.0.0.1:${port}/iot?sslmode=disable --password-file pw`
-  await nodes[0].ctl(`sink add archive ${target} --table readings`)
-  await nodes[0].ctl(`sink add copy ${target} --table plant --state`)
+  await nodes[0].ctl(`sink set archive ${target} --table readings`)
+  await nodes[0].ctl(`sink set copy ${target} --table plant --state`)
 }
 
 /** @type {string[]} each message that was committed, as the table must have it */

@@ -93,7 +93,7 @@ let sinkCount = 0
 async function deliver(url, error, ca = 'ours') {
   const name = `hook${sinkCount++}`
   const adding = node.ctl(
-    `sink add ${name} ${name} --to ${url}/hook${url.startsWith('https') && ca ? ` --ca-file ${ca}/ca.crt` : ''}`,
+    `sink set ${name} ${name} --to ${url}/hook${url.startsWith('https') && ca ? ` --ca-file ${ca}/ca.crt` : ''}`,
   )
   if (error) {
     const { stderr } = await adding.then(
@@ -106,7 +106,7 @@ async function deliver(url, error, ca = 'ours') {
   await adding
   await node.ctl(`put ${name} 1`)
   await becomes(() => received.has(name), true)
-  await node.ctl(`sink remove ${name} --yes`)
+  await node.ctl(`sink delete ${name} --yes`)
 }
 
 await step('an HTTPS webhook needs the CA of its certificate', async () => {
@@ -153,9 +153,9 @@ await step('a host that the node reaches by itself works with a proxy that refus
 await step('a job through a proxy', async () => {
   const [remote] = await startCluster('remote', 1)
   await restartWith(both(guardedPort, LOGIN))
-  for (const side of [node, remote]) await side.ctl('sync create home')
+  for (const side of [node, remote]) await side.ctl('sync set home')
   await call('PUT', `${remote.home}/lamp`, { on: true })
-  await node.ctl(`sync job add remote --database home --remote http://${HOST}:${remote.ports.http}/couch/home`)
+  await node.ctl(`sync job set remote --database home --remote http://${HOST}:${remote.ports.http}/couch/home`)
   await becomes(async () => (await call('GET', `${node.home}/lamp`)).on, true)
 })
 

@@ -22,7 +22,7 @@ const memory = [`--block-cache-bytes=${64 << 20}`, `--checkpoint-bytes=${64 << 2
 const nodes = await startCluster('plant', 3, undefined, [`--sync-ca=${postgres.ca}`, ...memory])
 await untilUpgraded(nodes)
 await nodes[0].ctl(
-  `sink add archive bench/# --to postgres://banyan@localhost:${postgres.port}/iot --table readings --password-file pw`,
+  `sink set archive bench/# --to postgres://banyan@localhost:${postgres.port}/iot --table readings --password-file pw`,
 )
 
 /** The seconds that `action` takes. @param {() => Promise<unknown>} action */

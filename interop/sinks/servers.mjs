@@ -51,7 +51,7 @@ await Promise.all([untilUpgraded([node]), untilUpgraded([trusting])])
 const urlOf = (query, host = 'localhost', user = 'banyan') => `postgres://${user}@${host}:${postgres.port}/iot?${query}`
 /** @type {(name: string, url: string, flags?: string, at?: typeof node) => Promise<string>} */
 const addSink = (name, url, flags = '', at = node) =>
-  at.ctl(`sink add ${name} ${name}/# --to ${url} --table ${name} --password-file pw ${flags}`.trim())
+  at.ctl(`sink set ${name} ${name}/# --to ${url} --table ${name} --password-file pw ${flags}`.trim())
 /** @param {string} name */
 const sink = (name) => node.get(`sinks/${name}`)
 
@@ -84,7 +84,7 @@ async function compare(cases) {
     )
     if (!(error || /^connects$/).test(ofSink) || (ofPsql === 'connects') !== !error)
       differences.push(`${url} with the CA ${ca}${at ? ' in sync_ca' : ''}\n  sink: ${ofSink}\n  psql: ${ofPsql}`)
-    if (ofSink === 'connects') await (at ?? node).ctl('sink remove trial --yes')
+    if (ofSink === 'connects') await (at ?? node).ctl('sink delete trial --yes')
   }
   assert.equal(differences.join('\n'), '')
 }
@@ -99,7 +99,7 @@ await step('a sink leaves no setting on the connection of a pooler', async () =>
   await untilSent('pooled', 20)
   assert.equal(await settings(), before)
   assert.equal(await postgres.count('pooled'), 20)
-  await node.ctl('sink remove pooled --yes')
+  await node.ctl('sink delete pooled --yes')
 })
 
 await step('with synchronous_commit=off, a confirmed batch survives a crash', async () => {
@@ -111,7 +111,7 @@ await step('with synchronous_commit=off, a confirmed batch survives a crash', as
   await postgres.stop()
   await postgres.start()
   assert.equal(await postgres.count('durable'), 20)
-  await node.ctl('sink remove durable --yes')
+  await node.ctl('sink delete durable --yes')
 })
 
 await step('each sslmode encrypts when psql does', async () => {

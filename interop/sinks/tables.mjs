@@ -16,7 +16,7 @@ const asOwner = (statements) => postgres.sql(`SET ROLE banyan; ${statements}`)
 /** @type {(name: string, filter: string, ...flags: string[]) => Promise<string>} */
 function addSink(name, filter, ...flags) {
   const to = `postgres://banyan@127.0.0.1:${postgres.port}/iot?sslmode=disable`
-  return node.ctl([`sink add ${name} ${filter} --to ${to} --table ${name} --password-file pw`, ...flags].join(' '))
+  return node.ctl([`sink set ${name} ${filter} --to ${to} --table ${name} --password-file pw`, ...flags].join(' '))
 }
 /** @param {object[]} then */
 const transact = (then) => call('POST', `${node.url}/v1/transactions`, { then })
@@ -58,7 +58,7 @@ async function untilFilled() {
 await step('sinks that are added at the same time create banyan_sinks once', async () => {
   const names = range(8).map((number) => `parallel${number}`)
   await Promise.all(names.map((name) => addSink(name, name)))
-  for (const name of names) await node.ctl(`sink remove ${name} --yes`)
+  for (const name of names) await node.ctl(`sink delete ${name} --yes`)
 })
 
 await put(...range(valueCount).map((number) => `plant/${number}`))
@@ -153,7 +153,7 @@ await step('a sink under another name deletes the outdated rows of its predecess
   const [other] = await startCluster('other', 1)
   await untilUpgraded([other])
   /** @type {(at: typeof node, name: string, filter: string) => Promise<string>} */
-  const add = (at, name, filter) => at.ctl(`sink add ${name} ${filter} --state --to ${to} --table renamed --password-file pw`)
+  const add = (at, name, filter) => at.ctl(`sink set ${name} ${filter} --state --to ${to} --table renamed --password-file pw`)
   const topics = () => postgres.sql(`SELECT string_agg(topic, ' ' ORDER BY topic) FROM renamed`)
   await put('re.n/gone', 're.n/stays', 'reln/live')
   await other.ctl('put re.n/theirs 1')
@@ -161,7 +161,7 @@ await step('a sink under another name deletes the outdated rows of its predecess
   await add(node, 'neighbour', 'reln/#')
   await add(other, 'foreign', 're.n/#')
   await becomes(async () => (await topics()).split(' ').length, 4)
-  await node.ctl('sink remove former --yes')
+  await node.ctl('sink delete former --yes')
   await node.ctl('delete re.n/gone')
   await add(node, 'latter', 're.n/#')
   await becomes(async () => (await topics()).split(' ').sort(), ['re.n/stays', 're.n/theirs', 'reln/live'])

@@ -30,7 +30,7 @@ const record = (event, sample) => void events.push({ ...sample, event, time: per
 
 const page = await openPouchPage()
 const nodes = await startCluster('a', 3)
-await nodes[0].ctl('sync create home')
+await nodes[0].ctl('sync set home')
 const pageNode = await leaderOf(nodes)
 const [pouchNode, mqttNode] = nodes.filter((node) => node !== pageNode)
 const balancer = await Link.open([pageNode.ports.http, pouchNode.ports.http])

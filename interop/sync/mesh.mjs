@@ -63,10 +63,10 @@ async function jobsInSync() {
 }
 
 await step('each pair is linked', async () => {
-  for (const site of SITES.keys()) await show(site, 'sync create home')
+  for (const site of SITES.keys()) await show(site, 'sync set home')
   for (const site of SITES.keys()) {
     const next = (site + 1) % SITES.length
-    await show(site, `sync job add ${SITES[next]} --database home --remote ${jobLinks[next].home}`)
+    await show(site, `sync job set ${SITES[next]} --database home --remote ${jobLinks[next].home}`)
     pouches[site].sync(clientLinks[site].home, LIVE)
   }
   await publish(endpoints[0], 'home/lamps/0', { on: true })

@@ -12,12 +12,12 @@ import { LIVE, edit, equalContents, openLocal, openRemote, withPhoto } from './s
 const [[original], [partner]] = await Promise.all([startCluster('original', 1), startCluster('partner', 1)])
 const [clientLink, jobLink] = [await Link.open([original.ports.http]), await Link.open([partner.ports.http])]
 const local = openLocal('client')
-for (const node of [original, partner]) await node.ctl('sync create home')
+for (const node of [original, partner]) await node.ctl('sync set home')
 const firstSync = local.sync(clientLink.home, LIVE)
 const inSync = () => equalContents([local, openRemote(clientLink.home)])
 
 await step('backup of a cluster with a client and a job', async () => {
-  await original.ctl(`sync job add partner --database home --remote ${jobLink.home}`)
+  await original.ctl(`sync job set partner --database home --remote ${jobLink.home}`)
   await local.bulkDocs(range(20).map((n) => ({ _id: `before/${n}`, ...withPhoto(randomBytes(1000)) })))
   await publish(original, 'home/lamp', { on: false })
   await inSync()

@@ -19,8 +19,8 @@ async function resume() {
   await node.ctl('sync job resume other')
 }
 
-await node.ctl('sync create home')
-await node.ctl(`sync job add other --database home --remote http://127.0.0.1:${link.port}/home`)
+await node.ctl('sync set home')
+await node.ctl(`sync job set other --database home --remote http://127.0.0.1:${link.port}/home`)
 await pause()
 await exchange(node, server, { pause, resume })
 process.exit()

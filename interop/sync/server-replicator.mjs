@@ -7,7 +7,7 @@ import { Link } from './support/link.mjs'
 import { startPouchServer } from './support/pouchdb-server.mjs'
 
 const [[node], server] = await Promise.all([startCluster('a', 1), startPouchServer()])
-await node.ctl('sync create home')
+await node.ctl('sync set home')
 const link = await Link.open([node.ports.http])
 link.cut()
 

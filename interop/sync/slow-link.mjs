@@ -45,8 +45,8 @@ const measure = (name, change) =>
     return `arrived after ${delay} ms; ${traffic()}`
   })
 
-for (const node of nodes) await node.ctl('sync create home')
-await measure('the job starts', () => ship.ctl(`sync job add shore --database home --remote ${link.home}`))
+for (const node of nodes) await node.ctl('sync set home')
+await measure('the job starts', () => ship.ctl(`sync job set shore --database home --remote ${link.home}`))
 await step('an idle minute', () => silence([link], 60))
 
 for (const [direction, node] of Object.entries({ push: ship, pull: shore })) {

@@ -31,8 +31,8 @@ export function pair({ port }, { id = 'site-7', lines = [], flags = '', sink = '
   const topics = [`topic tele/# out 1 "" ${id}/`, `topic cmnd/# in 1 "" ${id}/`]
   const client = (/** @type {string} */ way) => `--client-id ${sharesId ? id : `${id}-${way}`} ${flags}`.trim()
   const commands = [
-    `sink add up tele/# --to mqtt://${address} --prefix ${id} ${client('up')} ${sink}`.trim(),
-    `source add down ${id}/cmnd/# --from mqtt://${address} --strip ${id} ${client('down')}`,
+    `sink set up tele/# --to mqtt://${address} --prefix ${id} ${client('up')} ${sink}`.trim(),
+    `source set down ${id}/cmnd/# --from mqtt://${address} --strip ${id} ${client('down')}`,
   ]
   return {
     bridge: section('centre', address, [`remote_clientid ${id}`, ...topics, ...lines]),

@@ -86,8 +86,8 @@ const row = ({ name, rules, out, into, lines, flags, sink }, isImported) => ({
     const topics = [`topic ${out}/# out 1`, ...into.map((root) => `topic ${root}/# in 1`)]
     const common = `mqtts://${address} --ca-file ca.pem --client-id site-7 ${flags}`
     const commands = [
-      `sink add up ${out}/# --to ${common}${sink}`,
-      `source add down ${into.map((root) => `${root}/#`).join(' ')} --from ${common}`,
+      `sink set up ${out}/# --to ${common}${sink}`,
+      `source set down ${into.map((root) => `${root}/#`).join(' ')} --from ${common}`,
     ]
     const login = ['remote_clientid site-7', 'bridge_cafile ca.pem', 'bridge_attempt_unsubscribe false']
     await site.link({

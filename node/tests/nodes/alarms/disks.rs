@@ -234,8 +234,8 @@ fn qos_0_is_delivered_and_counted_while_the_disks_are_full() {
     let (nodes, disks) = cluster::<3>(|_| {});
     let hook = Hook::start();
     for line in [
-        format!("sink add running a/# --to {}", hook.url),
-        format!("sink add paused a/# --to {}", hook.url),
+        format!("sink set running a/# --to {}", hook.url),
+        format!("sink set paused a/# --to {}", hook.url),
         "sink pause paused".to_owned(),
         "keep set k +/kept".to_owned(),
         "group set workers --max-deliveries 3".to_owned(),
@@ -297,7 +297,7 @@ fn an_unstored_message_does_not_reach_the_source_of_another_cluster() {
     let (([centre], [disk]), site) = (cluster::<1>(|_| {}), Node::start());
     assert_eq!(ctl(&centre, "keep set k a/kept").code, 0);
     assert_eq!(
-        ctl(&site, &format!("source add in a/# --from mqtt://{}", centre.mqtt())).code,
+        ctl(&site, &format!("source set in a/# --from mqtt://{}", centre.mqtt())).code,
         0
     );
     let (mut device, mut subscriber) = (centre.client("device"), site.client("subscriber"));
@@ -343,7 +343,7 @@ fn sync_job_waits_while_the_disks_of_its_source_are_full() {
     };
     for url in [&from, &to] {
         wait::until("the database", ALARM_TIMEOUT, || {
-            (run(url, "sync create home").code == 0).then_some(())
+            (run(url, "sync set home").code == 0).then_some(())
         });
     }
     source.client("device").write("home/lamp", "on");
@@ -351,7 +351,7 @@ fn sync_job_waits_while_the_disks_of_its_source_are_full() {
     wait_for_alarm(&source, "writes-refused", 1);
     run(
         &to,
-        &format!("sync job add link --database home --remote {from}/couch/home --direction pull --once"),
+        &format!("sync job set link --database home --remote {from}/couch/home --direction pull --once"),
     );
     job_shows("while its disks are low");
     assert!(!source.get("/couch/home?digest=true").1.contains("digest"));

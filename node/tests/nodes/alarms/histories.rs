@@ -20,7 +20,7 @@ fn await_notice(node: &Node, is_raised: bool) -> String {
 fn a_history_that_one_subtree_fills_names_that_subtree() {
     let node = Node::start();
     for line in ["fleet fleet/+/+/state --keep 30d", "sized other/# --keep unlimited"] {
-        assert_eq!(ctl(&node, &format!("history create {line} --max-bytes 1M")).code, 0);
+        assert_eq!(ctl(&node, &format!("history set {line} --keep-bytes 1M")).code, 0);
     }
     let (mut client, large) = (node.client("c"), "x".repeat(20_000));
     for number in 0..80 {
@@ -43,6 +43,6 @@ fn a_history_that_one_subtree_fills_names_that_subtree() {
         "{health:?}"
     );
 
-    assert_eq!(ctl(&node, "history set fleet --max-bytes 10M").code, 0);
+    assert_eq!(ctl(&node, "history set fleet --keep-bytes 10M").code, 0);
     await_notice(&node, false);
 }

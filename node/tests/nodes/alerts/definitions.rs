@@ -37,10 +37,10 @@ fn a_changed_definition_keeps_the_alerts_that_still_hold() {
 #[test]
 fn an_alert_shares_its_topics_with_no_other_writer() {
     let cluster = Cluster::start(1, &[]);
-    let source = |name: &str, filter: &str| format!("source add {name} {filter} --from mqtt://127.0.0.1:1 --no-try");
+    let source = |name: &str, filter: &str| format!("source set {name} {filter} --from mqtt://127.0.0.1:1 --no-try");
     for line in [
         "put c/a/state 9",
-        "sync create d",
+        "sync set d",
         &source("s", "e/#"),
         "alert set first c/+ --where $.state>8",
     ] {
@@ -57,7 +57,7 @@ fn an_alert_shares_its_topics_with_no_other_writer() {
         ),
         ("alert set x d/+ --where $.a", "Sync can write d/+/alerts/x"),
         ("alert set x e/+ --where $.a --dry-run", "The source s can write"),
-        ("sync create c", "Add c/+/alerts/first to the `skip`"),
+        ("sync set c", "Add c/+/alerts/first to the `skip`"),
         (&source("t", "c/#"), "the topics of the alert first"),
         ("alert set x c/# --where $.a", "without `#`"),
         ("alert set x $SYS/+ --where $.a", "outside of $SYS"),
@@ -66,12 +66,12 @@ fn an_alert_shares_its_topics_with_no_other_writer() {
         ("alert set x c/+ --where $.a>:limit", "no parameters"),
         ("alert set x c/+ --where $.alerts.x", "do not see alert topics"),
         ("alert set x c/+ --where $.alerts.first --for 0", "such as alerts/first"),
-        ("presence on c/%u/alerts/first", "Presence could write"),
+        ("presence set c/%u/alerts/first", "Presence could write"),
         ("alert raised x", "No alert has the name"),
     ] {
         assert_refused(&cluster, line, reason);
     }
-    run(&cluster, "sync create c --skip c/+/alerts/+");
+    run(&cluster, "sync set c --skip c/+/alerts/+");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::sinks::hook::Hook;
 #[test]
 fn a_webhook_gets_each_alert_once_although_its_node_is_killed_within_the_duration() {
     let (cluster, hook) = (Cluster::start(3, &[]), Hook::start());
-    run(&cluster, &format!("sink add pager cold/+/alerts/+ --to {}", hook.url));
+    run(&cluster, &format!("sink set pager cold/+/alerts/+ --to {}", hook.url));
     run(
         &cluster,
         "alert set warm cold/+ --where $.state>8 --for 6s --until $.state<6 --select $.state",
@@ -49,7 +49,7 @@ fn a_webhook_gets_each_alert_once_although_its_node_is_killed_within_the_duratio
 fn an_alert_corrects_its_topics_and_is_exempt_from_the_rules_of_their_subtree() {
     let cluster = Cluster::start(1, &[]);
     for line in [
-        "history create h cold/#",
+        "history set h cold/#",
         "put cold/a/state 9",
         "put cold/b/state 1",
         "keep set k cold/+/alerts/+ --to copies/%2 --yes",

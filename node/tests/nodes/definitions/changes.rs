@@ -154,7 +154,7 @@ fn secrets_are_sent_if_they_are_missing_or_have_another_recipient_or_on_request(
     let site = Site::new();
     let file = "[users.ann]\npassword = { file = 'p' }\n\
                 [sinks.s]\nfilters = ['a']\nto = 'http://127.0.0.1:1/a'\ntoken = { file = 'p' }";
-    site.run("user add ann --no-password", 0);
+    site.run("user set ann --no-password", 0);
     site.write("p", "first\r\n");
     assert_contains(&site.apply(file, "", 0).stderr, "line 3: sinks.s: ");
     site.write("p", "second");

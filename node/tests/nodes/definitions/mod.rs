@@ -181,27 +181,23 @@ fn every_route_that_defines_something_has_a_table_and_prune_empties_it() {
 }
 
 #[test]
-fn commands_that_define_something_can_be_repeated_or_say_that_it_exists() {
+fn commands_that_define_something_can_be_repeated() {
     let site = Site::new();
     for line in [
         "role set r",
-        "user add ann --no-password",
-        "history create h a/# --max-bytes 1M",
-        "view put v --filter a/# --key $.k",
+        "user set ann --no-password",
+        "history set h a/# --keep-bytes 1M",
+        "view set v --filter a/# --key $.k",
         "defaults set a --expiry 60",
         "quota set a --topics 5",
         "keep set k t/#",
-        "presence on p/%c",
+        "presence set p/%c",
         "group set g --max-deliveries 5",
-        "sync create d",
-        "sink add s a/# --to http://127.0.0.1:1/ --no-try",
-        "source add o b/# --from mqtt://127.0.0.1:1 --no-try",
+        "sync set d",
+        "sink set s a/# --to http://127.0.0.1:1/ --no-try",
+        "source set o b/# --from mqtt://127.0.0.1:1 --no-try",
     ] {
         site.run(line, 0);
-        let again = Ran::from(site.command(line).output().unwrap());
-        assert!(
-            again.code == 0 || again.stderr.contains(" exists: "),
-            "{line}: {again:?}"
-        );
+        site.run(line, 0);
     }
 }

@@ -12,7 +12,7 @@ fn each_command_prints_the_warnings_about_its_definition() {
     for line in [
         "role set r",
         "role set chief",
-        "user add ann --no-password --attribute customer=acme",
+        "user set ann --no-password --attribute customer=acme",
     ] {
         site.run(line, 0);
     }
@@ -23,38 +23,38 @@ fn each_command_prints_the_warnings_about_its_definition() {
     assert_eq!(rules("r", "allow read fleet/%{customer}/#"), "null");
     let cases = [
         (
-            "history create h fleet/*/*/alert --max-bytes 1M",
+            "history set h fleet/*/*/alert --keep-bytes 1M",
             "Write `fleet/+/+/alert`.",
         ),
         (
-            "sink add s fleet/*/*/alert --to http://127.0.0.1:1/ --no-try",
+            "sink set s fleet/*/*/alert --to http://127.0.0.1:1/ --no-try",
             "Write `fleet/+/+/alert`.",
         ),
         (
-            "source add o fleet.> --from mqtt://127.0.0.1:1 --no-try",
+            "source set o fleet.> --from mqtt://127.0.0.1:1 --no-try",
             "Write `fleet/#`.",
         ),
         (
-            "view put v --filter fleet/%{customer}/# --key $.k",
+            "view set v --filter fleet/%{customer}/# --key $.k",
             "Write `fleet/+/#`.",
         ),
         ("keep set k t/# --skip t/**", "Write `t/#`."),
         ("keep set k t/# --skip t/#", "no topic of `t/#` is left"),
         ("keep set k t/# --to twins/%{custmer}/%2", "Did you mean `%{customer}`?"),
         (
-            "presence on fleet/%{custmer}/%u/presence",
+            "presence set fleet/%{custmer}/%u/presence",
             "Did you mean `%{customer}`?",
         ),
         ("quota set acme/* --topics 5", "Write `acme`."),
         ("defaults set %{tenant} --expiry 60", "placeholders are not filled here"),
         ("group set g --dead-letters dead/%u", "placeholders are not filled here"),
-        ("sync create d --skip d/*/state", "Write `d/+/state`."),
+        ("sync set d --skip d/*/state", "Write `d/+/state`."),
         (
-            "sync job add j --database d --remote http://127.0.0.1:1/d --filter notes/*",
+            "sync job set j --database d --remote http://127.0.0.1:1/d --filter notes/*",
             "Write `notes/#`.",
         ),
         (
-            "user add bob --no-password --role r --tenant acme",
+            "user set bob --no-password --role r --tenant acme",
             "the user has no attribute `customer`",
         ),
         ("user show bob", "the user has no attribute `customer`"),
@@ -83,7 +83,7 @@ fn each_command_prints_the_warnings_about_its_definition() {
         &rules("chief", "allow operate"),
         "reaches all tenants, and the user `bob` has a tenant",
     );
-    let ran = site.run("user add eve --no-password --role chief --tenant acme", 0);
+    let ran = site.run("user set eve --no-password --role chief --tenant acme", 0);
     assert_contains(&ran.stderr, "reaches all tenants, not only `acme`");
     let issuer = json!({
         "issuer": "i", "audience": "a", "keys_url": "http://127.0.0.1:1/", "tenant_from": "org", "claim_roles": ["admin"],

@@ -20,7 +20,7 @@ fn snapshots_and_backups_contain_the_history() {
     );
     assert!(cluster.stop(2).success());
     cluster.wait_for_leader();
-    run(&cluster, "history create bulk bulk --max-bytes 1M");
+    run(&cluster, "history set bulk bulk --keep-bytes 1M");
     let [first, _] = [1, 2].map(|value| write(&cluster, &format!("put plant/a {value}")));
     let written = cluster.member(0).unwrap().last_log_index;
     wait::until("a purged log", TIMEOUT, || {
@@ -29,7 +29,7 @@ fn snapshots_and_backups_contain_the_history() {
             .ok()?;
         (cluster.member(0)?.purged_index.min(cluster.member(1)?.purged_index) > written).then_some(())
     });
-    run(&cluster, "history set bulk --max-bytes 10M");
+    run(&cluster, "history set bulk --keep-bytes 10M");
     cluster.start_node(2);
     let digest = cluster.wait_until_equal().remove(2).digest;
     let values = |cluster: &Cluster, node| get(cluster, node, "/v1/history?topic=plant/a")["items"].take();

@@ -21,7 +21,7 @@ fn a_thousand_histories_are_applied_trimmed_and_survive_a_kill_and_a_restore() {
     assert_eq!(dumped.matches("[histories.").count(), HISTORIES_MAX);
     assert_refused(
         &cluster,
-        "history create more more --max-bytes 1M",
+        "history set more more --keep-bytes 1M",
         "at most 1000 histories",
     );
 

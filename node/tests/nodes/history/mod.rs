@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// A cluster in which `plant/#` has a history.
 fn start(size: usize, settings: &[(&str, &str)]) -> Cluster {
     let cluster = Cluster::start(size, settings);
-    run(&cluster, "history create plant plant/# --max-bytes 50M");
+    run(&cluster, "history set plant plant/# --keep-bytes 50M");
     cluster
 }
 

@@ -35,9 +35,9 @@ fn presence_equals_the_sessions_after_kills_takeovers_and_a_restore() {
         Client::connect_soon(cluster.mqtt(node), &options)
     };
     let _early = connect(0, "a/early");
-    assert_refused(&cluster, "presence on presence", "%c");
-    run(&cluster, "history create presence presence/# --max-bytes 1M");
-    run(&cluster, "presence on");
+    assert_refused(&cluster, "presence set presence", "%c");
+    run(&cluster, "history set presence presence/# --keep-bytes 1M");
+    run(&cluster, "presence set");
     let [closed, cut, _kicked, _moved, _stranded] =
         ["closed", "cut", "kicked", "moved", "stranded"].map(|id| connect(2, id));
     assert_online(&cluster, &["a/early", "closed", "cut", "kicked", "moved", "stranded"]);
@@ -72,7 +72,7 @@ fn presence_equals_the_sessions_after_kills_takeovers_and_a_restore() {
     let (new, _) = restored(&cluster, "", "");
     let _back = Client::connect_soon(new.mqtt(0), &ConnectOptions::v5("cut"));
     assert_online(&new, &["cut"]);
-    run(&cluster, "presence off");
+    run(&cluster, "presence delete");
     assert_eq!(
         column(&run(&cluster, "list --values"), "json"),
         json!([closed, cut, kicked, stranded])
@@ -82,7 +82,7 @@ fn presence_equals_the_sessions_after_kills_takeovers_and_a_restore() {
 #[test]
 fn a_revert_leaves_presence_out_and_marks_cut_values() {
     let cluster = start(1, &[]);
-    run(&cluster, "presence on plant/%c/online");
+    run(&cluster, "presence set plant/%c/online");
     let device = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("device"));
     let before = write(&cluster, &format!("put plant/device/note x{}", "ü".repeat(100)));
     device.disconnect();

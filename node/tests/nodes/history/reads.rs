@@ -147,11 +147,11 @@ fn each_read_as_of_a_revision_equals_the_read_at_that_revision() {
     assert_refused(&cluster, &format!("get office --as-of {revision}"), "history set");
     assert_refused(&cluster, &format!("list --as-of {}", revision + 99), "future");
     assert_refused(&cluster, "list --as-of -1h", "choose a later moment");
-    assert_refused(&cluster, "history create plant hall/#", "history set");
-    assert_refused(&cluster, "history create other +/a --max-bytes 1M", "skip them");
+    assert_refused(&cluster, "history set plant hall/#", "cannot be changed");
+    assert_refused(&cluster, "history set other +/a --keep-bytes 1M", "skip them");
     assert_refused(&cluster, "history set plant --skip vibration", "first level");
-    assert_refused(&cluster, "history set plant --max-bytes 99999999G", "force");
-    run(&cluster, "history set plant --max-changes 2");
+    assert_refused(&cluster, "history set plant --keep-bytes 99999999G", "force");
+    run(&cluster, "history set plant --keep-changes 2");
     wait::until("the trim", TIMEOUT, || {
         (column(&run(&cluster, "history list"), "changes") == json!([2])).then_some(())
     });

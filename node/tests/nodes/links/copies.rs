@@ -96,7 +96,7 @@ fn pass_commands(sender: &Cluster, topic: &str, subscriber: &mut Client, renamed
 fn clones_deliver_all_their_messages() {
     for prefixes in [["a", "b"], ["same", "same"]] {
         let (centre, site) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
-        let link = format!("sink add out up --to {}", url(&centre));
+        let link = format!("sink set out up --to {}", url(&centre));
         ok(&site, &link);
         let (clone, mut subscriber) = (clone_of(&site), subscriber(&centre, "+/up"));
         for (index, (site, prefix)) in [&site, &clone].into_iter().zip(prefixes).enumerate() {
@@ -112,7 +112,7 @@ fn clones_deliver_all_their_messages() {
 #[test]
 fn a_site_that_is_put_back_delivers_the_same_messages_anew() {
     let (centre, site) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
-    ok(&site, &format!("sink add out up --to {}", url(&centre)));
+    ok(&site, &format!("sink set out up --to {}", url(&centre)));
     let (image, mut subscriber) = (image_of(&site), subscriber(&centre, "up"));
     for _ in 0..3 {
         pass_commands(&site, "up", &mut subscriber, "up");
@@ -125,7 +125,7 @@ fn a_centre_that_is_put_back_reaches_its_site() {
     let (centre, site) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
     let without_session = image_of(&centre).with_extension("early");
     copy(&without_session.with_extension("image"), &without_session);
-    ok(&site, &format!("source add in down --from {}", url(&centre)));
+    ok(&site, &format!("source set in down --from {}", url(&centre)));
     let await_connection = || {
         once(&site, "/v1/sources/in", |source: &Source| {
             source.progress.connected.is_some()
@@ -146,15 +146,15 @@ fn a_centre_that_is_put_back_reaches_its_site() {
 fn clones_reach_each_other_through_a_centre_without_echoes() {
     for centre_sends in [false, true] {
         let (centre, site) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
-        let link = format!("sink add out t --to {}", url(&centre));
+        let link = format!("sink set out t --to {}", url(&centre));
         ok(&site, &link);
         let clone = clone_of(&site);
         for (index, site) in [&site, &clone].into_iter().enumerate() {
             ok(site, &format!("{link} --client-id site{index} --no-try"));
             if centre_sends {
-                ok(&centre, &format!("sink add site{index} t --to {}", url(site)));
+                ok(&centre, &format!("sink set site{index} t --to {}", url(site)));
             } else {
-                ok(site, &format!("source add in t --from {}", url(&centre)));
+                ok(site, &format!("source set in t --from {}", url(&centre)));
                 once(site, "/v1/sources/in", |source: &Source| {
                     source.progress.connected.is_some()
                 });
@@ -178,8 +178,8 @@ fn clones_reach_each_other_through_a_centre_without_echoes() {
 fn a_clone_can_link_to_its_original() {
     let original = Cluster::start(1, &[]);
     let clone = clone_of(&original);
-    ok(&clone, &format!("sink add out t --to {}", url(&original)));
-    ok(&clone, &format!("source add in t --from {}", url(&original)));
+    ok(&clone, &format!("sink set out t --to {}", url(&original)));
+    ok(&clone, &format!("source set in t --from {}", url(&original)));
     once(&clone, "/v1/sources/in", |source: &Source| {
         source.progress.connected.is_some()
     });

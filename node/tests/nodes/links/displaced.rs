@@ -15,7 +15,7 @@ fn displace(kind: &str, direction: &str, version: &str, cause: &str) {
         url(&broker)
     );
     for cluster in &clusters {
-        banyanctl::ok(cluster, &[0], &format!("{kind} add link a/# {link}"));
+        banyanctl::ok(cluster, &[0], &format!("{kind} set link a/# {link}"));
     }
     let (cluster, other) = (&clusters[0], &clusters[1]);
     let health = until("the alarm", PATIENCE, || {

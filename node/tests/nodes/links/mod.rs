@@ -67,11 +67,11 @@ fn messages_are_renamed_on_their_way_out_and_in() {
         let link = format!("{} --mqtt-version {version}", url(&there));
         ok(
             &here,
-            &format!("sink add out up/# --strip up --prefix site/7 --to {link}"),
+            &format!("sink set out up/# --strip up --prefix site/7 --to {link}"),
         );
         ok(
             &here,
-            &format!("source add in down/# --strip down --prefix cloud --from {link}"),
+            &format!("source set in down/# --strip down --prefix cloud --from {link}"),
         );
         assert!(local.expect("cloud/before", "0").retain);
         for (sender, root, receiver, renamed) in [
@@ -115,7 +115,7 @@ fn messages_are_renamed_on_their_way_out_and_in() {
                 .contains(r#"banyan_source_received_total{source="in"} 5"#)
         );
         let client_id = once(&here, "/v1/sources/in", |_: &Source| true).client_id;
-        assert_eq!(ctl(&here, "source remove in").stderr, "");
+        assert_eq!(ctl(&here, "source delete in").stderr, "");
         until("the end of the session", PATIENCE, || {
             (there.get(&format!("/v1/sessions/{client_id}")).0 == 404).then_some(())
         });
@@ -128,7 +128,7 @@ fn keep_rules_apply_to_a_source_that_clears_retain() {
     ok(&here, "keep set kept v3/+/up --to devices/%2");
     ok(
         &here,
-        &format!("source add ttn v3/# --clear-retain --no-try --from {}", url(&there)),
+        &format!("source set ttn v3/# --clear-retain --no-try --from {}", url(&there)),
     );
     there.client("server").write("v3/1/up", "21");
     assert_eq!(record(&here, "devices/1")["payload"], "21");
@@ -142,7 +142,7 @@ fn a_lost_session_is_a_gap_and_other_filters_are_not() {
     for filter in ["a/#", "b/#"] {
         ok(
             &here,
-            &format!("source add in {filter} --client-id link --from {}", url(&there)),
+            &format!("source set in {filter} --client-id link --from {}", url(&there)),
         );
     }
     ok(&here, "source pause in");
@@ -165,8 +165,8 @@ fn a_lost_session_is_a_gap_and_other_filters_are_not() {
 #[test]
 fn a_full_quota_stops_either_link_without_a_loss() {
     let (here, there) = (Node::start(), Node::start());
-    ok(&here, &format!("sink add out up/# --to {}", url(&there)));
-    ok(&here, &format!("source add in down/# --from {}", url(&there)));
+    ok(&here, &format!("sink set out up/# --to {}", url(&there)));
+    ok(&here, &format!("source set in down/# --from {}", url(&there)));
     for (sender, receiver, root, kind, name) in [
         (&here, &there, "up", "sink", "out"),
         (&there, &here, "down", "source", "in"),
@@ -198,49 +198,49 @@ fn mistakes_and_loops_are_refused() {
     let (here, there) = (Node::start(), Node::start());
     let (own, other) = (url(&here), url(&there));
     for (line, advice) in [
-        (format!("sink add s a/# --to {other}/path"), "without a path"),
-        (format!("sink add s a/# --to {other} --table t"), "omit them"),
+        (format!("sink set s a/# --to {other}/path"), "without a path"),
+        (format!("sink set s a/# --to {other} --table t"), "omit them"),
         (
-            "sink add s a/# --to http://127.0.0.1:1 --prefix x".to_owned(),
+            "sink set s a/# --to http://127.0.0.1:1 --prefix x".to_owned(),
             "mqtt://",
         ),
         (
-            format!("sink add s a/# b/# --to {other} --strip a"),
+            format!("sink set s a/# b/# --to {other} --strip a"),
             "does not begin with these levels",
         ),
-        (format!("sink add s a/# --to {other} --prefix x/#"), "prefix"),
-        (format!("sink add s a/# --to {own}"), "this cluster"),
+        (format!("sink set s a/# --to {other} --prefix x/#"), "prefix"),
+        (format!("sink set s a/# --to {own}"), "this cluster"),
         (
-            format!("sink add s a/# --to {own} --mqtt-version 3.1.1"),
+            format!("sink set s a/# --to {own} --mqtt-version 3.1.1"),
             "this cluster",
         ),
-        (format!("source add s a/# --from {own}"), "this cluster"),
+        (format!("source set s a/# --from {own}"), "this cluster"),
         (
-            format!("source add s a/# --from {own} --mqtt-version 3.1.1 --client-id x"),
+            format!("source set s a/# --from {own} --mqtt-version 3.1.1 --client-id x"),
             "this cluster",
         ),
-        (format!("source add s $SYS/# --from {other}"), "add a prefix"),
+        (format!("source set s $SYS/# --from {other}"), "add a prefix"),
         (
-            "source add s a/# --from mqtt://ann:secret@127.0.0.1:1".to_owned(),
+            "source set s a/# --from mqtt://ann:secret@127.0.0.1:1".to_owned(),
             "apart from it",
         ),
         (
-            format!("source add s a/# --from mqtt://{}", there.server().http_addresses()[0]),
+            format!("source set s a/# --from mqtt://{}", there.server().http_addresses()[0]),
             "check the port",
         ),
     ] {
         refused(&here, &line, advice);
     }
-    ok(&here, &format!("sink add out a/# --to {other} --mqtt-version 3.1.1"));
+    ok(&here, &format!("sink set out a/# --to {other} --mqtt-version 3.1.1"));
     refused(
         &here,
-        &format!("source add in +/x --from {}", other.replace("127.0.0.1", "localhost")),
+        &format!("source set in +/x --from {}", other.replace("127.0.0.1", "localhost")),
         "cannot mark them",
     );
-    ok(&here, &format!("source add in b/# --from {other} --prefix a"));
+    ok(&here, &format!("source set in b/# --from {other} --prefix a"));
     refused(
         &here,
-        &format!("sink add back c/# --to {other} --prefix b --mqtt-version 3.1.1"),
+        &format!("sink set back c/# --to {other} --prefix b --mqtt-version 3.1.1"),
         "cannot mark them",
     );
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::copies::{await_counts, client, ok, once, subscriber, url};
 
 fn add_source(here: &Cluster, there: &Cluster, options: &str) {
-    ok(here, &format!("source add in {options} --from {}", url(there)));
+    ok(here, &format!("source set in {options} --from {}", url(there)));
     once(here, "/v1/sources/in", |source: &Source| {
         source.progress.connected.is_some()
     });
@@ -24,7 +24,7 @@ fn a_relay_within_one_broker_delivers() {
         let (here, there) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
         add_source(&here, &there, &format!("a/# --mqtt-version {version}"));
         let link = format!("{} --mqtt-version {version}", url(&there));
-        ok(&here, &format!("sink add out a/# --strip a --prefix b --to {link}"));
+        ok(&here, &format!("sink set out a/# --strip a --prefix b --to {link}"));
         let mut subscriber = subscriber(&there, "b/#");
         client(&there, "device").put(event("a/1", "x"));
         subscriber.expect("b/1", "x");
@@ -38,7 +38,7 @@ fn the_copy_of_a_keep_rule_is_a_new_message_on_either_side() {
     ok(&here, "keep set near down/raw --to up/copy");
     ok(&there, "keep set far up/raw --to down/copy");
     add_source(&here, &there, "down/#");
-    ok(&here, &format!("sink add out up/# down/# --to {}", url(&there)));
+    ok(&here, &format!("sink set out up/# down/# --to {}", url(&there)));
     let (mut near, mut far) = (subscriber(&here, "down/copy"), subscriber(&there, "up/copy"));
     client(&there, "device").put(event("down/raw", "theirs"));
     far.expect("up/copy", "theirs");
@@ -51,7 +51,7 @@ fn the_copy_of_a_keep_rule_is_a_new_message_on_either_side() {
 fn a_loop_without_marks_raises_the_alarm() {
     let (here, there) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
     add_source(&here, &there, "down --strip down --prefix up");
-    ok(&here, &format!("sink add out up --prefix site --to {}", url(&there)));
+    ok(&here, &format!("sink set out up --prefix site --to {}", url(&there)));
     let (mut flow, is_done) = (subscriber(&there, "site/up"), AtomicBool::new(false));
     client(&here, "device").put(event("up", "ON"));
     std::thread::scope(|scope| {
@@ -79,7 +79,7 @@ fn a_loop_without_marks_raises_the_alarm() {
 fn a_device_that_repeats_its_payload_is_no_loop() {
     let (here, there) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
     add_source(&here, &there, "a");
-    ok(&here, &format!("sink add out a --prefix b --to {}", url(&there)));
+    ok(&here, &format!("sink set out a --prefix b --to {}", url(&there)));
     let (mut device, mut subscriber) = (client(&there, "device"), subscriber(&there, "b/a"));
     let mut count = 0;
     while count < 120 {

@@ -20,13 +20,13 @@ fn a_pair_shares_its_connection_and_its_will_through_changes() {
     for version in ["5", "3.1.1"] {
         let (here, there) = (Node::start(), Node::start());
         let link = format!("{} --client-id site --mqtt-version {version}", url(&there));
-        ok(&here, &format!("sink add out up --will-topic status --to {link}"));
+        ok(&here, &format!("sink set out up --will-topic status --to {link}"));
         await_status(&there, "online");
-        ok(&here, &format!("source add in down --from {link}"));
+        ok(&here, &format!("source set in down --from {link}"));
         assert!(ok(&here, "sink show out").contains("shared with the source in"));
         refused(
             &here,
-            &format!("source add more x --will-topic other --from {link}"),
+            &format!("source set more x --will-topic other --from {link}"),
             "the sink out uses the same connection",
         );
         let (mut local, mut remote) = (here.client("local"), there.client("remote"));
@@ -36,7 +36,7 @@ fn a_pair_shares_its_connection_and_its_will_through_changes() {
 
         ok(&here, "source pause in");
         server.put(event("down", "waited"));
-        ok(&here, &format!("sink add out up --will-topic status --to {link}"));
+        ok(&here, &format!("sink set out up --will-topic status --to {link}"));
         device.put(event("up", "1"));
         remote.expect("up", "1");
         ok(&here, "sink pause out");
@@ -48,7 +48,7 @@ fn a_pair_shares_its_connection_and_its_will_through_changes() {
         let progress = once(&here, "/v1/sources/in", |_: &Source| true).progress;
         assert_eq!(progress.gap, None);
 
-        ok(&here, "source remove in");
+        ok(&here, "source delete in");
         device.put(event("up", "2"));
         remote.expect("up", "2");
         ok(&here, "sink pause out");
@@ -60,12 +60,12 @@ fn a_pair_shares_its_connection_and_its_will_through_changes() {
 fn links_with_one_identifier_move_together() {
     let (mut nodes, there) = (Node::three(), Node::start());
     let link = format!("{} --client-id site", url(&there));
-    ok(&nodes[0], &format!("sink add first other --to {}", url(&there)));
+    ok(&nodes[0], &format!("sink set first other --to {}", url(&there)));
     ok(
         &nodes[1],
-        &format!("source add in down --will-topic status --from {link}"),
+        &format!("source set in down --will-topic status --from {link}"),
     );
-    ok(&nodes[2], &format!("sink add out up --to {link}"));
+    ok(&nodes[2], &format!("sink set out up --to {link}"));
     let runner = once(&nodes[0], "/v1/sinks/out", |sink: &Sink| sink.node.is_some()).node;
     let source = once(&nodes[0], "/v1/sources/in", |_: &Source| true);
     assert_eq!((source.node, source.progress.displaced), (runner, None));
@@ -86,15 +86,15 @@ fn links_with_one_identifier_move_together() {
 fn links_that_cannot_share_are_accepted_with_a_warning() {
     let (here, there) = (Node::start(), Node::start());
     let link = format!("{} --client-id site --no-try --mqtt-version", url(&there));
-    ok(&here, &format!("source add in down --from {link} 5"));
-    ok(&here, &format!("sink add out up --to {link} 3.1.1"));
+    ok(&here, &format!("source set in down --from {link} 5"));
+    ok(&here, &format!("sink set out up --to {link} 3.1.1"));
     let sink = once(&here, "/v1/sinks/out", |_: &Sink| true);
     assert!(sink.shares_connection_with.is_empty());
     assert!(
         sink.warnings[0].contains("the source in has the same client identifier at this broker, but another version")
     );
     for (option, advice) in [("--alpn mqtt", "without TLS"), ("--will-topic a/#", "will: ")] {
-        refused(&here, &format!("sink add bad up --to {} {option}", url(&there)), advice);
+        refused(&here, &format!("sink set bad up --to {} {option}", url(&there)), advice);
     }
 }
 
@@ -110,7 +110,7 @@ fn a_new_link_has_a_keep_alive_of_a_minute_and_names_its_protocol() {
     ] {
         ok(
             &here,
-            &format!("sink add out up --no-try --to {scheme}://{address} {option}"),
+            &format!("sink set out up --no-try --to {scheme}://{address} {option}"),
         );
         let mut streams = Vec::new();
         until(option, PATIENCE, || {

@@ -52,15 +52,15 @@ fn a_repetition_has_no_second_effect_and_values_keep_their_time() {
     const COUNT: usize = 100;
     let (site, centre) = (Node::start(), Node::start());
     let (link, is_losing) = losing_acknowledgements(centre.mqtt());
-    ok(&site, &format!("sink add out up/# --to {link}"));
-    ok(&site, &format!("source add in down/# --from {link}"));
+    ok(&site, &format!("sink set out up/# --to {link}"));
+    ok(&site, &format!("source set in down/# --from {link}"));
     for (sender, receiver, topic, kind, name) in [
         (&site, &centre, "up/1", "sink", "out"),
         (&centre, &site, "down/1", "source", "in"),
     ] {
         let (mut subscriber, hook) = (receiver.client("subscriber"), crate::sinks::hook::Hook::start());
         subscriber.follow(topic);
-        ok(receiver, &format!("sink add counter {topic} --to {}", hook.url));
+        ok(receiver, &format!("sink set counter {topic} --to {}", hook.url));
         is_losing.store(true, Ordering::Relaxed);
         let messages = (0..COUNT).map(|number| message(topic, number.to_string(), QoS::AtLeastOnce, number % 3 == 0));
         ok(&site, &format!("{kind} pause {name}"));
@@ -78,15 +78,15 @@ fn a_repetition_has_no_second_effect_and_values_keep_their_time() {
             sink.counts.delivered > COUNT as u64
         });
         assert_eq!(counter.counts.dropped_sum(), 0, "no repetition counts as late");
-        ok(receiver, "sink remove counter --yes");
+        ok(receiver, "sink delete counter --yes");
     }
 }
 
 #[test]
 fn the_same_topics_in_both_directions_do_not_loop() {
     let (site, centre) = (Node::start(), Node::start());
-    ok(&site, &format!("sink add out t/# --to {}", url(&centre)));
-    ok(&site, &format!("source add in t/# --from {}", url(&centre)));
+    ok(&site, &format!("sink set out t/# --to {}", url(&centre)));
+    ok(&site, &format!("source set in t/# --from {}", url(&centre)));
     let mut subscribers = [&site, &centre].map(|node| node.client("subscriber"));
     subscribers.iter_mut().for_each(|client| drop(client.follow("t/#")));
     let mut expect = |payload| {
@@ -121,8 +121,8 @@ fn the_same_topics_in_both_directions_do_not_loop() {
 fn another_node_continues_both_links() {
     const COUNT: usize = 2_000;
     let (mut nodes, there) = (Node::three(), Node::start());
-    ok(&nodes[0], &format!("sink add out up --to {}", url(&there)));
-    ok(&nodes[0], &format!("source add in down --from {}", url(&there)));
+    ok(&nodes[0], &format!("sink set out up --to {}", url(&there)));
+    ok(&nodes[0], &format!("source set in down --from {}", url(&there)));
     let runner = once(&nodes[0], "/v1/sources/in", |source: &Source| source.node.is_some()).node;
     assert_eq!(
         once(&nodes[0], "/v1/sinks/out", |sink: &Sink| sink.node.is_some()).node,
@@ -160,7 +160,7 @@ fn a_refusal_whose_answer_is_lost_is_not_taken_for_a_repetition() {
     centre.client("other").write("up/full/other", "1");
     let mut subscriber = centre.client("subscriber");
     subscriber.follow("up/events");
-    ok(&site, &format!("sink add out up/# --to {link}"));
+    ok(&site, &format!("sink set out up/# --to {link}"));
     ok(&site, "sink pause out");
     let events = (0..COUNT).map(|number| event("up/events", number.to_string()));
     publish_all(
@@ -181,8 +181,8 @@ fn a_refusal_whose_answer_is_lost_is_not_taken_for_a_repetition() {
 #[test]
 fn a_sink_of_the_latest_values_returns_no_deletion_to_its_broker() {
     let (site, centre) = (Node::start(), Node::start());
-    ok(&site, &format!("source add in both/# --from {}", url(&centre)));
-    ok(&site, &format!("sink add out both/# --state --to {}", url(&centre)));
+    ok(&site, &format!("source set in both/# --from {}", url(&centre)));
+    ok(&site, &format!("sink set out both/# --state --to {}", url(&centre)));
     let mut owner = centre.client("owner");
     for (payload, left_out) in [("1", 1), ("", 2)] {
         owner.put(state("both/1", payload));

@@ -24,7 +24,7 @@ fn a_sink_adds_no_sync_to_that_of_a_reading() {
     let (site, centre) = (Node::start(), Node::start());
     let (mut device, mut subscriber) = (site.client("device"), centre.client("subscriber"));
     subscriber.follow("tele/#");
-    ok(&site, &format!("sink add up tele/# --to {}", url(&centre)));
+    ok(&site, &format!("sink set up tele/# --to {}", url(&centre)));
     let before = log_syncs(&site);
     for number in 1..=COUNT {
         device.put(event("tele/1", number.to_string()));
@@ -52,7 +52,7 @@ fn only_a_crash_repeats_a_reading_and_only_the_last() {
     banyanctl::ok(
         &site,
         &[0],
-        &format!("sink add up tele/# --to {} --mqtt-version 3.1.1", url(&centre)),
+        &format!("sink set up tele/# --to {} --mqtt-version 3.1.1", url(&centre)),
     );
     let send = |subscriber: &mut Client, number: u64| {
         banyanctl::ok(&site, &[0], &format!("put tele/1 {number}"));

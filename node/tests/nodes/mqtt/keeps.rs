@@ -59,7 +59,7 @@ fn a_message_becomes_a_value_and_its_subscribers_get_it_once() {
     );
     assert_eq!(ctl(&nodes[2], "list other/#").stderr, "");
 
-    ok(&nodes[1], "history create all tele/#");
+    ok(&nodes[1], "history set all tele/#");
     ok(&nodes[1], "keep set readings tele/# --skip tele/+/RESULT --expiry 1h");
     assert_eq!(ctl(&nodes[1], "list tele/#").stderr, "");
     let sent = [
@@ -108,9 +108,12 @@ fn a_copy_is_merged_at_the_topic_of_its_user_who_needs_no_right_there() {
     ok(&node, "keep set twins v1/me/# --to devices/%{site}/%u/%3 --merge");
     ok(&node, "keep set again devices/# --to again/%t");
     ctl_with("role|set|device|allow event v1/me/#|allow event done", "");
-    ctl_with("user|add|oven|--role|device|--attribute|site=north", "password-1\n");
-    ctl_with("user|add|stray|--role|device", "password-1\n");
-    ctl_with("user|add|root|--role|admin", "password-1\n");
+    ctl_with(
+        "user|set|oven|--ask-password|--role|device|--attribute|site=north",
+        "password-1\n",
+    );
+    ctl_with("user|set|stray|--ask-password|--role|device", "password-1\n");
+    ctl_with("user|set|root|--ask-password|--role|admin", "password-1\n");
     let mut subscriber = node.connect(&as_user("root"));
     subscriber.follow("#");
     ctl_with("--login|root|security|enforce|--yes", "password-1\n");

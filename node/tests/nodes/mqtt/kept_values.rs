@@ -142,7 +142,7 @@ fn apply_names_the_leftovers() {
 #[test]
 fn a_deleted_original_deletes_its_copy() {
     let node = Node::start();
-    ok(&node, "history create copies copy/#");
+    ok(&node, "history set copies copy/#");
     ok(&node, "quota set copy --topics 6");
     assert_eq!(
         ctl(&node, "keep set k z/+ --to copy/%2 --merge --follow-deletes").stderr,

@@ -18,9 +18,9 @@ fn client(cluster: &Cluster, client_id: &str) -> Client {
 #[test]
 fn a_listed_root_has_values_events_histories_views_and_sinks() {
     let (cluster, hook) = (Cluster::start(1, &[("ordinary-roots", "$aws")]), Hook::start());
-    ok(&cluster, &[0], "history create shadows $aws/#");
-    ok(&cluster, &[0], "view put by-temp --filter $aws/# --key $.temp");
-    ok(&cluster, &[0], &format!("sink add s $aws/# --to {}", hook.url));
+    ok(&cluster, &[0], "history set shadows $aws/#");
+    ok(&cluster, &[0], "view set by-temp --filter $aws/# --key $.temp");
+    ok(&cluster, &[0], &format!("sink set s $aws/# --to {}", hook.url));
     let (mut device, mut reader, mut wildcard) = (
         client(&cluster, "device"),
         client(&cluster, "reader"),
@@ -74,8 +74,8 @@ fn a_refused_message_is_named_with_the_setting() {
     });
     for line in [
         "put $iothub/twin 1",
-        "history create h $iothub/#",
-        "view put v --filter $iothub/# --key $.a",
+        "history set h $iothub/#",
+        "view set v --filter $iothub/# --key $.a",
     ] {
         assert!(run(&cluster, &[0], line).stderr.contains("ordinary_roots"), "{line}");
     }

@@ -183,12 +183,12 @@ fn invitation_links_a_cluster_with_a_token_for_one_database() {
                 .contains(&format!(r#"["{rule}"]"#))
         );
         if !consent.is_empty() {
-            let refused = banyanctl::run_at(&partner_url, &format!("sync job add host --invitation {invitation}"));
+            let refused = banyanctl::run_at(&partner_url, &format!("sync job set host --invitation {invitation}"));
             assert!(refused.code == 2 && refused.stderr.contains(consent), "{refused:?}");
         }
         // Pausing keeps the secret.
         for command in [
-            &format!("add host {consent} --invitation {invitation}"),
+            &format!("set host {consent} --invitation {invitation}"),
             "pause host",
             "resume host",
         ] {

@@ -20,7 +20,11 @@ fn members_change_only_by_the_latest_rules() {
     let link = cluster.spawn_behind_slow_link(LAGGING, Duration::ZERO);
     let shell = Shell::at(cluster.http(0));
     until("administrator", READY_TIMEOUT, || {
-        (shell.run(&["user", "add", "admin", "--role", "admin"], PASSWORD).code == 0).then_some(())
+        (shell
+            .run(&["user", "set", "admin", "--ask-password", "--role", "admin"], PASSWORD)
+            .code
+            == 0)
+            .then_some(())
     });
     cluster.wait_until_equal();
 
@@ -52,7 +56,7 @@ fn the_first_password_of_an_open_cluster_is_known_at_a_lagging_node() {
     cluster.wait_until_ready(LAGGING);
     until("the last feature level", READY_TIMEOUT, || {
         (Shell::at(cluster.http(0))
-            .run(&["history", "create", "any", "any/#"], "")
+            .run(&["history", "set", "any", "any/#"], "")
             .code
             == 0)
             .then_some(())
@@ -63,7 +67,8 @@ fn the_first_password_of_an_open_cluster_is_known_at_a_lagging_node() {
     ureq::put(cluster.url(0, "/v1/topics/large"))
         .send(vec![7; 3_000_000])
         .unwrap();
-    let added = Shell::at(cluster.http(0)).run(&["user", "add", "admin", "--role", "admin"], PASSWORD);
+    let added =
+        Shell::at(cluster.http(0)).run(&["user", "set", "admin", "--ask-password", "--role", "admin"], PASSWORD);
     assert_eq!(added.code, 0, "{added:?}");
     let credentials = format!("Basic {}", BASE64_STANDARD.encode(format!("admin:{PASSWORD}")));
     let request = ureq::get(cluster.url(LAGGING, "/v1/security/me")).header("Authorization", credentials);

@@ -78,7 +78,10 @@ fn user_set_creates_a_user_only_with_a_choice_of_password() {
 fn a_cluster_is_secured_from_the_command_line() {
     let node = Node::start();
     let shell = Shell::of(&node);
-    let added = shell.run(&["user", "add", "admin", "--role", "admin"], &format!("{PASSWORD}\n"));
+    let added = shell.run(
+        &["user", "set", "admin", "--ask-password", "--role", "admin"],
+        &format!("{PASSWORD}\n"),
+    );
     assert_eq!(added.code, 0, "{added:?}");
     let refused = shell.run(&["--login", "admin", "security", "enforce", "--yes"], "wrong\n");
     assert_eq!(refused.code, 1, "{refused:?}");
@@ -91,7 +94,7 @@ fn a_cluster_is_secured_from_the_command_line() {
         "allow read,write plant/#",
         "deny put,delete plant/+/limits",
     ]);
-    shell.admin(&["user", "add", "app", "--role", "plant"]);
+    shell.admin(&["user", "set", "app", "--ask-password", "--role", "plant"]);
     let token = shell.admin(&[
         "token",
         "create",

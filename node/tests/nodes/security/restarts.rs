@@ -210,7 +210,7 @@ fn every_command_that_generates_a_password_makes_a_fast_one() {
         node.connect(&options);
         assert_eq!(count(), before, "{name}");
     };
-    assert_fast("ana", &shell.admin(&["user", "add", "ana", "--generate"]));
+    assert_fast("ana", &shell.admin(&["user", "set", "ana", "--generate"]));
     let changed = shell.admin(&["-o", "json", "user", "password", "ana", "--generate"]);
     let changed: Value = serde_json::from_str(&changed).unwrap();
     assert_fast("ana", changed["password"].as_str().unwrap());

@@ -27,7 +27,7 @@ fn start(settings: &[(&str, &str)]) -> Cluster {
             .then_some(())
     });
     banyanctl::ok(&cluster, &[0], "leader transfer --to 1");
-    banyanctl::ok(&cluster, &[0], "presence on");
+    banyanctl::ok(&cluster, &[0], "presence set");
     cluster
 }
 

@@ -123,7 +123,7 @@ fn messages_of_former_filters_are_sent_first() {
             .map(|number| value("a/1", number.to_string()))
             .chain([event("b/before", "")]),
     );
-    assert_eq!(ctl(&node, &format!("sink add s b/# --to {}", hook.url)).code, 0);
+    assert_eq!(ctl(&node, &format!("sink set s b/# --to {}", hook.url)).code, 0);
     publish(&node, [event("a/after", ""), event("b/end", "")]);
     let expected = (0..100)
         .map(|number| format!("value a/1 {number}"))

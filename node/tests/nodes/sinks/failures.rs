@@ -11,7 +11,7 @@ use crate::in_process::Node;
 fn an_item_that_fails_in_any_way_is_named_skipped_and_sent_again() {
     let (node, hook, other) = (Node::start(), Hook::start(), Hook::start());
     add(&node, &hook, "--skip-refused --dead-letters failed");
-    assert_eq!(ctl(&node, &format!("sink add other a/# --to {}", other.url)).code, 0);
+    assert_eq!(ctl(&node, &format!("sink set other a/# --to {}", other.url)).code, 0);
     hook.answer(|_, items| match items.iter().any(|item| item["topic"] == "a/bad") {
         true => (StatusCode::INTERNAL_SERVER_ERROR, "KeyError"),
         false => (StatusCode::OK, ""),
@@ -47,7 +47,7 @@ fn an_item_that_fails_in_any_way_is_named_skipped_and_sent_again() {
     }
 
     hook.answer_always(StatusCode::OK);
-    let moved = ctl(&node, &format!("sink add s a/# --to {}", hook.url));
+    let moved = ctl(&node, &format!("sink set s a/# --to {}", hook.url));
     assert!(moved.stderr.contains("1 dead letter left at failed/sink:s/#"));
     add(&node, &hook, "--dead-letters failed");
     assert_eq!(ctl(&node, "sink retry s").code, 0);

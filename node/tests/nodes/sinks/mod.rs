@@ -36,7 +36,7 @@ pub(crate) fn ctl(node: &Node, line: &str) -> Ran {
 /// Adds the sink `s` for `a/#`.
 fn add(node: &Node, hook: &Hook, options: &str) {
     assert_eq!(
-        ctl(node, &format!("sink add s a/# a/+ --to {} {options}", hook.url)).code,
+        ctl(node, &format!("sink set s a/# a/+ --to {} {options}", hook.url)).code,
         0
     );
 }
@@ -167,7 +167,7 @@ fn a_refused_item_stops_the_sink_until_it_is_skipped() {
     assert_eq!((sink.progress.sent, sink.waiting), (20, 20));
     let shown = ctl(&node, "sink show s").stdout;
     assert!(shown.contains("a/bad, cursor 0.") && shown.contains("422") && !shown.contains('\u{1b}'));
-    assert_ne!(ctl(&node, "sink remove s").code, 0, "without a confirmation");
+    assert_ne!(ctl(&node, "sink delete s").code, 0, "without a confirmation");
     assert_eq!(ctl(&node, "sink skip s --yes").code, 0);
     let items = hook.take_through("payload", "39");
     assert_eq!(lines(&items), around_a_gap());

@@ -49,7 +49,7 @@ fn next_error(cluster: &Cluster, index: usize, name: &str) -> Option<String> {
 fn a_webhook_that_is_down_sends_nothing_to_the_proxy_at_any_node() {
     let (port, proxy) = (ReservedPort::new(), Hook::start());
     let (cluster, hook) = (start(3, proxy.as_proxy()), Hook::at(port.number()));
-    let add = format!("sink add s a/# --to http://{HOST}:{}/hook", port.number());
+    let add = format!("sink set s a/# --to http://{HOST}:{}/hook", port.number());
     ok(&cluster, &[0], &add);
     drop(hook);
     ok(&cluster, &[0], "put a/1 waits");
@@ -82,7 +82,7 @@ fn an_untried_sink_finds_its_route_before_its_first_item_and_keeps_it_in_a_new_p
     let (cluster, hook) = (start(1, proxy.as_proxy()), Hook::at(port.number()));
     let to = format!("--to http://{HOST}:{}/hook --no-try", port.number());
     for (name, mode) in [("idle", ""), ("copy", "--state")] {
-        ok(&cluster, &[0], &format!("sink add {name} a/# {to} {mode}"));
+        ok(&cluster, &[0], &format!("sink set {name} a/# {to} {mode}"));
         sink_once(&cluster, 0, name, |sink| sink.progress.route == Some(Route::Direct));
     }
     drop(hook);
@@ -104,9 +104,9 @@ fn a_proxy_that_refuses_is_not_bypassed_and_one_that_relents_is_not_used() {
     let tunnels = Tunnels::start(&authority, port.number());
     let (cluster, ca) = (start(1, &tunnels.proxy), authority.write(folder.path(), "ca.pem"));
     let to = format!("--to {}/hook --ca-file {}", tunnels.server, ca.display());
-    ok(&cluster, &[0], &format!("sink add proxied a/# {to}"));
+    ok(&cluster, &[0], &format!("sink set proxied a/# {to}"));
     tunnels.refuses.store(true, Ordering::SeqCst);
-    ok(&cluster, &[0], &format!("sink add direct b/# {to}"));
+    ok(&cluster, &[0], &format!("sink set direct b/# {to}"));
 
     let trial_count = hook.request_count();
     ok(&cluster, &[0], "put a/1 waits");
@@ -119,7 +119,7 @@ fn a_proxy_that_refuses_is_not_bypassed_and_one_that_relents_is_not_used() {
     tunnels.refuses.store(false, Ordering::SeqCst);
     ok(&cluster, &[0], "sink run proxied");
     hook.take_through("payload", "waits");
-    ok(&cluster, &[0], "sink remove proxied --yes");
+    ok(&cluster, &[0], "sink delete proxied --yes");
     let opened_count = tunnels.opened_count();
     ok(&cluster, &[0], "put b/1 direct");
     hook.take_through("payload", "direct");

@@ -110,7 +110,7 @@ fn sync_remotes_applies_to_the_trial_and_to_the_runner() {
         Node::start_with(|settings| settings.sync_remotes = remotes),
         Hook::start(),
     );
-    let add = format!("sink add s a/# --to {}", hook.url.replace("127.0.0.1", "localhost"));
+    let add = format!("sink set s a/# --to {}", hook.url.replace("127.0.0.1", "localhost"));
     assert!(ctl(&node, &add).stderr.contains("sync_remotes"));
     assert_eq!(ctl(&node, &(add + " --no-try")).code, 0);
     publish(&node, [event("a/1", "1")]);

@@ -49,7 +49,7 @@ impl Production {
             broker.server().http_addresses()[0],
             mqtt = broker.mqtt(),
         );
-        assert_eq!(crate::sinks::ctl(&broker, "sync create shop").code, 0);
+        assert_eq!(crate::sinks::ctl(&broker, "sync set shop").code, 0);
         let file = written(&cluster, "all.toml", text.as_bytes()).display().to_string();
         banyanctl::ok(&cluster, &[0], &format!("apply {file}"));
         Self {
@@ -110,7 +110,7 @@ fn restore_and_health_name_the_paused_jobs_until_each_is_run_or_removed() {
         "sink pause hook",
         "source pause in",
         "sync job pause office",
-        "sink remove out --yes",
+        "sink delete out --yes",
     ] {
         banyanctl::ok(&copy, &[0], line);
     }

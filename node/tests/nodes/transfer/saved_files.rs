@@ -129,7 +129,7 @@ fn transactions_functions_and_key_sets_have_any_encoding() {
     run(&cluster, "put j {}", b"", 0);
     let function = from_powershell("function (doc) {\n  emit('°C');\n}");
     assert_contains(
-        &run(&cluster, "view put v --filter j --dry-run --map -", &function, 0).stdout,
+        &run(&cluster, "view set v --filter j --dry-run --map -", &function, 0).stdout,
         "°C",
     );
 
@@ -173,7 +173,12 @@ fn passwords_and_tokens_have_any_encoding() {
 
     // Two passwords follow each other on standard input.
     let two = from_powershell(&format!("{PASSWORD}\n{PASSWORD} "));
-    let added = run(&cluster, "--login admin user add ann --role admin", &two, 0);
+    let added = run(
+        &cluster,
+        "--login admin user set ann --ask-password --role admin",
+        &two,
+        0,
+    );
     assert_contains(&added.stderr, "white space");
     run(
         &cluster,
@@ -201,7 +206,7 @@ fn invitation_survives_a_mail_program() {
     let mail = format!("Hello,\n\n> bnyn-sync-{}\n> {}\n\nAnn", &encoded[..40], &encoded[40..]);
     run(
         &cluster,
-        "sync job add j --database far --invitation -",
+        "sync job set j --database far --invitation -",
         &from_powershell(&mail),
         0,
     );

@@ -129,10 +129,10 @@ pub fn assert_copied(source: &Cluster, target: &Cluster, ignored: &[&str]) {
 pub fn enforce(cluster: &Cluster) -> &'static str {
     const PASSWORD: &str = "seven-quiet-herons-wade";
     let typed = format!("{PASSWORD}\n{PASSWORD}\n");
-    run(cluster, "user add admin --role admin", &typed, 0);
+    run(cluster, "user set admin --ask-password --role admin", &typed, 0);
     let role = ["--login", "admin", "role", "set", "n", "allow read,write n/#"];
     assert_eq!(run_with_input(&endpoints(cluster), role, &typed).code, 0);
-    run(cluster, "--login admin user add app --role n", &typed, 0);
+    run(cluster, "--login admin user set app --ask-password --role n", &typed, 0);
     run(cluster, "--login admin security enforce --yes", &typed, 0);
     PASSWORD
 }

@@ -19,7 +19,7 @@ fn queries_select_page_and_group() {
     };
     let values = |options| Vec::from_iter(items(options).iter().map(|row| row["value"].as_u64().unwrap()));
     run(&cluster, "import", &numbered(1_100), 0);
-    let put = ok("view put n --filter n/# --where $>0 --key topic[2] --key $ --value $");
+    let put = ok("view set n --filter n/# --where $>0 --key topic[2] --key $ --value $");
     assert_contains(&put, "n: 1,099 rows, no errors, built by 1 of 1 node in");
     assert_contains(&ok("view list"), "n     n/#     1,099");
     assert_contains(&ok("view show n"), r#"key     ["topic[2]","$"]"#);
@@ -48,8 +48,8 @@ fn queries_select_page_and_group() {
         ("list --where $>", 2),
         ("view query n --key text", 2),
         ("view show n/rows", 2),
-        ("view put n --filter # --key name", 2),
-        ("view put n --filter # --key $ --if-absent", 1),
+        ("view set n --filter # --key name", 2),
+        ("view set n --filter # --key $ --if-absent", 1),
         ("view delete n --if-revision 1", 1),
         ("view delete n", 0),
         ("view query n", 3),
@@ -66,7 +66,7 @@ fn functions_are_tried_out_and_report_their_errors() {
     let put = |options: &str, function: &str, code| {
         run(
             &cluster,
-            &format!("view put f --filter + --map - {options}"),
+            &format!("view set f --filter + --map - {options}"),
             function,
             code,
         )
@@ -101,7 +101,7 @@ fn watch_and_put_survive_the_loss_of_a_node() {
     };
     ok("put a 1");
     ok("put b 2");
-    ok("view put v --filter + --key $");
+    ok("view set v --filter + --key $");
     let _watch = Running::with_output(&cluster, "view watch v --from-start", file.reopen().unwrap());
     watched("\tb\t2\tnull\n");
 
@@ -115,7 +115,7 @@ fn watch_and_put_survive_the_loss_of_a_node() {
     );
     assert!(!watched("\ta\t(no rows)\n").contains("(reset)"));
 
-    assert_contains(&ok("view put v --filter + --key topic"), "! node 1 does not answer");
+    assert_contains(&ok("view set v --filter + --key topic"), "! node 1 does not answer");
     assert_contains(&ok("view query v"), "\"b\"  null");
     assert_eq!(watched("\tb\t\"b\"\tnull\n").lines().nth_back(1), Some("(reset)"));
 }
@@ -140,7 +140,7 @@ fn imported_views_see_the_documents_of_their_database() {
         records.map(|(id, payload)| json!({"topic": format!("shop/{id}"), "payload": payload.to_string()}).to_string());
     run(&cluster, "import", &lines.join("\n"), 0);
     run(&cluster, "view import --database shop", "", 3);
-    ok("sync create shop");
+    ok("sync set shop");
 
     assert_contains(&ok("view import --database shop --dry-run"), "2 rows and no errors");
     run(&cluster, "view show shop-orders-byid", "", 3);
@@ -149,11 +149,11 @@ fn imported_views_see_the_documents_of_their_database() {
     assert_contains(&report, "`validate_doc_update` is not imported");
     assert_eq!(keys("shop-orders-byid"), json!(["order:1+", "order:2"]));
     ok("view import --database shop --design orders");
-    ok("view put ids --database shop --key $._id");
+    ok("view set ids --database shop --key $._id");
     assert_eq!(keys("ids"), json!(["order:1+", "order:2", "user"]));
     for (options, advice) in [("shops", "sync set"), ("shop --filter +", "begin it with shop/")] {
         assert_contains(
-            &run(&cluster, &format!("view put ids --key $ --database {options}"), "", 2).stderr,
+            &run(&cluster, &format!("view set ids --key $ --database {options}"), "", 2).stderr,
             advice,
         );
     }

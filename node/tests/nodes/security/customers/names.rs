@@ -168,6 +168,6 @@ fn a_policy_with_a_filter_leaves_other_groups_alone() {
     let groups = shared.get("/v1/groups");
     let filters = [0, 1].map(|index| groups["items"][index]["policy_filter"].clone());
     assert_eq!(filters, [json!("a/#"), Value::Null]);
-    shared.command("group reset workers --filter a/#");
+    shared.command("group delete workers --filter a/#");
     assert_eq!(shared.get("/v1/groups")["scoped_policies"], Value::Null);
 }

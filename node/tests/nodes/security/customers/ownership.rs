@@ -66,13 +66,13 @@ fn the_tenants_of_an_issuer_need_not_be_known() {
 #[test]
 fn its_values_outside_of_the_subtrees_are_named() {
     let shared = fleet(&["presence/%{tenant}/#", "empty/%{tenant}/#"]);
-    shared.command("history create all # --max-bytes 10M");
-    shared.command("presence on presence/%c");
+    shared.command("history set all # --keep-bytes 10M");
+    shared.command("presence set presence/%c");
     let _device = shared.device("old", By::User("fa"));
     assert_eq!(shared.topics("presence/#"), ["presence/fa/old"]);
     assert!(!complaints(&shared, "tenant delete fa --subtree fleet/fa --dry-run", true).contains("--subtree"));
     // This moves the value of a connected client, and leaves its history.
-    shared.command("presence on fleet/%{tenant}/%u/presence");
+    shared.command("presence set fleet/%{tenant}/%u/presence");
     for flag in ["--dry-run", "--yes", "--yes"] {
         let warnings = complaints(&shared, &format!("tenant delete fa --subtree fa {flag}"), true);
         assert_has(&warnings, "--subtree fleet/fa`");
@@ -106,7 +106,7 @@ fn a_user_with_only_the_attribute_is_named() {
 #[test]
 fn the_history_of_the_dead_letters_of_its_sinks_is_named() {
     let shared = fleet(&[]);
-    shared.command("history create all # --max-bytes 10M");
+    shared.command("history set all # --keep-bytes 10M");
     for (name, filter) in [("shared", "fleet/#"), ("own", "fleet/fa/#"), ("other", "fleet/fb/#")] {
         let sink =
             json!({ "filters": [filter], "to": "https://hooks.example.org", "paused": true, "dead_letters": "dl" });

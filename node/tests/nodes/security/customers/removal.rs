@@ -22,8 +22,8 @@ fn with_history(presence: &str) -> Shared {
     ];
     let rules = rules.map(|filter| format!("allow read,write {filter}"));
     shared.set("/v1/security/roles/own", &json!({ "rules": rules }));
-    shared.command("history create all # --max-bytes 10M");
-    shared.command(&format!("presence on {presence}"));
+    shared.command("history set all # --keep-bytes 10M");
+    shared.command(&format!("presence set {presence}"));
     shared
 }
 
@@ -40,7 +40,7 @@ fn fill(shared: &Shared, name: &str) -> Client {
     for line in [
         "quota set NAME --topics 100",
         "defaults set NAME/logs --expiry 3600",
-        "sync create NAME/documents",
+        "sync set NAME/documents",
         "group set workers --tenant NAME --max-deliveries 5",
         "put NAME/state secret",
         "put NAME/state newer",
@@ -145,7 +145,7 @@ fn a_new_tenant_of_the_same_name_finds_nothing() {
         copy.put(event("acme/first", "new"));
         copy.expect("acme/first", "new");
     }
-    shared.command("sync create acme/documents");
+    shared.command("sync set acme/documents");
     let changes = shared.ask(acme, "GET", "/couch/acme%2Fdocuments/_changes", &Value::Null);
     assert_eq!(changes.ok().json()["results"], json!([]));
     let mut worker = shared.device("0042", acme);
@@ -161,7 +161,7 @@ fn a_new_tenant_of_the_same_name_finds_nothing() {
 #[test]
 fn its_letters_presence_and_conflicts_are_found_among_those_of_others() {
     let shared = with_history("online/%u");
-    shared.command("sync create shared");
+    shared.command("sync set shared");
     let _connections = TENANTS.map(|name| {
         add_tenant(&shared, name);
         shared.command(&format!(

@@ -41,7 +41,7 @@ impl Shared {
 fn a_suspension_ends_connections_and_keeps_sessions_until_it_is_lifted() {
     let shared = Shared::with_tenants();
     let (token, mut of_a) = (shared.token(ADMIN, "b"), shared.device("0042", A));
-    shared.command("user add off --tenant tb");
+    shared.command("user set off --ask-password --tenant tb");
     shared.command("user set off --disable");
     let mut options = with_will("0042", "b/will");
     (options.connect.clean_start, options.connect.session_expiry_s) = (false, Some(3_600));
@@ -59,7 +59,7 @@ fn a_suspension_ends_connections_and_keeps_sessions_until_it_is_lifted() {
     shared
         .connect(&login("writer", ADMIN))
         .put(event("b/commands", "waits"));
-    shared.command("user add later --tenant tb");
+    shared.command("user set later --ask-password --tenant tb");
     shared.command(&format!("apply {}", file.display()));
     shared.cluster.restart(0);
     let refused = Client::connect(shared.cluster.mqtt(0), &login("0042", B));

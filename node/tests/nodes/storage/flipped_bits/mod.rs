@@ -71,7 +71,7 @@ pub(super) fn repairs(cluster: &Cluster, index: usize, kind: &str) -> u64 {
 
 /// Gives the running nodes of `cluster` a file of every kind, and stops them.
 pub(super) fn fill(cluster: &Cluster, start: impl Fn()) {
-    banyanctl::ok(cluster, &[0], "history create plant plant/# --max-bytes 50M");
+    banyanctl::ok(cluster, &[0], "history set plant plant/# --keep-bytes 50M");
     put(cluster, 0, "c/1", br#"{"city":"Bonn"}"#);
     let definition = r#"{"filter":"c/+","key":"$.city"}"#;
     ureq::put(cluster.url(0, "/v1/views/cities")).send(definition).unwrap();
