@@ -92,39 +92,13 @@ mod tests {
         let all = commands();
         for kind in kinds.split(',') {
             let command = kind.split(' ').try_fold(&all, clap::Command::find_subcommand).unwrap();
-            let shown = command.get_subcommands().filter(|verb| !verb.is_hide_set());
-            let shown: Vec<_> = shown.map(clap::Command::get_name).collect();
+            let verbs = Vec::from_iter(command.get_subcommands().map(clap::Command::get_name));
             for verb in ["set", "list", "delete"] {
-                assert!(shown.contains(&verb), "{kind} lacks {verb}");
+                assert!(verbs.contains(&verb), "{kind} lacks {verb}");
             }
             for verb in ["add", "create", "put", "on", "get", "remove", "drop", "reset", "off"] {
-                assert!(!shown.contains(&verb), "{kind} shows {verb}");
+                assert!(!verbs.contains(&verb), "{kind} has {verb}");
             }
-        }
-    }
-
-    #[test]
-    fn released_spellings_are_accepted() {
-        for line in [
-            "view put v --filter a/+ --key $",
-            "sink add s a/# --to http://a",
-            "sink remove s",
-            "source add s a/# --from mqtt://a",
-            "source remove s",
-            "sync create d",
-            "sync drop d",
-            "sync job add j --invitation -",
-            "sync job remove j",
-            "group reset g",
-            "presence on",
-            "presence show",
-            "presence off",
-            "defaults get a",
-            "history create h a/# --max-bytes 1G --max-changes 5",
-            "user add ann --generate",
-        ] {
-            let parsed = Arguments::command().try_get_matches_from(["banyanctl"].into_iter().chain(line.split(' ')));
-            assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
         }
     }
 }

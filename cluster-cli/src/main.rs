@@ -171,7 +171,7 @@ mod tests {
             "banyanctl member replace 3 4",
             "banyanctl leader transfer --to 2 --dry-run",
             "banyanctl security enforce --yes",
-            "banyanctl user add admin --role admin --login root",
+            "banyanctl user set admin --ask-password --role admin --login root",
             "banyanctl user set ann --role a --role b --client-id any --disable",
             "banyanctl user password ann --drop-tokens",
             "banyanctl role set empty",

@@ -16,7 +16,6 @@ pub(crate) enum Commands {
     /// List the subtrees that have a default
     List,
     /// Show the default of a subtree
-    #[command(alias = "get")]
     Show {
         /// The root of the subtree
         topic: TopicName,

@@ -13,7 +13,6 @@ use crate::times;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Switch presence on, or change its setting
-    #[command(alias = "on")]
     Set {
         /// The topic of a client; the level %c stands for its identifier, %u for its user, and %{NAME} for an attribute
         #[arg(default_value = "presence/%c")]
@@ -23,10 +22,8 @@ pub(crate) enum Commands {
         keep: u64,
     },
     /// Switch presence off, and delete the topics of the connected clients
-    #[command(alias = "off")]
     Delete,
     /// Show the setting of presence; exit code 3 if presence is off
-    #[command(alias = "show")]
     List,
 }
 

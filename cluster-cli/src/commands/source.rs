@@ -19,8 +19,7 @@ use crate::output::{Output, count_text, duration, or_dash, printable, shorten};
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Try a broker and receive from it from now on; replaces a source of this name, which keeps its session
-    #[command(alias = "add")]
-    Set(Box<Add>),
+    Set(Box<Set>),
     /// List the sources
     List,
     /// Show a source with its error and its gap
@@ -30,7 +29,6 @@ pub(crate) enum Commands {
     /// Continue a source that is paused or waits after an error, and clear the alarm of its gap
     Run(Named),
     /// Delete a source, and end its session with the messages that wait in it
-    #[command(alias = "remove")]
     Delete(Named),
 }
 
@@ -43,7 +41,7 @@ pub(crate) struct Named {
 
 /// Arguments of `source set`.
 #[derive(Debug, Args)]
-pub(crate) struct Add {
+pub(crate) struct Set {
     /// The name of the source
     name: String,
     /// Up to 16 topic filters, as the broker has its topics
@@ -86,7 +84,7 @@ impl Commands {
                 let now = client.fetch::<SourceList>(&Call::get("/v1/sources"))?.now;
                 return show(&call(Method::GET, name, "")?, now, output);
             }
-            Self::Set(add) => (add.send(client)?, "set; `banyanctl source list` shows its progress"),
+            Self::Set(set) => (set.send(client)?, "set; `banyanctl source list` shows its progress"),
             Self::Pause(Named { name }) => (call(Method::POST, name, "/pause")?, "paused"),
             Self::Run(Named { name }) => (call(Method::POST, name, "/run")?, "started"),
             Self::Delete(Named { name }) => (call(Method::DELETE, name, "")?, "removed"),
@@ -99,7 +97,7 @@ impl Commands {
     }
 }
 
-impl Add {
+impl Set {
     fn send(&self, client: &Client) -> Result<Source, CliError> {
         let settings = SourceSettings {
             filters: self.filters.clone(),

@@ -39,7 +39,6 @@ pub(crate) enum Commands {
         yes: bool,
     },
     /// Delete the policy of a group; a group with workers keeps its messages
-    #[command(alias = "reset")]
     Delete(Scope),
     /// Make a dead letter of the oldest unacknowledged message; a worker that has it is disconnected
     Skip {

@@ -11,18 +11,18 @@ use crate::error::CliError;
 use crate::output::{Output, bytes_text, count_text, duration, or_dash, parse_bytes};
 use crate::{ask, times};
 
-/// The options of `create` and `set`.
+/// The options of `set`.
 #[derive(Debug, Args)]
 pub(crate) struct Bounds {
     /// Keep a replaced value for this time, such as 36h, or `unlimited` [at first: 7d]
     #[arg(long, value_name = "TIME", value_parser = |text: &str| Limit::parse(text, times::seconds))]
     keep: Option<Limit>,
     /// Keep at most this many changes [at first: unlimited]
-    #[arg(long, alias = "max-changes", value_name = "COUNT")]
+    #[arg(long, value_name = "COUNT")]
     #[arg(value_parser = |text: &str| Limit::parse(text, str::parse))]
     keep_changes: Option<Limit>,
     /// Keep at most this size, such as 500M [at first: 1G]
-    #[arg(long, alias = "max-bytes", value_name = "BYTES", value_parser = parse_bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     keep_bytes: Option<u64>,
     /// Leave out the topics of this filter for good, and erase their earlier values; repeatable
     #[arg(long, value_name = "FILTER")]
@@ -42,19 +42,7 @@ impl Limit {
 }
 
 impl Bounds {
-    pub(super) fn create(
-        &self,
-        name: &str,
-        filter: &str,
-        client: &Client,
-        output: &mut Output<'_>,
-    ) -> Result<(), CliError> {
-        let list: HistoryList = client.fetch(&Call::get("/v1/histories"))?;
-        if list.items.iter().any(|history| history.name == name) {
-            return Err(CliError::Failed(format!(
-                "the history {name} exists: change it with `history set`, or choose another name"
-            )));
-        }
+    fn create(&self, name: &str, filter: &str, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         let defaults = HistorySettings {
             filter: filter.to_owned(),
             skip: Vec::new(),

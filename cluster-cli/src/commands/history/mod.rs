@@ -19,16 +19,6 @@ use crate::times::{self, Moment};
 /// Subcommands of `history`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
-    /// Keep the replaced and deleted values of topics from now on
-    #[command(hide = true)]
-    Create {
-        /// Its name
-        name: String,
-        /// A topic filter
-        filter: String,
-        #[command(flatten)]
-        bounds: Bounds,
-    },
     /// Keep the replaced and deleted values of topics from now on, or change the bounds of a history
     Set {
         /// Its name
@@ -83,7 +73,6 @@ impl Commands {
     /// Executes the command.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
-            Self::Create { name, filter, bounds } => bounds.create(name, filter, client, output),
             Self::Set { name, filter, bounds } => bounds.set(name, filter.as_deref(), client, output),
             Self::List => definitions::list(client, output),
             Self::Delete { name, yes } => definitions::delete(name, *yes, client, output),

@@ -24,20 +24,6 @@ const HEADER: [&str; 7] = ["USER", "ROLES", "LOGS IN WITH", "CLIENTS", "NETWORKS
 /// Subcommands of `user`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
-    /// Create a user; asks for the password, or reads it as one line of standard input
-    #[command(hide = true)]
-    Add {
-        /// Its name
-        name: String,
-        /// Create it without a password: it uses tokens only
-        #[arg(long)]
-        no_password: bool,
-        /// Generate its password, and print it
-        #[arg(long, conflicts_with = "no_password")]
-        generate: bool,
-        #[command(flatten)]
-        settings: Settings,
-    },
     /// Create or change a user for each row of a table
     Import(users::Import),
     /// Change a user, or create one with --generate, --ask-password or --no-password; its other settings stay
@@ -191,24 +177,6 @@ impl Commands {
     /// Executes the command.
     pub(in crate::commands) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
-            Self::Add {
-                name,
-                no_password,
-                generate,
-                settings,
-            } => {
-                if fetch(client, name).is_ok() {
-                    return Err(CliError::Failed(format!(
-                        "the user {name} exists: change it with `user set` or `user password`, or choose another name"
-                    )));
-                }
-                let password = PasswordChoice {
-                    generate: *generate,
-                    ask_password: !generate && !no_password,
-                    no_password: *no_password,
-                };
-                create(name, &password, settings, false, client, output)
-            }
             Self::Import(import) => import.run(client, output),
             Self::Set {
                 name,

@@ -1,7 +1,7 @@
 //! `banyanctl sink`: webhooks, tables and brokers to which the cluster sends messages.
 
-mod add;
 mod print;
+mod set;
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use banyan_api::url::encode;
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 
-use self::add::Add;
+use self::set::Set;
 use super::counts;
 use crate::client::{Call, Client};
 use crate::error::CliError;
@@ -25,8 +25,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Try a target and send to it from now on; replaces a sink of this name, which keeps its waiting messages
-    #[command(alias = "add")]
-    Set(Box<Add>),
+    Set(Box<Set>),
     /// List the sinks
     List,
     /// Show a sink with its error, its waiting items and the time that is left for them
@@ -49,7 +48,6 @@ pub(crate) enum Commands {
     /// Send the dead letters of a sink again, and delete them
     Retry(Named),
     /// Delete a sink with its waiting messages; the target keeps its data
-    #[command(alias = "remove")]
     Delete(Confirmed),
 }
 
@@ -89,8 +87,8 @@ impl Commands {
             Self::Show(Named { name }) if output.is_json() => return output.json(&fetch(name)?),
             Self::Show(Named { name }) => return print::show(&fetch(name)?, list()?.now, output),
             Self::Retry(Named { name }) => return counts::retry(client, &Call::get(&path(name, "/retry")), output),
-            Self::Set(add) => {
-                let (former, sink) = (fetch(&add.name).unwrap_or_default(), add.send(client)?);
+            Self::Set(set) => {
+                let (former, sink) = (fetch(&set.name).unwrap_or_default(), set.send(client)?);
                 counts::warn_of_left_letters(former.stored_letters, &former.letters_topic, &sink.letters_topic);
                 warnings::print(&sink.warnings);
                 (sink, "set; `banyanctl sink list` shows its progress")

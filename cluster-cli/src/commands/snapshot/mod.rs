@@ -6,8 +6,6 @@ mod save;
 mod series;
 mod verify;
 
-use std::fs;
-use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use banyan_api::timestamp::format_utc;
@@ -43,10 +41,9 @@ impl Snapshot {
     }
 }
 
-/// The file of a snapshot to read: `-` is standard input. Up to 0.3 it named a file, which still counts if nothing is piped or redirected.
+/// The file of a snapshot to read: `-` is standard input.
 fn source(path: PathBuf) -> PathBuf {
-    let has_input = || fs::metadata("/dev/stdin").is_ok_and(|input| !input.file_type().is_char_device());
-    match path == Path::new("-") && (!path.exists() || has_input()) {
+    match path == Path::new("-") {
         true => "/dev/stdin".into(),
         false => path,
     }

@@ -14,7 +14,7 @@ use crate::times;
 
 /// Arguments of `sync set`.
 #[derive(Debug, Args)]
-pub(crate) struct Create {
+pub(crate) struct Set {
     /// The topic above the documents
     name: TopicName,
     /// Topics that are not documents, such as 'home/+/debug'; can be repeated; '' for none
@@ -31,7 +31,7 @@ pub(crate) struct Create {
     shared_local: Option<bool>,
 }
 
-impl Create {
+impl Set {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         let mut settings = DatabaseSettings {
             skip: self.skip.clone(),

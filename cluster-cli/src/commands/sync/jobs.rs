@@ -19,8 +19,7 @@ use crate::output::{Output, printable};
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Sync a database with one of another cluster or of a CouchDB, or replace such a job
-    #[command(alias = "add")]
-    Set(Box<Add>),
+    Set(Box<Set>),
     /// List the jobs
     List,
     /// Show a job, and the documents that were refused
@@ -38,7 +37,6 @@ pub(crate) enum Commands {
         from_start: bool,
     },
     /// Delete a job; the documents stay on both sides
-    #[command(alias = "remove")]
     Delete(Named),
 }
 
@@ -51,7 +49,7 @@ pub(crate) struct Named {
 
 /// Arguments of `sync job set`.
 #[derive(Debug, Args)]
-pub(crate) struct Add {
+pub(crate) struct Set {
     /// The name of the job
     name: String,
     /// The output of `sync invite` on the other side, or - to read it from standard input; also creates the database here
@@ -99,8 +97,8 @@ impl Commands {
         let (job, result): (Job, _) = match self {
             Self::List => return status::list(client, output),
             Self::Show(Named { name }) => return status::show(&fetch(name)?, output),
-            Self::Set(add) => (
-                put(&add.name, add.settings(client)?)?,
+            Self::Set(set) => (
+                put(&set.name, set.settings(client)?)?,
                 "set; `banyanctl sync status` shows its progress",
             ),
             Self::Pause(Named { name }) => (set_paused(name, true)?, "paused"),
@@ -126,7 +124,7 @@ impl Commands {
     }
 }
 
-impl Add {
+impl Set {
     fn settings(&self, client: &Client) -> Result<JobSettings, CliError> {
         let invited = self
             .invitation

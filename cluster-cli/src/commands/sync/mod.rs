@@ -20,10 +20,8 @@ use crate::output::Output;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Commands {
     /// Make the topics beneath one topic a database, or change its settings
-    #[command(alias = "create")]
-    Set(databases::Create),
+    Set(databases::Set),
     /// Delete a database: its topics stay; revisions, conflicts and attachments are removed
-    #[command(alias = "drop")]
     Delete {
         /// Its name
         name: String,
@@ -47,7 +45,7 @@ impl Commands {
     /// Executes the command.
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
-            Self::Set(create) => create.run(client, output),
+            Self::Set(set) => set.run(client, output),
             Self::Delete { name } => databases::remove(name, client, output),
             Self::List => databases::list(client, output),
             Self::Job(job) => job.run(client, output),

@@ -3,7 +3,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `status` | `list` and `show` |
-//! | `put`, `definition`, `build` | `put`, the options that form a definition, and the wait for its indexes |
+//! | `set`, `definition`, `build` | `set`, the options that form a definition, and the wait for its indexes |
 //! | `import`, `design` | `import`, and the design documents that it reads |
 //! | `query`, `watch`, `selection` | `query`, `errors` and `watch`, and their ranges of keys |
 //! | `tables` | rows, groups and errors as text |
@@ -12,9 +12,9 @@ mod build;
 mod definition;
 mod design;
 mod import;
-mod put;
 mod query;
 mod selection;
+mod set;
 mod status;
 mod tables;
 mod watch;
@@ -36,8 +36,7 @@ pub(crate) enum Commands {
     /// Show the definition of a view, and its index on each node
     Show(status::Show),
     /// Define or replace a view, and wait until it answers queries
-    #[command(alias = "put")]
-    Set(put::Put),
+    Set(set::Set),
     /// Define the views of CouchDB's design documents
     Import(import::Import),
     /// Delete a view and its indexes; the topics stay
@@ -56,7 +55,7 @@ impl Commands {
         match self {
             Self::List(list) => list.run(client, output),
             Self::Show(show) => show.run(client, output),
-            Self::Set(put) => put.run(client, output),
+            Self::Set(set) => set.run(client, output),
             Self::Import(import) => import.run(client, output),
             Self::Delete(delete) => delete.run(client, output),
             Self::Query(query) => query.run(client, output),

@@ -18,7 +18,7 @@ use crate::{ask, complain};
 
 /// Arguments of `sink set`.
 #[derive(Debug, Args)]
-pub(crate) struct Add {
+pub(crate) struct Set {
     /// The name of the sink
     pub(super) name: String,
     /// Up to 16 topic filters
@@ -82,7 +82,7 @@ pub(crate) struct Add {
     link: LinkOptions,
 }
 
-impl Add {
+impl Set {
     pub(super) fn send(&self, client: &Client) -> Result<Sink, CliError> {
         let link = LinkSettings {
             rate: self.rate,

@@ -16,7 +16,7 @@ use crate::output::{Output, bytes_text, counted, printable};
 #[command(after_help = "Examples:
   banyanctl view set by-country --filter 'cities/#' --key '$.country' --key '$.name' --value '$.population'
   banyanctl view set messages --filter + --map messages.js --dry-run")]
-pub(crate) struct Put {
+pub(crate) struct Set {
     #[command(flatten)]
     view: View,
     #[command(flatten)]
@@ -34,7 +34,7 @@ pub(crate) struct Put {
     waiting: Waiting,
 }
 
-impl Put {
+impl Set {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         let call = Call {
             method: Method::PUT,
