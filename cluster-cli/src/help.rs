@@ -101,4 +101,20 @@ mod tests {
             }
         }
     }
+
+    #[test]
+    fn help_shows_every_spelling_of_a_command_or_option() {
+        let mut unvisited = vec![Arguments::command()];
+        while let Some(command) = unvisited.pop() {
+            let name = command.get_name();
+            assert!(!command.is_hide_set(), "{name} is hidden");
+            assert_eq!(command.get_all_aliases().next(), None, "{name} has an alias");
+            for option in command.get_arguments() {
+                let id = option.get_id();
+                assert!(!option.is_hide_set(), "{id} of {name} is hidden");
+                assert_eq!(option.get_all_aliases(), None, "{id} of {name} has an alias");
+            }
+            unvisited.extend(command.get_subcommands().cloned());
+        }
+    }
 }

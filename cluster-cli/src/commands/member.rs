@@ -15,24 +15,28 @@ use crate::output::{Output, or_dash};
 /// In this many polls, a follower may still show the goal from before a change.
 const STALE_POLLS_MAX: u32 = 15;
 
+const HELP: &str = "A cluster refuses a change after which too few voters would answer. If its nodes have the setting `nodes`, \
+                    change that list instead: it overrules these commands.";
+const ADD_HELP: &str =
+    "Start the new node with an empty data directory, and with the two settings that this command prints.";
+
 /// Subcommands of `member`.
 #[derive(Debug, Subcommand)]
+#[command(after_help = HELP)]
 pub(crate) enum Commands {
     /// List the members with their roles and progress
     List,
-    /// Create a join token for a new node, which joins as a learner and becomes a voter once it has caught up
-    #[command(hide = true)]
+    /// Print a join token for one new node, which joins as a learner and becomes a voter once it has caught up
+    #[command(after_help = ADD_HELP)]
     Add(Add),
-    /// Give a learner a vote
-    #[command(hide = true)]
+    /// Make a learner a voter, once it has caught up
     Promote(One),
-    /// Remove the vote of a member, which stays as a learner
-    #[command(hide = true)]
+    /// Make a voter a learner, which keeps the data and serves clients, but does not vote
     Demote(One),
     /// Remove a member; it disconnects its clients, stops, and its id is never used again
     Remove(One),
-    /// Replace a member by a learner: the learner becomes a voter, then the member is removed
-    #[command(hide = true)]
+    /// Replace a member by a learner that has joined: the learner becomes a voter, then the member is removed
+    #[command(after_help = "To replace a member by a node that has not joined yet, use `member add --replace ID`.")]
     Replace(Replace),
 }
 

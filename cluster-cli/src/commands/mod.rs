@@ -64,7 +64,7 @@ pub(crate) enum Command {
     Status,
     /// Show alarms and their remedies; exit code 0 healthy, 1 alarms, 4 unavailable
     Health,
-    /// List and remove the members of the cluster
+    /// List, add, replace and remove the members of the cluster
     #[command(subcommand)]
     Member(member::Commands),
     /// Transfer the leadership
