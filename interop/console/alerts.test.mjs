@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
 
 import { becomes, range } from '../support/check.mjs'
-import { startCluster } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { closePages, dialog, enter, go, openPage, press, see } from './support/browser.mjs'
 import { startNodes, write } from './support/data.mjs'
@@ -34,17 +33,6 @@ const deleteAlerts = async () => {
   await untilRaised(0)
 }
 afterEach(closePages)
-
-test('a cluster below level 7 explains why it has no alerts', async () => {
-  const [old] = await startCluster('old', 1, undefined, ['--feature-level-max=6'])
-  await write(old, [{ topic: 'rooms/1', payload: '9' }])
-  const page = await openPage(`${old.url}/console/#/alerts`)
-  await see(page, 'They need feature level 7, and it has 6.')
-  await go(page, tableOf('rooms/+', { where: '$ > 8' }))
-  await press(page, 'Alert on this')
-  await see(dialog(page).getByRole('alert'), /level 7/)
-  await old.kill()
-})
 
 test('the condition and the filters of the table become an alert, which marks its rows', async () => {
   await put({

@@ -11,7 +11,6 @@ import { editAlert } from './editor.js'
 import { describeValues, durationOf } from './format.js'
 import { Raised } from './raised.js'
 
-const FEATURE_LEVEL = 7
 const REFRESH_MS = 1000
 /** At first, so that the definitions are near, and on request. */
 const [ROWS, ROWS_MAX] = [25, 1000]
@@ -57,17 +56,11 @@ function raisedOf({ items, count, now }, more) {
 /** @param {number} micros */
 const ageOf = (micros) => format.seconds(Math.max(0, micros / 1e6))
 
-/** @type {(raised: Raised, only: string) => Promise<Content>} */
-async function nothing({ filters, signal }, only) {
+/** @type {(raised: Raised, only: string) => Content} */
+function nothing({ filters }, only) {
   /** @type {(title: string, ...content: Content[]) => Content} */
   const card = (title, ...content) => h('div', 'card', empty(title, ...content))
   if (filters.length) return card('No alert is raised', !hasRight('admin') && 'The list has only alerts that you may read.')
-  const { members = [], node_id = 0 } = hasRight('monitor') ? await get('/v1/cluster', {}, signal) : {}
-  const level = members.find(({ id }) => id === node_id)?.feature_level ?? FEATURE_LEVEL
-  if (level < FEATURE_LEVEL) {
-    const advice = 'Upgrade all nodes, and remove the setting feature_level_max where it is set.'
-    return card('This cluster cannot have alerts yet', `They need feature level ${FEATURE_LEVEL}, and it has ${level}.`, advice)
-  }
   if (!hasRight('admin'))
     return card('No alerts that you may read', 'An administrator defines alerts, and the rights to read them.')
   const steps = ['Enter a condition in the ', h('a', { href: format.href('table') }, 'Table'), ', and press “Alert on this”.']

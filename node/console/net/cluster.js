@@ -3,7 +3,7 @@
 import { get } from './api.js'
 
 /**
- * A node lists some notices among its alarms too, for programs of earlier versions. Here they are only notices.
+ * A node lists some notices among its alarms too. Here they are only notices.
  *
  * @param {AbortSignal} signal
  */

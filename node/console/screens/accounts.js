@@ -204,8 +204,7 @@ function editUser(user) {
       ...limitsOf(values, user),
       password: values.password || undefined,
       roles: lines(values.roles.replaceAll(',', '\n')),
-      // Nodes of the previous version refuse this member.
-      tenant: values.tenant || (user?.tenant ? null : undefined),
+      tenant: values.tenant || null,
       certificate: Boolean(values.certificate),
       disabled: Boolean(values.disabled),
       attributes: values.attributes === attributes ? user?.attributes : Object.fromEntries(pairs(values, 'attributes')),
@@ -285,8 +284,7 @@ function editRole(role) {
   const guard = guardOf(role)
   ask(role ? `Edit the role ${role.name}` : 'New role', fields, 'Save', async ({ name, rules, ...numbers }) => {
     const limits = Object.entries(numbers).flatMap(([limit, text]) => (text ? [[limit, Number(text)]] : []))
-    // Limits need a cluster whose upgrade is complete.
-    const body = { rules: lines(rules), limits: limits.length || role?.limits ? Object.fromEntries(limits) : undefined }
+    const body = { rules: lines(rules), limits: Object.fromEntries(limits) }
     const answer = await guard((headers) => send('put', '/v1/security/roles/{name}', { name }, { body, headers }))
     reportChange(`Saved the role ${name}.`, answer)
   })

@@ -140,11 +140,7 @@ function membersOf({ members }) {
   ])
 }
 
-/**
- * Nodes before 0.6 report neither a limit nor parts.
- *
- * @param {Api['ClusterStatus']} cluster
- */
+/** @param {Api['ClusterStatus']} cluster */
 function memoryOf({ members }) {
   const reports = members.flatMap(({ id, memory }) => (memory ? [{ id, ...memory }] : []))
   const list = table(reports, [

@@ -42,15 +42,15 @@ export const droppedSum = ({ dropped }) => Object.values(dropped).reduce((sum, c
 export const lettersLink = (topic) => h('a', { class: 'mono', href: href('search', '', { filter: `${topic}/#` }) }, `${topic}/#`)
 
 /**
- * Pairs for `facts`. Nodes of the previous version send no `counts`.
+ * Pairs for `facts`.
  *
- * @type {(counts: Api['Counts'] | null | undefined, waiting?: Content, letters?: Letters) => [string, Content][]}
+ * @type {(counts: Api['Counts'], waiting?: Content, letters?: Letters) => [string, Content][]}
  */
 export const countFacts = (counts, waiting, letters) => [
-  ['Delivered', counts && number(counts.delivered)],
+  ['Delivered', number(counts.delivered)],
   ['Waiting', waiting],
-  ['Dead letters', counts && (letters || counts.dead_letters > 0) && lettersOf(counts.dead_letters, letters)],
-  ['Dropped', counts && droppedOf(counts)],
+  ['Dead letters', (letters || counts.dead_letters > 0) && lettersOf(counts.dead_letters, letters)],
+  ['Dropped', droppedOf(counts)],
 ]
 
 /** @param {Api['Counts']} counts */

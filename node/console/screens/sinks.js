@@ -235,11 +235,10 @@ function edit(sink) {
       mode: sink?.mode ?? /** @type {Api['SinkMode']} */ (values.mode),
       skip_refused: Boolean(values.skip_refused),
       paused: present?.paused,
-      // Nodes of the previous version refuse these members, so omit their defaults.
       dead_letters: values.dead_letters || undefined,
-      send_late: Boolean(values.send_late) || undefined,
+      send_late: Boolean(values.send_late),
       batch_items: values.batch_items ? Number(values.batch_items) : undefined,
-      single: Boolean(values.single) || undefined,
+      single: Boolean(values.single),
       headers: headersOf(values.headers),
       ca: values.ca.trim() ? values.ca : undefined,
       mqtt: linkOf(values),

@@ -84,9 +84,7 @@ function editDatabase(database) {
       throw new Problem({ field: 'name', detail: 'This database exists. Edit it, or choose another topic.' })
     }
     const [keep_deletions, pace] = [values.keep_deletions, values.pace].map((text) => (text ? Number(text) : undefined))
-    // Nodes of the previous version refuse this member, so send only a change.
-    const shared_local =
-      Boolean(values.shared_local) === Boolean(database?.shared_local) ? undefined : Boolean(values.shared_local)
+    const shared_local = Boolean(values.shared_local)
     await send(
       'put',
       '/v1/sync/databases/{name}',
