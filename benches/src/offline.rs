@@ -216,7 +216,7 @@ impl Run {
             true => format!("{}/{index}", self.prefix),
             false => format!("{}/#", self.prefix),
         };
-        let property = (Bytes::from_static(b"deliver"), Bytes::from_static(b"latest"));
+        let property = (Bytes::from_static(b"banyan-deliver"), Bytes::from_static(b"latest"));
         let properties = self.options.latest.then_some(property).into_iter().collect();
         client.subscribe(&filter, self.qos(), properties).await?;
         client.disconnect();

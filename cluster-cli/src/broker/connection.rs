@@ -178,7 +178,7 @@ fn subscribe_packet(filter: &str) -> Packet {
     Packet::Subscribe(Box::new(Subscribe {
         packet_id: 1,
         subscription_id: None,
-        user_properties: vec![("marker".into(), "on".into())],
+        user_properties: vec![("banyan-marker".into(), "on".into())],
         filters: vec![SubscribeFilter {
             filter: filter.to_owned().into(),
             // With a higher QoS, messages wait in a queue that commonly drops all but 1,000.

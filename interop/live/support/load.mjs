@@ -14,8 +14,8 @@ const loaders = {
     new Promise((resolve) => {
       const values = new Map()
       mqtt
-        .connect(url, { protocolVersion: 5, properties: { userProperties: { annotate: 'on' } } })
-        .subscribe('plants/#', { qos: 1, properties: { userProperties: { marker: 'on' } } })
+        .connect(url, { protocolVersion: 5, properties: { userProperties: { 'banyan-annotate': 'on' } } })
+        .subscribe('plants/#', { qos: 1, properties: { userProperties: { 'banyan-marker': 'on' } } })
         .on('message', (topic, payload) => (topic === '$SYS/marker' ? resolve(values) : values.set(topic, JSON.parse(payload))))
     }),
   async live() {

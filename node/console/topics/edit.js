@@ -14,7 +14,7 @@ import { asShown, doubtAbout, payloadOf } from './payload.js'
 /** @typedef {Api['Record'] | null} Stored */
 
 /** User properties that were instructions for one write. */
-const OF_ONE_WRITE = ['timestamp', 'write-id', 'if-revision', 'if-absent', 'if-present']
+const OF_ONE_WRITE = ['timestamp', 'if-revision', 'if-absent', 'if-present']
 const DECIMAL = /^-?\d+(\.\d+)?$/
 const OVERWRITE = 'Overwrite with yours'
 const KEEP = 'Keep this one'
