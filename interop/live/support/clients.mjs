@@ -25,10 +25,11 @@ function inProcess(program, ...parameters) {
     process.exitCode = 1
   })
   const answers = createInterface(stdout)[Symbol.asyncIterator]()
-  return async (line) => {
+  async function perform(line) {
     stdin.write(`${line}\n`)
     return (await answers.next()).value
   }
+  return { perform }
 }
 
 /** Serves the result of `contentOf(path)`. Returns the origin. */
@@ -53,7 +54,7 @@ async function inChromium() {
   const { outputFiles } = await build({ entryPoints: [`${here}/driver.mjs`], bundle: true, format: 'esm', write: false })
   const page = await newPage()
   await page.goto(await serve((path) => (path === '/driver.js' ? outputFiles[0].text : '')))
-  return (line) => page.evaluate(async (line) => (await import('/driver.js')).perform(line), line)
+  return { page, perform: (line) => page.evaluate(async (line) => (await import('/driver.js')).perform(line), line) }
 }
 
 const NODE_PROGRAM = `import { createInterface } from 'node:readline'
@@ -69,7 +70,7 @@ export const KINDS = process.env.CLIENTS?.split(',') ?? Object.keys(STARTS)
 
 export async function startClient(kind, nodes) {
   const isWeb = kind === 'chromium' || Boolean(process.env.WEBSOCKET)
-  const perform = await STARTS[kind]()
+  const { page, perform } = await STARTS[kind]()
   const relay = await new Relay(nodes, isWeb ? 'http' : 'mqtt').listen()
   const addressOf = (port) => `${isWeb ? 'ws://' : ''}127.0.0.1:${port}`
   /** Returns an error of the library as a result. */
@@ -79,5 +80,5 @@ export async function startClient(kind, nodes) {
     assert(!result?.error, `${kind}: ${step}: ${result?.error}: ${result?.message}`)
     return result
   }
-  return { kind, relay, addressOf, urls: relay.ports.map(addressOf), attempt, call }
+  return { kind, page, relay, addressOf, urls: relay.ports.map(addressOf), attempt, call }
 }
