@@ -29,7 +29,7 @@ export interface HistoryOptions extends CallOptions {
 export interface StepOptions extends HistoryOptions {
   /** The place of the number in a value, such as `$.celsius`. The default is the whole value. */
   path?: string
-  /** Shifts the steps, seconds. Local days begin at `new Date().getTimezoneOffset() * 60`. Needs Banyan 0.4. */
+  /** Shifts the steps, seconds. Local days begin at `new Date().getTimezoneOffset() * 60`. */
   offset?: number
 }
 

@@ -227,19 +227,18 @@ const first = (name) => ({
 const failure = (status) => ({ error: { status, detail: `failure ${status}` } })
 
 await withFalseNode(
-  'temporary failures and an older node leave the rows stale',
+  'temporary failures leave the rows stale',
   (number) =>
     [
       { messages: [first('a'), failure(429), first('late')] },
       { messages: [failure(503)] },
-      { code: 1 },
       { code: 0x83, reasonString: 'no quorum' },
     ][number - 1] ?? { messages: [first('b')] },
   async ({ call, active }) => {
     await becomes(async () => topicsOf(await call('result', 'q')), ['b'])
     assert.deepEqual(await call('states', 'q'), ['live', 'stale', 'live'])
     assert.deepEqual((await call('results', 'q')).map(topicsOf), [['a'], ['b']])
-    assert.match(String(await call('reports', 'warning')), /failure 429.*failure 503.*upgrade/)
+    assert.match(String(await call('reports', 'warning')), /failure 429.*failure 503/)
     assert.match((await call('reports', 'disconnect'))[0].reason, /no quorum/)
     await call('end', 'q')
     // The subscription of the ended connection remains.
@@ -277,8 +276,7 @@ await withFalseNode(
   },
 )
 for (const [title, answer, expected] of [
-  ['an older node that accepts the filter', { code: 1 }, /Refused.*upgrade all nodes/],
-  ['an older node that refuses the filter', { code: 0x87 }, /Refused.*upgrade all nodes/],
+  ['a refused filter', { code: 0x87, reasonString: 'why' }, /NotAllowed.*why/],
   ['a final 0x83', { code: 0x83, reasonString: 'query-invalid: why' }, /Refused.*why/],
   ['a missing right', { messages: [failure(403)] }, /NotAllowed.*failure 403/],
 ]) {

@@ -16,8 +16,8 @@ function fits(actual, expected) {
   return Object.entries(expected).every(([key, value]) => fits(actual[key], value))
 }
 
-const [nodes, older] = await Promise.all([startNodes('live', 3), startNodes('level-3', 1, undefined, ['--feature-level-max=3'])])
-await Promise.all([enforce(nodes[0]), enforce(older[0])])
+const [nodes, others] = await Promise.all([startNodes('live', 3), startNodes('other', 1)])
+await Promise.all([enforce(nodes[0]), enforce(others[0])])
 const mosquitto = { ports: { mqtt: await freePort(), http: await freePort() } }
 writeFileSync(
   `${directory}/mosquitto.conf`,
@@ -25,7 +25,7 @@ writeFileSync(
 )
 launch('mosquitto', ['-c', 'mosquitto.conf'], 'ignore')
 const TARGETS = {
-  'level 3': older,
+  'other cluster': others,
   mosquitto: [mosquitto],
   'other listener': [{ ports: { mqtt: nodes[0].ports.http, http: nodes[0].ports.mqtt } }],
 }
@@ -149,7 +149,7 @@ assert(scenarios.length, 'no title contains ONLY')
 
 async function playAll(kind) {
   const client = await startClient(kind, nodes)
-  await Promise.all([nodes, older].map(([node]) => setRules(node, kind, ['allow read,write #'], true)))
+  await Promise.all([nodes, others].map(([node]) => setRules(node, kind, ['allow read,write #'], true)))
   for (const [index, [title, ...lines]] of scenarios.entries()) {
     await step(`${kind}: ${title}`, () => play(client, lines, `${kind}-${index}`)).catch(({ message, cause }) => {
       console.error(`${message}\n  ${cause.message}`)

@@ -163,7 +163,7 @@ def recipe_steps() -> list[Step]:
     defaults = "curl --fail-with-body -X PUT 127.0.0.1:8080/v1/defaults/counters -d '{\"expiry_s\":1}'"
     return [
         Step(RECIPES, "banyan playground", "…", frozenset({"serves"})),
-        # Waits for the cluster to accept transactions, which have the same feature level. Counters must not expire.
+        # Waits for the cluster to accept writes. Counters must not expire.
         Step(RECIPES, defaults, "…", frozenset({"eventually"})),
         Step(RECIPES, shlex.join([sys.executable, str(HERE / "recipes.py")]), "order 1", frozenset()),
     ]

@@ -12,9 +12,7 @@ import { Traffic } from './traffic.js'
 /**
  * @typedef {object} Session
  * @property {string} cluster
- * @property {string} prefix of control properties; empty at a node of 0.2
  * @property {number} window the writes that may be in flight
- * @property {boolean} hasSequences
  * @property {number} packetMax bytes
  * @property {() => number} now the cluster's clock by the monotonic one, which may stop while the device sleeps; ms
  * @property {() => number} nowByWall the same by the wall clock, which may be set
@@ -33,7 +31,7 @@ import { Traffic } from './traffic.js'
 
 /** A node without a quorum holds a CONNECT for 5 s. */
 export const CONNECT_TIMEOUT_MS = 6000
-export const FOREIGN = 'this broker is not Banyan 0.2 or later: check the address'
+export const FOREIGN = 'this broker is not Banyan 0.6 or later: check the address'
 /** The reason of MQTT.js. */
 export const SILENT = 'Keepalive timeout'
 /** The options of MQTT.js that the library needs for itself. */
@@ -112,7 +110,6 @@ export class Connection extends Emitter {
       clean: !worker?.sessionExpiryInterval,
       properties: {
         userProperties: {
-          annotate: 'on',
           'banyan-annotate': 'on',
           'banyan-own-properties': 'on',
           ...(worker && { 'banyan-cursors': 'on', 'banyan-failures': 'on' }),
@@ -161,14 +158,13 @@ export class Connection extends Emitter {
   #open(packet) {
     const { annotations, packetMax } = answerOf(packet)
     const { cluster, time, 'sequence-window': window } = annotations
-    if (!cluster || !time) return this.end(FOREIGN)
+    if (!cluster || !time || !window) return this.end(FOREIGN)
     const [wall, steady] = [Date.now(), performance.now()]
     this.#session = {
       cluster,
       packetMax,
-      prefix: window ? 'banyan-' : '',
-      hasSequences: +window > 0,
-      window: Math.min(+window || 32, packet.properties?.receiveMaximum ?? Infinity),
+      // A new cluster of 0.6 announces 0 until it has raised its feature level.
+      window: Math.min(+window || 1, packet.properties?.receiveMaximum ?? Infinity),
       now: () => +time * 1000 + (performance.now() - steady),
       nowByWall: () => +time * 1000 + (Date.now() - wall),
       lag: Math.min(steady - this.#start, 2000),

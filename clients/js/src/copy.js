@@ -124,11 +124,12 @@ export class Copy extends Emitter {
     const isNew = !this.#identifier
     const isMarkerDue = !this.#load && this.#answered === this.#sent && this.#needed > this.#sent
     if (!session || this.error || this.isPaused || !(isNew || isMarkerDue)) return
-    const userProperties = { [`${session.prefix}marker`]: 'on' }
+    /** @type {Record<string, string>} */
+    const userProperties = { 'banyan-marker': 'on' }
     if (isNew) {
       const { position } = this
       const resumes = position?.cluster === session.cluster && !position.isNarrowed && !this.#isRefreshing
-      if (resumes) userProperties[`${session.prefix}since`] = String(position.since)
+      if (resumes) userProperties['banyan-since'] = String(position.since)
       this.#identifier = nextIdentifier()
       this.#load = { updates: [], isFull: !resumes, isNarrowed: false }
     }
@@ -165,8 +166,8 @@ export class Copy extends Emitter {
     if (!identifiersOf(packet).includes(this.#identifier)) return
     const { topic } = packet
     const [revision, reset] = [Number(annotation(packet, 'revision')), annotation(packet, 'reset-revision')]
-    // The user's rights have changed. A node of 0.2 does not report that, and forwards such a property of a writer.
-    if (reset && this.#link.session?.prefix) this.#load ??= { updates: [], isFull: true, isUnrequested: true, isNarrowed: true }
+    // The user's rights have changed.
+    if (reset) this.#load ??= { updates: [], isFull: true, isUnrequested: true, isNarrowed: true }
     const timestamp = Number(annotation(packet, 'timestamp'))
     if (this.hasRecords && revision && timestamp) this.#link.seen.add(topic, timestamp * 1000)
     if (topic === MARKER) this.#mark(revision, reset)

@@ -33,7 +33,7 @@ export async function exchange(link, topic, body, { replyTo = 'replies', ...opti
     const refuse = (answer) => reject(refusalOf('cannot receive the answer (see the option replyTo)', answer))
     /** @param {Session} session */
     function publish(session) {
-      const properties = { responseTopic, ...(writes && { userProperties: { [`${session.prefix}write-id`]: id } }) }
+      const properties = { responseTopic, ...(writes && { userProperties: { 'banyan-write-id': id } }) }
       attempts.push(session)
       link.upload(
         size,
@@ -45,7 +45,6 @@ export async function exchange(link, topic, body, { replyTo = 'replies', ...opti
       const { session, error } = link
       if (error) return reject(error)
       if (!session) return
-      if (!writes && !session.prefix) return reject(new Refused('this node has no histories: upgrade to Banyan 0.3'))
       if (writes && attempts.some(({ cluster }) => cluster !== session.cluster))
         return reject(new Refused('the cluster was replaced'))
       if (size + OVERHEAD_BYTES > session.packetMax) {

@@ -11,7 +11,6 @@ import { checkTopic } from './topics.js'
 /** @import { Parts } from './subscription.js' */
 
 export const QUERY_OPTIONS = ['where', 'params', 'orderBy', 'order', 'after', 'limit', 'select', 'count', 'groupBy', 'total']
-const TOO_OLD = 'this node has no queries: upgrade all nodes to Banyan 0.5'
 /** Contains the characters that JSON permits and a string of MQTT does not [MQTT-1.5.4]. */
 const UNSAFE = /[\x7f-\x9f\ud800-\uffff]/g
 
@@ -61,12 +60,8 @@ export class Query extends Subscription {
 
   /** @type {Subscription['answered']} */
   answered(answer) {
-    // A query gets QoS 0, and needs no right. An older node takes it for a plain filter.
-    if (!answer.code) return
-    if (![0x01, 0x87, 0x8f].includes(answer.code)) return this.end(refusalOf(this.label, answer))
-    // During an upgrade, a later connection can continue the result.
-    if (this.result) this.retry(TOO_OLD)
-    else this.end(new Refused(`${this.label}: ${TOO_OLD}`))
+    // A query gets QoS 0, so any other code is a refusal.
+    if (answer.code) this.end(refusalOf(this.label, answer))
   }
 
   /** @type {Subscription['receive']} */

@@ -20,7 +20,7 @@ export const VALUE_OPTIONS = ['expiresIn', 'contentType', 'properties']
 export const PROBLEM = 'application/problem+json'
 
 /** The user properties of a value that a node adds or acts on. */
-const RESERVED = /^(banyan-.*|revision|timestamp|publisher|reset(-revision)?|write-id|if-(revision|absent|present))$/
+const RESERVED = /^(banyan-.*|revision|timestamp|publisher|reset(-revision)?|if-(revision|absent|present))$/
 /** A node puts this before a writer's property that has such a name. */
 const OWN = 'banyan-own-'
 /** The key of a message in an ordered group. */
@@ -126,18 +126,12 @@ export function annotation(packet, name) {
   return Array.isArray(values) ? values.at(-1) : values
 }
 
-/** @type {(packet: IPublishPacket, name: string) => number | undefined} a node of 0.4 passes on any text of a publisher */
-export function countOf(packet, name) {
-  const text = annotation(packet, name) ?? ''
-  return packet.qos && /^[1-9]\d{0,9}$/.test(text) ? Number(text) : undefined
-}
-
 /** @type {(packet: IPublishPacket) => Content} */
 export function contentOf({ topic, payload, retain, properties: { contentType, userProperties = {} } = {} }) {
   /** @type {Properties} */
   let properties = NO_PROPERTIES
   for (const name in userProperties) {
-    const isOfNode = retain ? RESERVED.test(name) : name === 'write-id' || OF_WORKERS.includes(name)
+    const isOfNode = retain ? RESERVED.test(name) : OF_WORKERS.includes(name)
     if (!isOfNode) properties = { ...properties, [name]: userProperties[name] }
   }
   // The payload is a part of a larger buffer, which it would keep in memory.
@@ -155,7 +149,7 @@ export function servedOf(packet, retries) {
   const timestamp = time ? new Date(Math.round(Number(time) * 1000)) : undefined
   /** @type {ServedMessage['kind']} */
   const kind = !packet.retain ? 'event' : content.bytes.length ? 'value' : 'deletion'
-  const attempt = (countOf(packet, ATTEMPT) ?? 1) + retries
+  const attempt = Number(annotation(packet, ATTEMPT) ?? 1) + retries
   return withValue({ ...content, kind, cursor, timestamp, publisher, user, attempt })
 }
 

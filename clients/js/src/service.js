@@ -8,7 +8,7 @@ import { within } from './deadline.js'
 import { check, Refused } from './errors.js'
 import { Intake } from './intake.js'
 import { takeOptions } from './options.js'
-import { annotation, ATTEMPT, ATTEMPTS_MAX, countOf, draftOf, KEY, PROBLEM, servedOf } from './records.js'
+import { annotation, ATTEMPT, ATTEMPTS_MAX, draftOf, KEY, PROBLEM, servedOf } from './records.js'
 import { Emitter } from './signals.js'
 import { checkTopic, matches } from './topics.js'
 
@@ -203,7 +203,7 @@ export class Service extends Emitter {
   /** @type {(packet: IPublishPacket) => 'group' | 'worker' | undefined} the side that repeats a message whose handler has failed */
   #repeaterOf(packet) {
     if (packet.properties?.responseTopic) return undefined
-    if (countOf(packet, this.#retry ? ATTEMPT : ATTEMPTS_MAX)) return 'group'
+    if (annotation(packet, this.#retry ? ATTEMPT : ATTEMPTS_MAX)) return 'group'
     return this.#retry ? 'worker' : undefined
   }
 

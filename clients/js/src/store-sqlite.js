@@ -3,12 +3,9 @@
 import { closeSync, openSync } from 'node:fs'
 import { deserialize, serialize } from 'node:v8'
 
-import { check } from './errors.js'
-
 /** @type {(path: string, user: string) => Promise<import('./store.js').Store>} */
 export async function open(path, user) {
-  const sqlite = process.getBuiltinModule?.('node:sqlite')
-  check(sqlite, `it needs Node.js 22.13 or later, and this is ${process.version}`)
+  const sqlite = process.getBuiltinModule('node:sqlite')
   try {
     // Closing an existing file would drop the locks of all connections that this process has to it.
     closeSync(openSync(path, 'wx', 0o600))
@@ -39,7 +36,7 @@ export async function open(path, user) {
         database.exec('COMMIT')
         return isExpected
       } catch (error) {
-        if (database.isTransaction !== false) database.exec('ROLLBACK')
+        if (database.isTransaction) database.exec('ROLLBACK')
         throw error
       }
     },

@@ -70,7 +70,7 @@ export class Subscription extends Emitter {
     this.delay = delay
   }
 
-  /** @type {(identifier: number, session: Session) => Request} begins an attempt */
+  /** @type {(identifier: number) => Request} begins an attempt */
   request() {
     throw new TypeError('a subclass must implement this')
   }
@@ -114,7 +114,7 @@ export class Subscription extends Emitter {
     if (session && !this.error) {
       this.#begun++
       const identifier = nextIdentifier()
-      const { filter, userProperties } = this.request(identifier, session)
+      const { filter, userProperties } = this.request(identifier)
       const attempt = (this.attempt = { session, identifier, filter })
       link.request(
         (client) => client.subscribe(filter, { qos: 1, properties: { subscriptionIdentifier: identifier, userProperties } }),

@@ -87,9 +87,9 @@ export class View extends Subscription {
   }
 
   /** @type {Subscription['request']} */
-  request(_, { prefix }) {
+  request() {
     this.#load = new Map()
-    return { filter: this.#filter, userProperties: { [`${prefix}marker`]: 'on' } }
+    return { filter: this.#filter, userProperties: { 'banyan-marker': 'on' } }
   }
 
   /** @type {Subscription['answered']} */

@@ -99,11 +99,11 @@ export class Writer {
       return this.#fail(write, new Refused(`${topic}: the value exceeds packet_bytes_max (${session.packetMax}): split it`))
     }
     if (first && first.cluster !== session.cluster) return this.#fail(write, new Refused('the cluster was replaced'))
-    if (!first) controls[session.hasSequences ? 'sequence' : 'write-id'] = `${this.#name}:${++this.#number}`
+    if (!first) controls.sequence = `${this.#name}:${++this.#number}`
     write.first ??= session
     write.last = session
     const userProperties = { ...properties }
-    for (const [name, value] of Object.entries(controls)) if (value) userProperties[session.prefix + name] = value
+    for (const [name, value] of Object.entries(controls)) if (value) userProperties[`banyan-${name}`] = value
     const packet = {
       ...extras,
       userProperties,

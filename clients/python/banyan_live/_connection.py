@@ -187,12 +187,7 @@ class Connection(Client):
         try:
             asked = properties_for(
                 PacketTypes.CONNECT,
-                UserProperty=[
-                    ("annotate", "on"),
-                    ("banyan-annotate", "on"),
-                    ("banyan-own-properties", "on"),
-                    *of_worker,
-                ],
+                UserProperty=[("banyan-annotate", "on"), ("banyan-own-properties", "on"), *of_worker],
                 ReceiveMaximum=worker.receive_maximum,
                 SessionExpiryInterval=worker.session_expiry_s,
                 **self._method,

@@ -129,12 +129,12 @@ class Copy:
         is_marker_due = not self._load and self._answered == self._sent < self._needed
         if not session or self.error or self.is_paused or not (is_new or is_marker_due):
             return
-        pairs = [(f"{session.prefix}marker", "on")]
+        pairs = [("banyan-marker", "on")]
         if is_new:
             self._identifier = next_identifier()
             self._load = Load(is_full=True)
             if position and position.cluster == session.cluster and not (position.is_narrowed or self._is_refreshing):
-                pairs.append((f"{session.prefix}since", str(position.since)))
+                pairs.append(("banyan-since", str(position.since)))
                 self._load.is_full = False
         self._sent += 1
         self._awaited_revision = math.inf
@@ -175,8 +175,8 @@ class Copy:
         # A node appends its annotations to the properties of the writer, so the last of each name counts.
         annotations = dict(message.pairs)
         revision, reset = int(annotations.get("revision", 0)), annotations.get("reset-revision")
-        # The user's rights have changed. A node of 0.2 does not report that, and forwards such a property of a writer.
-        if reset and session.prefix and not self._load:
+        # The user's rights have changed.
+        if reset and not self._load:
             self._load = Load(is_full=True, is_unrequested=True, is_narrowed=True)
         if self.has_records and revision and "timestamp" in annotations:
             self._link.seen.add(message.topic, float(annotations["timestamp"]))

@@ -66,8 +66,6 @@ class Exchange:
             self._settle(self._link.error)
         elif not (session := self._link.session):
             return
-        elif not (self._writes or session.prefix):
-            self._settle(Refused("this node has no histories: upgrade to Banyan 0.3"))
         elif self._writes and any(former.cluster != session.cluster for former in self._attempts):
             self._settle(Refused("the cluster was replaced"))
         elif len(self._body) + OVERHEAD_BYTES > session.packet_max:
@@ -79,7 +77,7 @@ class Exchange:
     def _publish(self, session: Session, subscribed: Answer) -> None:
         if self._is_refusal(subscribed) or self._outcome.done():
             return
-        key = self._writes and [(f"{session.prefix}write-id", self._id)]
+        key = self._writes and [("banyan-write-id", self._id)]
         properties = properties_for(PacketTypes.PUBLISH, ResponseTopic=self._response_topic, UserProperty=key)
         self._attempts.append(session)
         sent = session.connection.publish(self._topic, self._body, 1, properties=properties)

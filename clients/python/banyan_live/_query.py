@@ -7,8 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from ._connection import Answer, Received
-from ._errors import NOT_AUTHORIZED, NotAllowed, Refused, refusal_of
-from ._link import Session
+from ._errors import NotAllowed, Refused, refusal_of
 from ._records import METADATA_BYTES_MAX, encode
 from ._rows import Doubt, Result, Row, group_of, reuse, reuse_all
 from ._subscription import Attempt, Parts, Subscription
@@ -16,9 +15,6 @@ from ._topics import check_topic
 
 T = TypeVar("T")
 
-TOO_OLD = "this node has no queries: upgrade all nodes to Banyan 0.5"
-# A query gets QoS 0, and needs no right. An older node takes it for a plain filter, and answers with these codes.
-OF_OLDER_NODES = (0x01, NOT_AUTHORIZED, 0x8F)
 # Contains the characters that JSON permits and a string of MQTT does not [MQTT-1.5.4].
 UNSAFE = re.compile("[\x7f-\x9f\ue000-\U0010ffff]")
 
@@ -50,17 +46,13 @@ class Query(Subscription):
         if len(self._question.encode()) >= METADATA_BYTES_MAX:
             raise Refused("the options of a query exceed 15 kB: shorten them")
 
-    def _request(self, identifier: int, session: Session) -> tuple[str, tuple[str, str]]:
+    def _request(self, identifier: int) -> tuple[str, tuple[str, str]]:
         # Each attempt has its own topic, so that the rest of an abandoned one is ignored.
         return f"$query/{identifier}", ("banyan-query", self._question)
 
     def _answered(self, answer: Answer) -> None:
-        if answer.code in OF_OLDER_NODES and self.result:
-            # During an upgrade, a later connection can continue the result.
-            self._retry(TOO_OLD)
-        elif answer.code in OF_OLDER_NODES:
-            self.end(Refused(f"{self._label}: {TOO_OLD}"))
-        elif answer.code:
+        # A query gets QoS 0, so any other code is a refusal.
+        if answer.code:
             self.end(refusal_of(self._label, answer.code, answer.reason))
 
     def _receive(self, attempt: Attempt, message: Received) -> None:

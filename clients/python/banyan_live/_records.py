@@ -16,7 +16,7 @@ from ._topics import CHARACTER, check_topic
 T = TypeVar("T")
 
 # The user properties of a value that a node adds or acts on.
-RESERVED = re.compile("banyan-.*|revision|timestamp|publisher|reset(-revision)?|write-id|if-(revision|absent|present)")
+RESERVED = re.compile("banyan-.*|revision|timestamp|publisher|reset(-revision)?|if-(revision|absent|present)")
 # A node puts this before a writer's property that has such a name.
 OWN = "banyan-own-"
 # The key of a message in an ordered group.
@@ -183,21 +183,16 @@ def properties_of(pairs: list[tuple[str, str]]) -> Properties:
 
 
 def event_of(message: Received) -> Message[Any]:
-    properties = properties_of([pair for pair in message.pairs if pair[0] != "write-id" and pair[0] not in OF_WORKERS])
+    properties = properties_of([pair for pair in message.pairs if pair[0] not in OF_WORKERS])
     value = decode(message.payload, message.content_type)
     return Message(message.topic, value, message.payload, message.content_type, properties)
-
-
-def count_of(message: Received, name: str) -> int | None:
-    """A node of 0.4 passes on any text of a publisher."""
-    text = dict(message.pairs).get(name, "")
-    return int(text) if message.packet_id and re.fullmatch("[1-9][0-9]{0,9}", text) else None
 
 
 def served_of(message: Received, retries: int) -> ServedMessage[Any]:
     """For the connection of a worker, with Retain As Published. `retries` counts the worker's own repetitions."""
     event = event_of(message)
-    cursor, seconds, publisher, user, *_ = map(dict(message.pairs).get, OF_WORKERS)
+    annotations = dict(message.pairs)
+    cursor, seconds, publisher, user, *_ = map(annotations.get, OF_WORKERS)
     timestamp = datetime.fromtimestamp(float(seconds), UTC) if seconds else None
     return ServedMessage(
         event.topic,
@@ -209,7 +204,7 @@ def served_of(message: Received, retries: int) -> ServedMessage[Any]:
         timestamp,
         publisher,
         kind="event" if not message.retain else "value" if message.payload else "deletion",
-        attempt=(count_of(message, ATTEMPT) or 1) + retries,
+        attempt=int(annotations.get(ATTEMPT, 1)) + retries,
         user=user,
     )
 

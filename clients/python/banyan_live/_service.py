@@ -21,7 +21,7 @@ from ._errors import BanyanError, Refused
 from ._intake import Host, Intake
 from ._link import CONNECT_TIMEOUT_S
 from ._options import ServeOptions, check_options
-from ._records import ATTEMPT, ATTEMPTS_MAX, KEY, PROBLEM, ServedMessage, count_of, draft_of, served_of
+from ._records import ATTEMPT, ATTEMPTS_MAX, KEY, PROBLEM, ServedMessage, draft_of, served_of
 from ._requests import Publish
 from ._signals import Signal, in_thread
 from ._topics import check_topic, matches
@@ -227,7 +227,7 @@ class Service:
         """The side that repeats a message whose handler has failed."""
         if message.extras.get("ResponseTopic"):
             return None
-        if count_of(message, ATTEMPT if self._retry else ATTEMPTS_MAX):
+        if (ATTEMPT if self._retry else ATTEMPTS_MAX) in dict(message.pairs):
             return "group"
         return "worker" if self._retry else None
 

@@ -62,7 +62,7 @@ class Subscription(ABC):
         self._needed = self._begun = self._shown = 0
 
     @abstractmethod
-    def _request(self, identifier: int, session: Session) -> tuple[str, tuple[str, str]]:
+    def _request(self, identifier: int) -> tuple[str, tuple[str, str]]:
         """Begins an attempt, and returns its filter and user property."""
 
     @abstractmethod
@@ -103,7 +103,7 @@ class Subscription(ABC):
         if (session := self._link.session) and not self.error:
             self._begun += 1
             identifier = next_identifier()
-            filter, pair = self._request(identifier, session)
+            filter, pair = self._request(identifier)
             self._attempt = Attempt(session, identifier, filter)
             properties = properties_for(PacketTypes.SUBSCRIBE, SubscriptionIdentifier=identifier, UserProperty=[pair])
             _, packet_id = session.connection.subscribe(filter, 1, properties=properties)

@@ -12,7 +12,6 @@ from ._connection import Answer, Received
 from ._copy import MARKER
 from ._errors import FAILURE_MIN, Refused, refusal_of
 from ._keys import rank
-from ._link import Session
 from ._options import ViewOptions
 from ._records import decode
 from ._rows import Group, Result, ViewRow, group_of, reuse, reuse_all
@@ -73,9 +72,9 @@ class View(Subscription):
     def _is_loading(self) -> bool:
         return not (self._attempt and self._attempt.is_accepted) or bool(self._load)
 
-    def _request(self, identifier: int, session: Session) -> tuple[str, tuple[str, str]]:
+    def _request(self, identifier: int) -> tuple[str, tuple[str, str]]:
         self._load = {}
-        return self._filter, (f"{session.prefix}marker", "on")
+        return self._filter, ("banyan-marker", "on")
 
     def _answered(self, answer: Answer) -> None:
         if answer.code >= FAILURE_MIN:

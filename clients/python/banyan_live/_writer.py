@@ -105,13 +105,13 @@ class Writer:
             return
         if not write.first:
             write.first = session
-            write.controls["sequence" if session.has_sequences else "write-id"] = f"{self._name}:{next(self._numbers)}"
+            write.controls["sequence"] = f"{self._name}:{next(self._numbers)}"
         if write.first.cluster != session.cluster:
             write.fail(Refused("the cluster was replaced"))
             return
         properties = properties_for(
             PacketTypes.PUBLISH,
-            UserProperty=[*draft.pairs, *((session.prefix + name, value) for name, value in write.controls.items())],
+            UserProperty=[*draft.pairs, *((f"banyan-{name}", value) for name, value in write.controls.items())],
             ContentType=draft.content_type,
             MessageExpiryInterval=math.ceil(expires_in or 0),
             **draft.extras,

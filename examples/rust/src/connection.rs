@@ -49,7 +49,7 @@ impl Connection {
             return Ok(connection);
         }
         Err(Failure::Fatal(format!(
-            "{host}:{port} is not a node of Banyan, or is too old"
+            "{host}:{port} is not a node of Banyan: check the address"
         )))
     }
 

@@ -27,8 +27,12 @@ def bare() -> int:
 
     client = Client(CallbackAPIVersion.VERSION2, protocol=MQTTv5)
     client.on_message = receive
-    client.connect("127.0.0.1", port, properties=properties_for(PacketTypes.CONNECT, UserProperty=("banyan-annotate", "on")))
-    client.subscribe("plants/#", 1, properties=properties_for(PacketTypes.SUBSCRIBE, UserProperty=("banyan-marker", "on")))
+    client.connect(
+        "127.0.0.1", port, properties=properties_for(PacketTypes.CONNECT, UserProperty=("banyan-annotate", "on"))
+    )
+    client.subscribe(
+        "plants/#", 1, properties=properties_for(PacketTypes.SUBSCRIBE, UserProperty=("banyan-marker", "on"))
+    )
     client.loop_forever()
     return len(values)
 
