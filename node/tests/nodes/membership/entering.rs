@@ -10,7 +10,6 @@ use crate::listeners::certificates::{Authority, CLIENT, SERVER};
 fn a_joining_node_shows_only_its_status_until_it_has_the_state() {
     let cluster = Cluster::growing(2, 1, &[SMALL_FILES, &[("catch_up_rate_max", "1 MiB")]].concat());
     cluster.start_node(0);
-    wait_for_feature_level(&cluster);
     let mut topics = 0;
     wait::until("purged log", READY_TIMEOUT, || {
         topics += 1;
@@ -38,8 +37,6 @@ fn refused_join_reports_the_reason() {
     let cluster = Cluster::growing(4, 1, &[]);
     cluster.start_node(0);
     let other = Cluster::start(1, &[]);
-    wait_for_feature_level(&cluster);
-    wait_for_feature_level(&other);
     let asked = &[0];
 
     println!("# a token is good for one node\n");
@@ -156,7 +153,6 @@ fn dead_node_is_replaced_using_token_with_peer_tls() {
     let cluster = Cluster::growing(4, 3, &settings);
     (0..3).for_each(|index| cluster.spawn(index));
     (0..3).for_each(|index| cluster.wait_until_ready(index));
-    wait_for_feature_level(&cluster);
     let dies = leader(&cluster, 0);
     let asked: Vec<usize> = (0..3).filter(|index| *index != dies).collect();
     cluster.kill(dies);
@@ -204,7 +200,6 @@ fn node_can_change_its_address() {
 fn nodes_without_an_id_get_the_lowest_that_was_never_used() {
     let cluster = Cluster::growing(4, 1, &[]);
     cluster.start_node(0);
-    wait_for_feature_level(&cluster);
     let add = || entry(&banyanctl::ok(&cluster, &[0], "member add --learner --no-wait"));
     let join = |index: usize, entry: &[(String, String)]| {
         let settings: Vec<_> = entry
@@ -236,7 +231,6 @@ fn nodes_without_an_id_get_the_lowest_that_was_never_used() {
 fn only_founder_of_a_grown_cluster_founds_no_second_one() {
     let cluster = Cluster::growing(2, 1, &[("bootstrap_wait_ms", "3000")]);
     cluster.start_node(0);
-    wait_for_feature_level(&cluster);
     start_new(&cluster, 1, &banyanctl::ok(&cluster, &[0], "member add --no-wait"));
     // The new node contacts the founder only if it has received the membership itself.
     wait_for_role(&cluster, 1, 1, "voter");

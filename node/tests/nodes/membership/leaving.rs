@@ -12,7 +12,6 @@ use super::*;
 #[test]
 fn clients_of_a_removed_node_move_to_other_nodes() {
     let cluster = Cluster::start(3, &[]);
-    wait_for_feature_level(&cluster);
     let leaves = leader(&cluster, 0);
     let stays: Vec<usize> = (0..3).filter(|index| *index != leaves).collect();
     let mut options = ConnectOptions::v5("device");
@@ -43,7 +42,6 @@ fn membership_change_continues_after_leader_failure() {
     let cluster = Cluster::growing(4, 3, &[]);
     (0..3).for_each(|index| cluster.spawn(index));
     (0..3).for_each(|index| cluster.wait_until_ready(index));
-    wait_for_feature_level(&cluster);
     let added = banyanctl::ok(&cluster, &[0], "member add --learner --no-wait");
     start_new(&cluster, 3, &added);
     wait_for_role(&cluster, 0, 3, "learner");

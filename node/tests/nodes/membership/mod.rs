@@ -16,7 +16,6 @@ mod session;
 use std::time::Duration;
 
 use banyan_api::cluster::Member;
-use banyan_core::command::MemberChange;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::wait;
 
@@ -58,17 +57,6 @@ fn start_new(cluster: &Cluster, index: usize, printed: &str) {
 
 fn members(cluster: &Cluster, asked: usize) -> Vec<Member> {
     cluster.status(asked).map(|status| status.members).unwrap_or_default()
-}
-
-/// Waits until members can be changed: a request soon after the start of the cluster waits only for a short time.
-fn wait_for_feature_level(cluster: &Cluster) {
-    wait::until("feature level of goals", READY_TIMEOUT, || {
-        let levels = members(cluster, 0).into_iter().map(|member| member.feature_level);
-        levels
-            .min()?
-            .is_some_and(|level| level >= MemberChange::FEATURE_LEVEL.number())
-            .then_some(())
-    });
 }
 
 /// Waits until node `index` has `role`, as reported by node `asked`, and is ready. A new node can become a voter before it has

@@ -27,7 +27,6 @@ fn grow_to_five_nodes_and_shrink_to_three_under_load() {
     let writers = Load::run(&cluster, options, |load| {
         let let_write = || load.wait_until_acknowledged(load.acknowledged() + writes, PATIENCE);
         let_write();
-        wait_for_feature_level(&cluster);
         println!("# one node becomes three\n");
         ctl(&[0], "member list");
         for index in [1, 2] {
