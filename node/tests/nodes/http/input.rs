@@ -49,28 +49,12 @@ fn an_older_value_loses_however_its_timestamp_is_written() {
 }
 
 #[test]
-fn writes_for_version_0_2_are_stored() {
+fn times_in_other_formats_are_named_as_ignored() {
     let node = Node::start();
     for member in ["timestamp", "expires_at"] {
         let answer = publish(&node, member, &json!({ member: "2026-12-01T08:00:00Z" }));
         assert_eq!(answer.json()["ignored"], json!([member]));
         assert_eq!(node.get("/v1/topics/t").text(), member);
-    }
-    let import = br#"[{"topic":"t","qos":1,"retain":true,"properties":{"user_properties":[["timestamp","5"]]},"payload":"imported"}]"#;
-    for (agent, value) in [("curl/8", "expires_at"), ("ureq/3.5.2", "imported")] {
-        node.call("POST", "/v1/publish", &[("User-Agent", agent)], import);
-        assert_eq!(node.get("/v1/topics/t").text(), value);
-    }
-    for (agent, bytes, status) in [
-        ("curl/8", 3_500_000, 200),
-        ("ureq/3.5.2", 9, 200),
-        ("ureq/3.5.2", 3_500_000, 400),
-    ] {
-        let headers = [("User-Agent", agent), (USER_PROPERTY, "timestamp=1")];
-        assert_eq!(
-            node.call("PUT", "/v1/topics/t", &headers, &vec![0; bytes]).status,
-            status
-        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! Request headers that describe a write, and response headers that describe a record. Conditional headers are in
 //! `conditions`.
 
-use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, USER_AGENT, VARY, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, VARY, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::Response;
 use banyan_api::{VERBATIM_HEADER, timestamp};
@@ -120,12 +120,6 @@ pub(crate) fn is_verbatim(headers: &HeaderMap) -> Result<bool, Failure> {
         None | Some("false") => Ok(false),
         Some(_) => Err(Failure::header(VERBATIM_HEADER, "write true or false.")),
     }
-}
-
-/// Whether `banyanctl` of 0.2 may have sent the request. It sends neither its version nor `Banyan-Verbatim`.
-pub(crate) fn may_be_of_0_2(headers: &HeaderMap) -> bool {
-    let agent = headers.get(USER_AGENT);
-    agent.is_some_and(|agent| agent.as_bytes().starts_with(b"ureq/3.")) && !headers.contains_key(BANYAN_VERBATIM)
 }
 
 /// `Banyan-Timestamp`, microseconds.

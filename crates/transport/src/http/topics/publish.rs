@@ -29,7 +29,7 @@ pub(crate) async fn post(http: Caller, headers: HeaderMap, body: Body) -> Answer
     let begun = http.access.begin_writing();
     begun.map_err(|refused| Failure::refused(&http.access, &refused))?;
     let requester = http.requester();
-    let is_verbatim = headers::is_verbatim(&headers)? || is_import_of_0_2(&headers, text);
+    let is_verbatim = headers::is_verbatim(&headers)?;
     let names = (!is_verbatim).then_some(http.service.control_names());
     let mut translated: Vec<_> = messages
         .into_iter()
@@ -64,15 +64,7 @@ pub(crate) async fn post(http: Caller, headers: HeaderMap, body: Body) -> Answer
     Ok(Json(results.collect::<Vec<_>>()).into_response())
 }
 
-/// `banyanctl import` of 0.2 precedes `Banyan-Verbatim`, and needs it: with `--overwrite`, a stored property `timestamp` would make the
-/// value lose. It sends no version, so it is recognized by its HTTP library and the order of its members.
-fn is_import_of_0_2(headers: &HeaderMap, body: &str) -> bool {
-    headers::may_be_of_0_2(headers)
-        && body.starts_with(r#"[{"topic":"#)
-        && body.contains(r#"","qos":1,"retain":true,"properties":{"#)
-}
-
-/// In 0.1 and 0.2 these members had no meaning. Unless they contain Unix time, they still have none, and the answer names them.
+/// These members have a meaning only if they contain Unix time. Otherwise the answer names them as ignored.
 fn ignore_foreign_times(message: &mut Publish) {
     for (name, member) in [
         ("timestamp", &mut message.timestamp),

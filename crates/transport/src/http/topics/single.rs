@@ -161,10 +161,6 @@ async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -
         ));
     }
     refuse_too_large(&http.requester(), &topic, &described.metadata, &payload)?;
-    // The import of 0.2 sends by PUT what does not fit as JSON, and then cannot be told from `banyanctl put`.
-    let may_be_overwriting_import = headers::may_be_of_0_2(request)
-        && payload.len() > http.settings.packet_bytes_max as usize / 3 * 2
-        && described.timestamp_us != headers::timestamp_us(request)?;
     let put = Put {
         topic,
         payload,
@@ -183,13 +179,6 @@ async fn put(http: &Caller, topic: TopicName, request: &HeaderMap, body: Body) -
             created: true,
         } => applied(StatusCode::CREATED, revision),
         Outcome::Applied { revision, .. } | Outcome::Unchanged { revision } => applied(StatusCode::OK, revision),
-        Outcome::Superseded { .. } if may_be_overwriting_import => {
-            return Err(Failure::header(
-                "Banyan-User-Property",
-                "the stored value is newer than this `timestamp`; to replace it, \
-                 use `import --overwrite` of banyanctl 0.3 or later.",
-            ));
-        }
         Outcome::Superseded { winner } => {
             let answer = PutAnswer {
                 revision: None,
