@@ -148,7 +148,6 @@ struct Members {
 #[schemars(description = "")]
 pub(crate) struct Details {
     /// Seconds until the message expires.
-    #[serde(alias = "message_expiry_s")]
     expiry_s: Option<u32>,
     /// As in `properties`.
     content_type: Option<String>,

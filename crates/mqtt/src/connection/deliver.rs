@@ -300,10 +300,12 @@ impl Connection {
         let (has_renamed, cursors) = (!added.is_empty(), self.client.cursors);
         if let Some(logged) = message.logged.as_ref().filter(|_| cursors) {
             added.append(&mut logged.properties(message.topic));
-            // Annotations contain it. The workers of the libraries of 0.4 would take it for a property of an event's publisher.
-            let is_wanted = annotations.is_none() && (self.client.failures || !self.client.own_properties);
-            let user = publisher::user(logged.publisher).filter(|_| is_wanted);
-            added.extend(user.map(|user| (USER_PROPERTY.to_owned(), user.to_owned())));
+            // Annotations contain the user already.
+            if annotations.is_none()
+                && let Some(user) = publisher::user(logged.publisher)
+            {
+                added.push((USER_PROPERTY.to_owned(), user.to_owned()));
+            }
         }
         let failures = self.client.failures;
         if let Some(logged) = message.logged.as_ref().filter(|_| failures && qos == QoS::AtLeastOnce) {
@@ -358,7 +360,7 @@ impl Connection {
         let bytes_max = self.client.packet_bytes_max;
         if bytes_max < u32::MAX && template.packet_len_with(message.subscription_ids, topic_alias) > bytes_max as usize
         {
-            // Version 0.1 sent no `publisher`, so it must not cost a client its message.
+            // The annotation `publisher` is optional, so it must not cost a client its message.
             if let Some(annotations) = annotations.filter(|annotations| !annotations.publisher.is_empty()) {
                 let shorter = OutgoingMessage {
                     annotations: Some(Annotations {

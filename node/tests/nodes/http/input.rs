@@ -166,6 +166,7 @@ fn misspelt_members_are_refused_and_others_are_listed() {
         ("if_newer", "if_revision"),
         ("ttl", "`expiry_s`"),
         ("expiry", "`expiry_s`"),
+        ("message_expiry_s", "`expiry_s`"),
         ("contentType", "`content_type`"),
         ("dry_run", "no dry run"),
     ] {
@@ -286,6 +287,9 @@ fn operations_of_a_transaction_take_details_and_refuse_conditions() {
         assert!(detail.contains(r#"into "if""#), "{detail}");
     }
     run(json!({ "put": { "topic": "t", "json": 1, "colour": 5 } })).is_problem(400, "invalid-body");
+    let detail =
+        run(json!({ "put": { "topic": "t", "json": 1, "message_expiry_s": 5 } })).is_problem(400, "invalid-body");
+    assert!(detail.contains("Write `expiry_s`"), "{detail}");
     assert_eq!(node.get("/v1/topics/t").text(), "kept");
     let answer =
         run(json!({ "put": { "topic": "t", "json": 1, "expiry_s": 600, "user_properties": [["write-id", "1"]] } }));

@@ -39,8 +39,7 @@ pub(super) struct Parameters(Map<String, Value>);
 struct Cursor {
     parameters: Map<String, Value>,
     until: u64,
-    /// Absent in the cursors of version 0.5.
-    first_horizon: Option<u64>,
+    first_horizon: u64,
     topic: String,
     stamp: Option<(u64, u64, u32)>,
 }
@@ -81,7 +80,7 @@ impl Parameters {
         let parameters = Self(parameters);
         let selection = Selection {
             until,
-            first_horizon,
+            first_horizon: Some(first_horizon),
             ..parameters.selection(requester).await?
         };
         Ok((parameters, selection, Some((TopicName::parse(&topic)?, stamp))))
@@ -147,7 +146,7 @@ impl Parameters {
         let cursor = Cursor {
             parameters: self.0.clone(),
             until,
-            first_horizon: Some(first_horizon),
+            first_horizon,
             topic: topic.to_string(),
             stamp: stamp.map(|Stamp { timestamp_us, position }| (timestamp_us, position.revision, position.ordinal)),
         };

@@ -114,7 +114,7 @@ fn json_that_other_parsers_refuse_is_offered_as_text() {
             a.call("PUT", path, &[], payload.as_bytes())
                 .is_error(400, "bad_request");
         }
-        // Version 0.2 offers the members of such a value.
+        // A replicator may offer the members of such a value.
         let former = format!("/couch/home/{id}?new_edits=false&rev={}", text(&document["_rev"]));
         b.call("PUT", &former, &[], payload.as_bytes()).ok();
         assert_eq!(b.couch(&format!("home/{id}")), document);
