@@ -47,7 +47,7 @@ fn metadata() -> Metadata {
 }
 
 fn user_properties() -> Vec<(Bytes, Bytes)> {
-    vec![(Bytes::from_static(b"annotate"), Bytes::from_static(b"on"))]
+    vec![(Bytes::from_static(b"banyan-annotate"), Bytes::from_static(b"on"))]
 }
 
 fn connect(version: ProtocolVersion, all: bool) -> Connect {
@@ -99,7 +99,7 @@ fn subscribe(filter: &'static str) -> Subscribe {
     Subscribe {
         packet_id: 2,
         subscription_id: Some(300),
-        user_properties: vec![(Bytes::from_static(b"marker"), Bytes::from_static(b"on"))],
+        user_properties: vec![(Bytes::from_static(b"banyan-marker"), Bytes::from_static(b"on"))],
         filters: vec![SubscribeFilter {
             filter: Bytes::from_static(filter.as_bytes()),
             qos: QoS::AtLeastOnce,

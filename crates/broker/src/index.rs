@@ -28,7 +28,7 @@ pub struct DeliveryOptions {
     pub retain_as_published: bool,
     /// Subscription Identifier.
     pub subscription_id: Option<u32>,
-    /// `deliver=latest`: of missed messages, delivers only the latest per topic. A session that ends with its connection
+    /// `banyan-deliver=latest`: of missed messages, delivers only the latest per topic. A session that ends with its connection
     /// never gets more.
     pub latest: bool,
     /// Whether the client wants retained messages when it subscribes.

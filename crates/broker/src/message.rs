@@ -403,7 +403,7 @@ impl Message {
     }
 }
 
-/// The marker that follows the retained messages of a SUBSCRIBE with `marker=on`.
+/// The marker that follows the retained messages of a SUBSCRIBE with `banyan-marker=on`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Marker {
     /// The revision of the retained messages.

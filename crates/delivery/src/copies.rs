@@ -1,4 +1,4 @@
-//! Subscriptions with `marker=on`. Their client keeps a copy of the topics, which is replaced when it may read other ones.
+//! Subscriptions with `banyan-marker=on`. Their client keeps a copy of the topics, which is replaced when it may read other ones.
 //!
 //! A marker names only a Subscription Identifier, so all subscriptions with one identifier are reset together.
 

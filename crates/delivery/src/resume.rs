@@ -40,7 +40,7 @@ struct ResumedSubscriptions {
     plain: FilterTrie<(), ResumedSubscription>,
     /// Shared subscriptions, by the text of their filters.
     shared: BTreeMap<Bytes, ResumedSubscription>,
-    /// Whether one of them has `deliver=latest`.
+    /// Whether one of them has `banyan-deliver=latest`.
     has_latest: bool,
 }
 
@@ -55,7 +55,7 @@ struct ResumedSubscription {
 const REPLAYS_MAX: usize = 1_024;
 
 impl Resend {
-    /// Why the message is lost if it is not stored. For `deliver=latest`, a newer value may have replaced it before it was in flight.
+    /// Why the message is lost if it is not stored. For `banyan-deliver=latest`, a newer value may have replaced it before it was in flight.
     pub(crate) fn cause_of_loss(&self) -> DropCause {
         match self.subscriptions.has_latest && !self.overdue {
             true => DropCause::Late,

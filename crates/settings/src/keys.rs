@@ -254,8 +254,8 @@ settings! {
              limit";
         RESPONSE_INFORMATION = response_information: Option<String>, text(None), example "responses",
             "Response Information for MQTT 5.0 clients that request it: the prefix of their response topics";
-        PLAIN_USER_PROPERTIES = plain_user_properties, list(&[]), example ["write-id", "where"],
-            "Control properties whose names clients use for data of their own; only banyan-NAME then has the meaning; \
+        PLAIN_USER_PROPERTIES = plain_user_properties, list(&[]), example ["timestamp"],
+            "Which of timestamp, if-revision, if-absent and if-present clients use for data of their own; \
              set the same value on every node";
         ORDINARY_ROOTS = ordinary_roots, list(&[]), example ["$aws", "$sparkplug"],
             "First levels with $ whose topics clients may write like any other, or * for all that the cluster does not use \
@@ -397,7 +397,7 @@ settings! {
         websocket_origins: Vec<String>,
         /// Origins whose pages may read and write over HTTP. Empty: only this node's own.
         cors_origins: Vec<PageOrigin>,
-        /// The user properties that have a meaning: all control properties but `plain_user_properties`.
+        /// The names in `plain_user_properties`.
         control_names: ControlNames,
         /// The roots with `$` that clients may write.
         ordinary_roots: OrdinaryRoots,

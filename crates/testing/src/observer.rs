@@ -86,9 +86,9 @@ impl<'a> Observer<'a> {
     fn follow(&mut self, last: &AtomicU64, end: &mut Option<Instant>) -> Result<(), ClientError> {
         let options = ConnectOptions::v5(&format!("observer-{}", self.node)).annotated();
         let mut client = Client::connect(self.cluster.mqtt(self.node), &options)?;
-        let mut subscribe = SubscribeOptions::new(self.filter).property("marker", "on");
+        let mut subscribe = SubscribeOptions::new(self.filter).property("banyan-marker", "on");
         if let Some(position) = self.position {
-            subscribe = subscribe.property("since", &position.to_string());
+            subscribe = subscribe.property("banyan-since", &position.to_string());
         }
         let suback = client.subscribe(&subscribe)?;
         if suback.reasons.iter().any(|reason| reason.is_failure()) {

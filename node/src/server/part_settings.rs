@@ -119,10 +119,10 @@ fn http_origin(settings: &Settings, addresses: &Addresses) -> Option<String> {
 pub(super) fn alarm_settings(settings: &Settings) -> AlarmSettings {
     // Two segments, one of them being preallocated, and two checkpoints, one of them being compacted.
     let working_bytes = 2 * settings.log_segment_bytes + 2 * settings.checkpoint_bytes as u64;
-    let plain_names = Control::SHORT
-        .map(Control::name)
+    let plain_names = Control::LISTABLE
         .into_iter()
-        .filter(|name| settings.control_names.meaning(name).is_none());
+        .filter(|control| settings.control_names.leaves(*control))
+        .map(Control::name);
     AlarmSettings {
         data_dir: settings.data_dir.clone(),
         space: SpaceSettings {

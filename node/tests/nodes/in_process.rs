@@ -171,7 +171,7 @@ impl Node {
         self.connect(&ConnectOptions::v5(client_id))
     }
 
-    /// A clean MQTT 5.0 session with `annotate=on`.
+    /// A clean MQTT 5.0 session with `banyan-annotate=on`.
     pub fn annotated(&self, client_id: &str) -> Client {
         self.connect(&ConnectOptions::v5(client_id).annotated())
     }

@@ -225,12 +225,12 @@ impl MqttClient {
     /// Queues a SUBSCRIBE of one filter with QoS 1, Retain As Published and a marker after the retained messages; returns
     /// its packet identifier.
     pub fn subscribe(&mut self, filter: &str, options: SubscribeOptions) -> u16 {
-        let mut user_properties = vec![property("marker", "on")];
+        let mut user_properties = vec![property("banyan-marker", "on")];
         if let Some(since) = options.since {
-            user_properties.push(property("since", &since.to_string()));
+            user_properties.push(property("banyan-since", &since.to_string()));
         }
         if options.local {
-            user_properties.push(property("consistency", "local"));
+            user_properties.push(property("banyan-consistency", "local"));
         }
         self.subscribe_with(filter, user_properties)
     }
@@ -486,9 +486,9 @@ fn metadata(message: &Message) -> Metadata {
     }
     match message.condition {
         Condition::None => {}
-        Condition::Absent => drop(builder.user_property("if-absent", "on")),
-        Condition::Present => drop(builder.user_property("if-present", "on")),
-        Condition::Revision(revision) => drop(builder.user_property("if-revision", &revision.to_string())),
+        Condition::Absent => drop(builder.user_property("banyan-if-absent", "on")),
+        Condition::Present => drop(builder.user_property("banyan-if-present", "on")),
+        Condition::Revision(revision) => drop(builder.user_property("banyan-if-revision", &revision.to_string())),
     }
     if let Some(sequence) = &message.sequence {
         builder.user_property("banyan-sequence", sequence);
@@ -516,7 +516,7 @@ fn connect_packet(client_id: &str, token: Option<String>, receive_maximum: Optio
         topic_alias_maximum: None,
         request_response_information: false,
         request_problem_information: true,
-        user_properties: vec![property("annotate", "on")],
+        user_properties: vec![property("banyan-annotate", "on")],
         authentication_method: None,
         authentication_data: None,
         will: None,
@@ -592,7 +592,7 @@ mod tests {
         };
         let metadata = metadata(&message);
         let properties: Vec<_> = metadata.user_properties().collect();
-        assert_eq!(properties, [("timestamp", "1.500000"), ("if-revision", "3")]);
+        assert_eq!(properties, [("timestamp", "1.500000"), ("banyan-if-revision", "3")]);
         assert!(message_of(&call(false), 9).unwrap().payload.is_empty());
     }
 }

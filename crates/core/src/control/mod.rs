@@ -1,10 +1,11 @@
 //! Control properties: the user properties that have a meaning in Banyan, over MQTT and HTTP.
 //!
-//! Those of 0.2 have two spellings. `banyan-NAME` always has its meaning. `NAME` has it unless the node's settings leave that name
-//! to the clients ([`ControlNames`]).
+//! A control property is named `banyan-NAME`. Every other name belongs to the clients, with two exceptions on a write:
 //!
-//! **A new control property has only the spelling `banyan-NAME`**: every other name belongs to the clients, and giving it a
-//! meaning would break their programs.
+//! - `timestamp` is the time of the value if it is a number, because the clients of flespi send it.
+//! - `if-revision`, `if-absent` and `if-present` are refused, so that a missing prefix cannot make a write unconditional.
+//!
+//! The settings of a node can leave these names to the clients too ([`ControlNames`]).
 
 mod sequence;
 mod write;
@@ -67,8 +68,8 @@ pub enum Control {
 }
 
 impl Control {
-    /// The control properties that have both spellings.
-    pub const SHORT: [Self; 11] = [
+    /// The control properties whose names the setting `plain_user_properties` can list.
+    pub const LISTABLE: [Self; 11] = [
         Self::Annotate,
         Self::Timestamp,
         Self::IfRevision,
@@ -83,7 +84,7 @@ impl Control {
     ];
 
     fn all() -> impl Iterator<Item = Self> {
-        Self::SHORT.into_iter().chain([
+        Self::LISTABLE.into_iter().chain([
             Self::Sequence,
             Self::OwnProperties,
             Self::Cursors,
@@ -115,14 +116,16 @@ impl Control {
         }
     }
 
-    /// The property that has the short spelling `name`.
+    /// The [listable](Self::LISTABLE) property whose name without `banyan-` is `name`.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        Self::SHORT.into_iter().find(|control| control.name() == name)
+        Self::LISTABLE.into_iter().find(|control| control.name() == name)
     }
 
-    /// The property `banyan-NAME`.
-    fn prefixed(name: &str) -> Option<Self> {
+    /// The property whose name with `banyan-` is `name`.
+    #[must_use]
+    pub fn prefixed(name: &str) -> Option<Self> {
+        let name = name.strip_prefix(PREFIX)?;
         Self::all().find(|control| control.name() == name)
     }
 
@@ -168,15 +171,15 @@ pub enum PropertyCarrier {
     Subscribe,
 }
 
-/// The names that are control properties on a node. By default both spellings of each are.
+/// The names without `banyan-` that a node leaves to its clients: the setting `plain_user_properties`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ControlNames {
-    /// One bit for each [`Control`] whose name without `banyan-` belongs to the clients.
+    /// One bit for each listed [`Control`].
     plain: u16,
 }
 
 impl ControlNames {
-    /// The same names, except that of `control` without `banyan-`.
+    /// The same names, and that of `control`.
     #[must_use]
     pub const fn leaving(self, control: Control) -> Self {
         Self {
@@ -184,29 +187,41 @@ impl ControlNames {
         }
     }
 
-    /// The meaning of the user property `name`; `None` if it belongs to the client.
+    /// Whether the name of `control` without `banyan-` is listed.
+    #[must_use]
+    pub const fn leaves(self, control: Control) -> bool {
+        self.plain & 1 << control as u16 != 0
+    }
+
+    /// The meaning of the user property `name`; `None` if it has none.
     #[must_use]
     pub fn meaning(self, name: &str) -> Option<Control> {
-        match name.strip_prefix(PREFIX) {
-            Some(rest) => Control::prefixed(rest),
-            None => Control::named(name).filter(|control| self.plain & 1 << *control as u16 == 0),
+        if name == Control::Timestamp.name() && !self.leaves(Control::Timestamp) {
+            return Some(Control::Timestamp);
         }
+        Control::prefixed(name)
     }
 
-    /// Whether readers receive the user property `name`. A write-id or number is withheld, because a program that republishes it
-    /// would have its message taken for a repetition. Nodes of version 0.2 store it.
+    /// The condition that `name` would be with `banyan-`, unless it is listed. A write with such a property is refused.
     #[must_use]
-    pub fn is_delivered(self, name: &str) -> bool {
-        !matches!(self.meaning(name), Some(Control::WriteId | Control::Sequence))
+    pub fn bare_condition(self, name: &str) -> Option<Control> {
+        Control::named(name).filter(|control| control.is_condition() && !self.leaves(*control))
     }
+}
 
-    /// Removes every write-id and number from `metadata`, and returns the first unless it is empty.
-    pub fn take_write_id(self, metadata: &mut Metadata) -> Option<String> {
-        let (_, id) = metadata.user_properties().find(|(name, _)| !self.is_delivered(name))?;
-        let id = id.to_owned();
-        *metadata = metadata.without_user_properties(|name| !self.is_delivered(name));
-        Some(id).filter(|id| !id.is_empty())
-    }
+/// Whether readers receive the user property `name`. A write-id or number is withheld, because a program that republishes it
+/// would have its message taken for a repetition. An import can have stored one.
+#[must_use]
+pub fn is_delivered(name: &str) -> bool {
+    !matches!(Control::prefixed(name), Some(Control::WriteId | Control::Sequence))
+}
+
+/// Removes every write-id and number from `metadata`, and returns the first unless it is empty.
+pub fn take_write_id(metadata: &mut Metadata) -> Option<String> {
+    let (_, id) = metadata.user_properties().find(|(name, _)| !is_delivered(name))?;
+    let id = id.to_owned();
+    *metadata = metadata.without_user_properties(|name| !is_delivered(name));
+    Some(id).filter(|id| !id.is_empty())
 }
 
 /// Refuses a name with `banyan-` that would be ignored at `place` although its sender expects an effect: a control property
@@ -222,7 +237,7 @@ pub fn check_name(name: &str, place: PropertyCarrier) -> Result<(), ControlError
     else {
         return Ok(());
     };
-    match name.strip_prefix(PREFIX).and_then(Control::prefixed) {
+    match Control::prefixed(name) {
         Some(control) if control.places().contains(&place) => Ok(()),
         Some(control) => Err(ControlError::Misplaced(control)),
         // A program may pass a message on with the properties that it has received.
@@ -256,23 +271,28 @@ pub enum ControlError {
     /// `banyan-timestamp` is not a number.
     #[error("timestamp-invalid: write Unix time as a decimal number, such as 1490347944.893743")]
     TimestampForm,
-    /// `if-revision` is not a number.
-    #[error("condition-invalid: write if-revision=N with a whole number, 0 for a topic that must not exist")]
+    /// `banyan-if-revision` is not a number.
+    #[error("condition-invalid: write {PREFIX}if-revision=N with a whole number, 0 for a topic that must not exist")]
     IfRevision,
     /// The condition of this name has an unknown value.
-    #[error("condition-invalid: {0} accepts only the value on; omit {0} to write without a condition")]
+    #[error("condition-invalid: {PREFIX}{0} accepts only the value on; omit it to write without a condition")]
     Flag(&'static str),
+    /// The condition of this name lacks `banyan-`.
+    #[error("condition-invalid: write {PREFIX}{0}; to store {0} as data, list it in the setting plain_user_properties")]
+    BareCondition(&'static str),
     /// No value can meet all conditions.
-    #[error("condition-invalid: if-absent, if-present and if-revision contradict each other; write one of them")]
+    #[error(
+        "condition-invalid: banyan-if-absent, banyan-if-present and banyan-if-revision contradict each other; write one of them"
+    )]
     Contradiction,
     /// `banyan-sequence` is malformed.
     #[error("property-invalid: write {SEQUENCE}=WRITER:NUMBER with a random name and a whole number from 1")]
     SequenceForm,
     /// `banyan-sequence` is repeated, or stands beside a write-id.
-    #[error("property-invalid: write either one {SEQUENCE} or a write-id")]
+    #[error("property-invalid: write either one {SEQUENCE} or one {PREFIX}write-id")]
     SequenceBesideKey,
     /// `banyan-sequence` in a transaction, or over HTTP.
-    #[error("property-invalid: {SEQUENCE} applies only to single messages over MQTT; use write-id instead")]
+    #[error("property-invalid: {SEQUENCE} applies only to single messages over MQTT; use {PREFIX}write-id instead")]
     SequenceMisplaced,
     /// The sink of another cluster returns a message that has the mark with this id of this cluster.
     #[error("came-from-here: {0}")]

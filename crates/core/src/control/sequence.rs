@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use super::{Control, ControlError, ControlNames, parse_whole};
+use super::{ControlError, is_delivered, parse_whole};
 use crate::metadata::Metadata;
 
 /// The name of the user property.
@@ -12,16 +12,12 @@ pub const SEQUENCE: &str = "banyan-sequence";
 ///
 /// # Errors
 /// The property is malformed or repeated, or stands beside a write-id.
-pub fn sequence_of(metadata: &Metadata, names: ControlNames) -> Result<Option<(&str, NonZeroU64)>, ControlError> {
+pub fn sequence_of(metadata: &Metadata) -> Result<Option<(&str, NonZeroU64)>, ControlError> {
     let Some(value) = metadata.user_property(SEQUENCE) else {
         return Ok(None);
     };
-    let meanings = metadata.user_properties().filter_map(|(name, _)| names.meaning(name));
-    if meanings
-        .filter(|control| matches!(control, Control::WriteId | Control::Sequence))
-        .count()
-        > 1
-    {
+    let keys = metadata.user_properties().filter(|(name, _)| !is_delivered(name));
+    if keys.count() > 1 {
         return Err(ControlError::SequenceBesideKey);
     }
     let parts = value.rsplit_once(':').filter(|(writer, _)| !writer.is_empty());

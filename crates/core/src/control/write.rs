@@ -19,7 +19,7 @@ pub struct WriteProperties {
 /// Parses the user properties of a write or deletion. A `timestamp` that is not a number belongs to the client.
 ///
 /// # Errors
-/// A control property is invalid, misspelt or misplaced.
+/// A control property is invalid, misspelt or misplaced, or a condition lacks `banyan-`.
 pub fn of_write(metadata: &Metadata, names: ControlNames) -> Result<WriteProperties, ControlError> {
     let (mut own_us, mut prefixed_us, mut condition) = (None, None, Condition::None);
     let is_removed = |name: &str| match names.meaning(name) {
@@ -29,6 +29,9 @@ pub fn of_write(metadata: &Metadata, names: ControlNames) -> Result<WritePropert
     let mut removes = false;
     for (name, value) in metadata.user_properties() {
         check_name(name, PropertyCarrier::Write)?;
+        if let Some(condition) = names.bare_condition(name) {
+            return Err(ControlError::BareCondition(condition.name()));
+        }
         let Some(control) = names.meaning(name) else { continue };
         removes |= is_removed(name);
         let flag = |condition| match value {

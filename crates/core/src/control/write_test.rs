@@ -58,11 +58,11 @@ fn timestamp_out_of_range_is_refused() {
 #[test]
 fn conditions_are_removed_from_metadata() {
     for (name, value, condition) in [
-        ("if-revision", "7", Condition::Revision(7)),
-        ("if-revision", "0", Condition::Absent),
-        ("if-absent", "", Condition::Absent),
-        ("if-absent", "on", Condition::Absent),
-        ("if-present", "true", Condition::Present),
+        ("banyan-if-revision", "7", Condition::Revision(7)),
+        ("banyan-if-revision", "0", Condition::Absent),
+        ("banyan-if-absent", "", Condition::Absent),
+        ("banyan-if-absent", "on", Condition::Absent),
+        ("banyan-if-present", "true", Condition::Present),
     ] {
         let found = written(&[("a", "1"), (name, value), ("b", "2")]);
         assert_eq!(
@@ -83,7 +83,11 @@ fn other_metadata_survives_the_removal_of_a_condition() {
         .correlation_data(b"\0\x01");
     let kept = builder.build().unwrap();
     let found = of_write(
-        builder.user_property("if-present", "on").build().as_ref().unwrap(),
+        builder
+            .user_property("banyan-if-present", "on")
+            .build()
+            .as_ref()
+            .unwrap(),
         ControlNames::default(),
     )
     .unwrap();
@@ -93,15 +97,15 @@ fn other_metadata_survives_the_removal_of_a_condition() {
 #[test]
 fn compatible_conditions_are_combined() {
     assert_eq!(
-        written(&[("if-revision", "0"), ("if-absent", "on")]).condition,
+        written(&[("banyan-if-revision", "0"), ("banyan-if-absent", "on")]).condition,
         Condition::Absent
     );
     assert_eq!(
-        written(&[("if-present", "on"), ("if-revision", "5")]).condition,
+        written(&[("banyan-if-present", "on"), ("banyan-if-revision", "5")]).condition,
         Condition::Revision(5)
     );
     assert_eq!(
-        written(&[("if-revision", "5"), ("if-revision", "05")]).condition,
+        written(&[("banyan-if-revision", "5"), ("banyan-if-revision", "05")]).condition,
         Condition::Revision(5)
     );
 }
@@ -109,10 +113,10 @@ fn compatible_conditions_are_combined() {
 #[test]
 fn conditions_that_contradict_are_refused() {
     for contradiction in [
-        [("if-absent", "on"), ("if-present", "on")],
-        [("if-revision", "5"), ("if-absent", "on")],
-        [("if-revision", "0"), ("if-present", "on")],
-        [("if-revision", "5"), ("if-revision", "6")],
+        [("banyan-if-absent", "on"), ("banyan-if-present", "on")],
+        [("banyan-if-revision", "5"), ("banyan-if-absent", "on")],
+        [("banyan-if-revision", "0"), ("banyan-if-present", "on")],
+        [("banyan-if-revision", "5"), ("banyan-if-revision", "6")],
     ] {
         assert_eq!(refused(&contradiction), ControlError::Contradiction);
     }
@@ -122,11 +126,30 @@ fn conditions_that_contradict_are_refused() {
 fn malformed_conditions_are_refused() {
     for value in ["", "-1", "+1", " 1", "1.0", "x", "99999999999999999999"] {
         assert_eq!(
-            refused(&[("if-revision", value)]),
+            refused(&[("banyan-if-revision", value)]),
             ControlError::IfRevision,
             "{value:?}"
         );
     }
-    assert_eq!(refused(&[("if-absent", "false")]), ControlError::Flag("if-absent"));
-    assert_eq!(refused(&[("if-present", "off")]), ControlError::Flag("if-present"));
+    assert_eq!(
+        refused(&[("banyan-if-absent", "false")]),
+        ControlError::Flag("if-absent")
+    );
+    assert_eq!(
+        refused(&[("banyan-if-present", "off")]),
+        ControlError::Flag("if-present")
+    );
+}
+
+#[test]
+fn a_condition_without_the_prefix_is_refused_unless_it_is_listed() {
+    for control in [Control::IfRevision, Control::IfAbsent, Control::IfPresent] {
+        let properties = [(control.name(), "1")];
+        assert_eq!(refused(&properties), ControlError::BareCondition(control.name()));
+        let listed = of_write(&metadata(&properties), ControlNames::default().leaving(control)).unwrap();
+        assert_eq!(
+            (listed.condition, listed.metadata),
+            (Condition::None, metadata(&properties))
+        );
+    }
 }

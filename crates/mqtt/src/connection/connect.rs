@@ -31,7 +31,7 @@ pub(super) struct ClientTerms {
     /// The [publisher](banyan_core::publisher) of its messages.
     pub(super) publisher: Bytes,
     pub(super) authentication: Authentication,
-    /// `annotate=on`
+    /// `banyan-annotate=on`
     pub(super) annotate: bool,
     /// `banyan-own-properties=on`
     pub(super) own_properties: bool,
@@ -39,7 +39,7 @@ pub(super) struct ClientTerms {
     pub(super) cursors: bool,
     /// `banyan-failures=on`
     pub(super) failures: bool,
-    /// The client has subscribed with `since` or `marker=on`, so it takes `reset` for a property of the node.
+    /// The client has subscribed with `since` or `banyan-marker=on`, so it takes `reset` for a property of the node.
     pub(super) keeps_copy: bool,
     /// Request Problem Information.
     pub(super) problem_information: bool,
@@ -99,10 +99,8 @@ impl Refusal {
 impl Connection {
     pub(super) fn on_connect(&mut self, connect: &Connect, out: &mut Vec<Effect>) {
         self.timers.connect_received();
-        let is_on = |control| {
-            connect.version == ProtocolVersion::V5
-                && properties::is_on(control, &connect.user_properties, self.settings.control_names)
-        };
+        let is_on =
+            |control| connect.version == ProtocolVersion::V5 && properties::is_on(control, &connect.user_properties);
         self.client = ClientTerms {
             version: connect.version,
             is_bridge: connect.is_bridge,

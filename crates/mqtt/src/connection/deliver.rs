@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use banyan_core::control::{ATTEMPT_PROPERTIES, CURSOR_PROPERTIES, USER_PROPERTY};
+use banyan_core::control::{self, ATTEMPT_PROPERTIES, CURSOR_PROPERTIES, USER_PROPERTY};
 use banyan_core::metadata::Metadata;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::position::MessagePosition;
@@ -20,7 +20,7 @@ use super::{Connection, properties};
 use crate::codec::{PublishTemplate, TopicAlias};
 use crate::packet::{ProtocolVersion, QoS};
 
-/// Annotations of a delivered value or deletion for clients with `annotate=on`.
+/// Annotations of a delivered value or deletion for clients with `banyan-annotate=on`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Annotations<'a> {
     /// Its revision.
@@ -81,7 +81,7 @@ pub struct OutgoingMessage<'a> {
     pub topic: &'a TopicName,
     /// Payload; empty for a deletion.
     pub payload: &'a Bytes,
-    /// Metadata as published. No client receives its `write-id`, and none with `annotate=on` its `revision`, `reset` and
+    /// Metadata as published. No client receives its `banyan-write-id`, and none with `banyan-annotate=on` its `revision`, `reset` and
     /// `reset-revision`.
     pub metadata: &'a Metadata,
     /// The lower of the message's QoS and the granted QoS [MQTT-3.8.4-8].
@@ -173,7 +173,7 @@ impl Connection {
         self.is_connected() && (qos == QoS::AtMostOnce || self.inflight.has_room())
     }
 
-    /// Whether the client has subscribed with `since` or `marker=on`.
+    /// Whether the client has subscribed with `since` or `banyan-marker=on`.
     #[must_use]
     pub const fn keeps_copy(&self) -> bool {
         self.client.keeps_copy
@@ -313,7 +313,7 @@ impl Connection {
         }
         // A writer must not be able to imitate the properties by which a client maintains its copy.
         let is_withheld = |name: &str| {
-            !names.is_delivered(name)
+            !control::is_delivered(name)
                 || (annotate && name == properties::REVISION)
                 || ((annotate || cursors) && name == USER_PROPERTY)
                 || (has_renamed && name.starts_with(properties::OWN_PREFIX))

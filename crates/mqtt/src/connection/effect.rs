@@ -116,7 +116,7 @@ pub struct Authenticated {
     pub session_expiry_s: u32,
     /// The validated will. It owns its bytes.
     pub will: Option<Will>,
-    /// Whether the client asked for annotations with the user property `annotate=on`.
+    /// Whether the client asked for annotations with the user property `banyan-annotate=on`.
     pub annotate: bool,
     /// User name, which the driver checks with the password.
     pub user_name: Option<Bytes>,
@@ -229,14 +229,14 @@ pub struct SubscribeRequest {
     pub token: Token,
     /// In the order of the packet; a filter may occur twice, as if in two packets [MQTT-3.8.4-5].
     pub subscriptions: Vec<NewSubscription>,
-    /// `consistency=local`: R is this node's applied revision, without a request to the cluster.
+    /// `banyan-consistency=local`: R is this node's applied revision, without a request to the cluster.
     pub consistency_local: bool,
-    /// `since=R0`: send only each topic's latest change after R0, deletions included.
+    /// `banyan-since=R0`: send only each topic's latest change after R0, deletions included.
     pub since: Option<u64>,
-    /// `marker=on`: after the last retained message, send an empty PUBLISH to `$SYS/marker` with user property
+    /// `banyan-marker=on`: after the last retained message, send an empty PUBLISH to `$SYS/marker` with user property
     /// `revision=R`.
     pub marker: bool,
-    /// `where=CONDITION`, not parsed yet: send only the messages that meet it, and deletions.
+    /// `banyan-where=CONDITION`, not parsed yet: send only the messages that meet it, and deletions.
     pub condition: Option<Box<str>>,
     /// `banyan-query=JSON`, not parsed yet: the parameters of a query of objects.
     pub query: Option<Box<str>>,

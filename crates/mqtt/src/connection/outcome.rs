@@ -7,7 +7,7 @@
 //! | superseded by a newer timestamp | 0x00, annotated `superseded` |
 //! | condition failed | 0x83 `condition-failed: current revision N` |
 //! | timestamp too far ahead | 0x83 `timestamp-ahead: …` |
-//! | `write-id` of another message | 0x83 `write-id-reused: …` |
+//! | `banyan-write-id` of another message | 0x83 `write-id-reused: …` |
 //! | `banyan-sequence` of another message, or too low | 0x83 `sequence-reused: …`, `sequence-overtaken: …` |
 //! | the right is missing | 0x87 |
 //! | no room | 0x97; for 3.1.1 none, and the connection is closed |
@@ -79,7 +79,7 @@ impl From<ProposeResult> for PublishResult {
                 superseded: None,
             },
             Outcome::KeyReused => {
-                refused("write-id-reused: another message had this write-id; choose a new one".to_owned())
+                refused("write-id-reused: another message had this banyan-write-id; choose a new one".to_owned())
             }
             Outcome::NumberReused => {
                 refused("sequence-reused: another message had this number; give each writer a random name".to_owned())

@@ -17,7 +17,7 @@ pub(super) const PUBLISHER: &str = "publisher";
 pub(super) const CLUSTER: &str = "cluster";
 /// In CONNACK, the cluster's clock, written like a timestamp.
 pub(super) const TIME: &str = "time";
-/// In CONNACK, the number of messages with `banyan-sequence` that a writer can have in flight; 0 until all members support it.
+/// In CONNACK, the number of messages with `banyan-sequence` that a writer can have in flight.
 pub(super) const SEQUENCE_WINDOW: &str = "sequence-window";
 /// In CONNACK, for links: a random id of this start of the node.
 pub(super) const START: &str = "banyan-start";
@@ -39,8 +39,8 @@ fn texts(user_properties: &UserProperties) -> impl Iterator<Item = (&str, &str)>
 }
 
 /// Whether CONNECT switches `control` on.
-pub(super) fn is_on(control: Control, user_properties: &UserProperties, names: ControlNames) -> bool {
-    texts(user_properties).any(|(name, value)| names.meaning(name) == Some(control) && value == "on")
+pub(super) fn is_on(control: Control, user_properties: &UserProperties) -> bool {
+    texts(user_properties).any(|(name, value)| Control::prefixed(name) == Some(control) && value == "on")
 }
 
 /// The writer's properties that a client could take for Banyan's, each as `banyan-own-NAME`.
@@ -51,8 +51,9 @@ pub(super) fn own_of(metadata: &Metadata, names: ControlNames) -> Vec<(String, S
         Some(_) => false,
         None => {
             name.starts_with("banyan-")
-                || Control::named(name).is_some()
-                || [REVISION, PUBLISHER].contains(&name)
+                // A condition that is not listed is left out: a copy that contains it would be refused.
+                || Control::named(name).is_some_and(|control| control.is_condition() && names.leaves(control))
+                || [TIMESTAMP, REVISION, PUBLISHER].contains(&name)
                 || RESET.contains(&name)
         }
     };
@@ -88,25 +89,24 @@ pub(super) struct SubscribeProperties {
 pub(super) enum SubscribePropertiesError {
     #[error(transparent)]
     Name(#[from] ControlError),
-    #[error("since-invalid: write since=N, where N is the last revision you received, a whole number")]
+    #[error("since-invalid: write banyan-since=N, where N is the last revision you received, a whole number")]
     Since,
-    #[error("marker-invalid: write marker=on, or omit it")]
+    #[error("marker-invalid: write banyan-marker=on, or omit it")]
     Marker,
-    #[error("consistency-invalid: write consistency=local, or omit it for linearizable")]
+    #[error("consistency-invalid: write banyan-consistency=local, or omit it for linearizable")]
     Consistency,
-    #[error("deliver-invalid: write deliver=latest, or omit it to receive every message")]
+    #[error("deliver-invalid: write banyan-deliver=latest, or omit it to receive every message")]
     Deliver,
 }
 
 /// Parses the user properties of a SUBSCRIBE; if a name occurs several times, the last one applies.
-pub(super) fn of_subscribe(
-    user_properties: &UserProperties,
-    names: ControlNames,
-) -> Result<SubscribeProperties, SubscribePropertiesError> {
+pub(super) fn of_subscribe(user_properties: &UserProperties) -> Result<SubscribeProperties, SubscribePropertiesError> {
     let mut properties = SubscribeProperties::default();
     for (name, value) in texts(user_properties) {
         check_name(name, PropertyCarrier::Subscribe)?;
-        let Some(control) = names.meaning(name) else { continue };
+        let Some(control) = Control::prefixed(name) else {
+            continue;
+        };
         match (control, value) {
             (Control::Since, revision) => {
                 properties.since = Some(parse_whole(revision).ok_or(SubscribePropertiesError::Since)?);
@@ -127,8 +127,8 @@ pub(super) fn of_subscribe(
 }
 
 /// The text of the last `control` of a SUBSCRIBE.
-pub(super) fn text_of(control: Control, user_properties: &UserProperties, names: ControlNames) -> Option<Box<str>> {
-    let given = texts(user_properties).filter(|(name, _)| names.meaning(name) == Some(control));
+pub(super) fn text_of(control: Control, user_properties: &UserProperties) -> Option<Box<str>> {
+    let given = texts(user_properties).filter(|(name, _)| Control::prefixed(name) == Some(control));
     given.last().map(|(_, text)| text.into())
 }
 

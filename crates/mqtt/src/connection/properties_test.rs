@@ -5,11 +5,11 @@ use bytes::Bytes;
 use super::*;
 
 fn asks(user_properties: &UserProperties) -> bool {
-    is_on(Control::Annotate, user_properties, ControlNames::default())
+    is_on(Control::Annotate, user_properties)
 }
 
 fn subscribed(user_properties: &UserProperties) -> Result<SubscribeProperties, SubscribePropertiesError> {
-    of_subscribe(user_properties, ControlNames::default())
+    of_subscribe(user_properties)
 }
 
 fn pairs(user_properties: &[(&'static str, &'static str)]) -> UserProperties {
@@ -21,17 +21,17 @@ fn pairs(user_properties: &[(&'static str, &'static str)]) -> UserProperties {
 
 #[test]
 fn annotations_require_the_exact_property() {
-    assert!(asks(&pairs(&[("x", "y"), ("annotate", "on")])));
-    assert!(!asks(&pairs(&[("annotate", "off"), ("Annotate", "on")])));
+    assert!(asks(&pairs(&[("x", "y"), ("banyan-annotate", "on")])));
+    assert!(!asks(&pairs(&[("banyan-annotate", "off"), ("annotate", "on")])));
 }
 
 #[test]
 fn subscribe_properties() {
     let found = subscribed(&pairs(&[
-        ("since", "12"),
-        ("marker", "on"),
-        ("consistency", "local"),
-        ("deliver", "latest"),
+        ("banyan-since", "12"),
+        ("banyan-marker", "on"),
+        ("banyan-consistency", "local"),
+        ("banyan-deliver", "latest"),
     ]));
     assert_eq!(
         found,
@@ -43,19 +43,19 @@ fn subscribe_properties() {
         })
     );
     assert_eq!(
-        subscribed(&pairs(&[("since", "now")])),
+        subscribed(&pairs(&[("banyan-since", "now")])),
         Err(SubscribePropertiesError::Since)
     );
     assert_eq!(
-        subscribed(&pairs(&[("marker", "1")])),
+        subscribed(&pairs(&[("banyan-marker", "1")])),
         Err(SubscribePropertiesError::Marker)
     );
     assert_eq!(
-        subscribed(&pairs(&[("consistency", "eventual")])),
+        subscribed(&pairs(&[("banyan-consistency", "eventual")])),
         Err(SubscribePropertiesError::Consistency)
     );
     assert_eq!(
-        subscribed(&pairs(&[("deliver", "oldest")])),
+        subscribed(&pairs(&[("banyan-deliver", "oldest")])),
         Err(SubscribePropertiesError::Deliver)
     );
 }

@@ -52,7 +52,7 @@ pub struct Subscription {
     pub options: SubscriptionOptions,
     /// Its Subscription Identifier, 1 to 268,435,455.
     pub subscription_id: Option<u32>,
-    /// `deliver=latest`: after a reconnect, deliver only the latest message of each topic. Has no effect in a session
+    /// `banyan-deliver=latest`: after a reconnect, deliver only the latest message of each topic. Has no effect in a session
     /// that ends with its connection.
     pub latest: bool,
 }
@@ -126,7 +126,7 @@ impl Connection {
             self.held = Some(Packet::Subscribe(Box::new(subscribe)));
             return;
         }
-        match properties::of_subscribe(&subscribe.user_properties, self.settings.control_names) {
+        match properties::of_subscribe(&subscribe.user_properties) {
             Ok(properties) => {
                 self.client.keeps_copy |= properties.marker || properties.since.is_some();
                 self.subscribe(&subscribe, filters, properties, out);
@@ -204,7 +204,7 @@ impl Connection {
             marker,
             latest: _,
         } = properties;
-        let text_of = |control| properties::text_of(control, &subscribe.user_properties, self.settings.control_names);
+        let text_of = |control| properties::text_of(control, &subscribe.user_properties);
         out.push(Effect::Subscribe(SubscribeRequest {
             token,
             subscriptions,
@@ -256,8 +256,7 @@ impl Connection {
             return Err(Refused::new(ReasonCode::SharedSubscriptionsNotSupported, detail));
         }
         if subscription.latest && matches!(filter, SubscriptionFilter::Shared(_)) {
-            let detail =
-                "deliver=latest is not supported for shared subscriptions: their members receive each message once";
+            let detail = "banyan-deliver=latest is not supported for shared subscriptions: their members receive each message once";
             return Err(Refused::new(ReasonCode::ImplementationSpecificError, detail.to_owned()));
         }
         if self.settings.refuse_shared && matches!(filter, SubscriptionFilter::Shared(_)) {
@@ -384,7 +383,7 @@ impl Connection {
             SubscribeResult::Unavailable(detail) => {
                 refuse_all(&mut packet.reasons);
                 let detail = format!(
-                    "{detail}; to read the state of this node, subscribe with the user property consistency=local"
+                    "{detail}; to read the state of this node, subscribe with the user property banyan-consistency=local"
                 );
                 self.send_suback(packet.packet_id, packet.reasons, Some(detail), Vec::new(), out);
             }

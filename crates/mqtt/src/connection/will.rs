@@ -1,7 +1,7 @@
 //! The will of a CONNECT (§3.1.2.5, §3.1.3.2): refused immediately if it could not be published later.
 //!
 //! A will is written without conditions, with the time of its publication as timestamp, so `timestamp` and `if-…` belong to
-//! its publisher. A `write-id` is removed: a will is published once anyway.
+//! its publisher. A `banyan-write-id` is removed: a will is published once anyway.
 
 use banyan_core::control::PropertyCarrier;
 use banyan_core::topic::TopicName;
@@ -34,7 +34,7 @@ pub(super) fn check(will: &Will, settings: &ConnectionSettings) -> Result<comman
         )
     })?;
     let mut metadata = will.metadata.detach();
-    settings.control_names.take_write_id(&mut metadata);
+    control::take_write_id(&mut metadata);
     Ok(command::Will {
         topic: topic.detach(),
         payload: Bytes::copy_from_slice(&will.payload),

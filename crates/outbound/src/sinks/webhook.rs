@@ -208,8 +208,7 @@ impl Webhook {
     }
 
     fn request(&self, items: &[Item]) -> Result<Request, TargetError> {
-        let shown = Shown::whole(self.node.control_names());
-        let items = Vec::from_iter(items.iter().map(|item| render(&self.sink_name, item, shown)));
+        let items = Vec::from_iter(items.iter().map(|item| render(&self.sink_name, item)));
         let body = match (self.is_single, items.as_slice()) {
             (true, []) => serde_json::to_vec(&serde_json::json!({ "kind": "test", "sink": self.sink_name })),
             (true, [item]) => serde_json::to_vec(item),
@@ -284,7 +283,7 @@ const fn advice(status: StatusCode, items: &[Item], is_single: bool) -> &'static
     }
 }
 
-fn render(sink: &str, item: &Item, shown: Shown) -> SinkItem {
+fn render(sink: &str, item: &Item) -> SinkItem {
     let key = item.key.unwrap_or_default();
     let notice = |gap| SinkItemContent::Notice {
         revision: key.revision,
@@ -301,7 +300,7 @@ fn render(sink: &str, item: &Item, shown: Shown) -> SinkItem {
         content: match &item.content {
             Content::Message(message) => SinkItemContent::Message(Box::new(MessageItem {
                 timestamp: item.time_us(),
-                ..record::message(message, shown)
+                ..record::message(message, Shown::whole())
             })),
             Content::Gap(gap) => notice(Some(*gap)),
             Content::Reset | Content::Complete => notice(None),

@@ -1,7 +1,7 @@
 //! Turns a PUBLISH of another broker into a write or an event of this cluster.
 
 use banyan_core::command::{Condition, Delete, DeliveryProof, Event, Operation, PeerPosition, Put};
-use banyan_core::control::{self, CURSOR_PROPERTIES, USER_PROPERTY};
+use banyan_core::control::{self, CURSOR_PROPERTIES, Control, ControlNames, USER_PROPERTY};
 use banyan_core::limits::TIMESTAMP_AHEAD_MAX_US;
 use banyan_core::metadata::{Metadata, MetadataError};
 use banyan_core::timestamp::parse_timestamp_us;
@@ -73,6 +73,14 @@ impl Converter<'_> {
         }
     }
 
+    /// At another kind of broker, the names of conditions without `banyan-` belong to its clients.
+    fn foreign_names(&self) -> ControlNames {
+        let conditions = [Control::IfRevision, Control::IfAbsent, Control::IfPresent];
+        conditions
+            .into_iter()
+            .fold(self.node.control_names(), ControlNames::leaving)
+    }
+
     fn try_convert(&self, publish: Publish, takes_echo: bool) -> Result<Converted, String> {
         let Publish { metadata, payload, .. } = &publish;
         let of_peer = |name| metadata.user_property(name).filter(|_| self.peer.is_some());
@@ -115,12 +123,12 @@ impl Converter<'_> {
                 (written.map_err(|error| error.to_string())?, time_us)
             }
             // Its timestamp counts as that of any client. A condition would name a revision of another system.
-            None => match control::of_write(metadata, self.node.control_names()) {
+            None => match control::of_write(metadata, self.foreign_names()) {
                 Ok(write) if is_value => (write.metadata, write.timestamp_us),
                 _ => (metadata.clone(), None),
             },
         };
-        self.node.control_names().take_write_id(&mut metadata);
+        control::take_write_id(&mut metadata);
         if topic.len() + metadata.as_bytes().len() + payload.len() > self.record_bytes_max {
             return Err("it exceeds the setting packet_bytes_max".to_owned());
         }

@@ -9,7 +9,7 @@
 use banyan_api::messages::MessageItem;
 use banyan_api::record::{Payload, Record, encode_base64};
 use banyan_broker::Message;
-use banyan_core::control::ControlNames;
+use banyan_core::control;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::Metadata;
 use banyan_core::publisher;
@@ -24,24 +24,21 @@ pub struct Shown {
     pub preview: Option<usize>,
     /// The other fields, among them the publisher.
     pub details: bool,
-    /// The QoS. It is not among the details, because programs for version 0.2 publish records as read, and rely on QoS 1.
+    /// The QoS. It is not among the details, because programs that publish records as read rely on QoS 1.
     pub qos: bool,
     /// Whether JSON payloads are embedded, which does not keep their line ends; otherwise they are text.
     pub json: bool,
-    /// Decides which user properties readers receive.
-    pub names: ControlNames,
 }
 
 impl Shown {
     /// The whole record.
-    pub const fn whole(names: ControlNames) -> Self {
+    pub const fn whole() -> Self {
         Self {
             values: true,
             preview: None,
             details: true,
             qos: false,
             json: true,
-            names,
         }
     }
 
@@ -49,16 +46,16 @@ impl Shown {
     pub fn brief() -> Self {
         Self {
             details: false,
-            ..Self::whole(ControlNames::default())
+            ..Self::whole()
         }
     }
 }
 
 /// The user properties that readers receive.
-pub fn user_properties(metadata: &Metadata, shown: Shown) -> Vec<(String, String)> {
+pub fn user_properties(metadata: &Metadata) -> Vec<(String, String)> {
     let delivered = metadata
         .user_properties()
-        .filter(|(name, _)| shown.names.is_delivered(name));
+        .filter(|(name, _)| control::is_delivered(name));
     delivered
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect()
@@ -86,7 +83,7 @@ pub fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Record {
         item.payload_format = Some(metadata.payload_format().unwrap_or(0));
         item.response_topic = metadata.response_topic().map(str::to_owned);
         item.correlation_data_base64 = metadata.correlation_data().map(encode_base64);
-        item.user_properties = user_properties(&metadata, shown);
+        item.user_properties = user_properties(&metadata);
         item.publisher = Some(record.publisher().to_owned());
         item.user = record.user().map(str::to_owned);
     }
@@ -110,7 +107,7 @@ pub fn message(message: &Message, shown: Shown) -> MessageItem {
         payload_format: metadata.payload_format(),
         response_topic: metadata.response_topic().map(str::to_owned),
         correlation_data_base64: metadata.correlation_data().map(encode_base64),
-        user_properties: user_properties(metadata, shown),
+        user_properties: user_properties(metadata),
         size,
         truncated: size.is_some(),
         payload,

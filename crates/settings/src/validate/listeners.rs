@@ -202,9 +202,9 @@ impl Validation<'_> {
             match Control::named(&text) {
                 Some(control) => names = names.leaving(control),
                 None => {
-                    let known = Control::SHORT.map(Control::name).join(", ");
+                    let known = Control::LISTABLE.map(Control::name).join(", ");
                     let message = format!(
-                        "`plain_user_properties` lists `{text}`, which is not the short name of a control property; \
+                        "`plain_user_properties` lists `{text}`, which is not the name of a control property without `banyan-`; \
                          write one of: {known}"
                     );
                     self.problem(&keys::PLAIN_USER_PROPERTIES, message);

@@ -94,7 +94,7 @@ impl ConnectOptions {
     /// Requests `revision` and `timestamp` on deliveries and acknowledgements.
     #[must_use]
     pub fn annotated(mut self) -> Self {
-        self.connect.user_properties.push(property("annotate", "on"));
+        self.connect.user_properties.push(property("banyan-annotate", "on"));
         self
     }
 

@@ -98,7 +98,7 @@ impl Task {
 
     /// Publishes an event of QoS 0, whose publisher gets no answer.
     fn publish_event(&mut self, mut event: Event) {
-        self.service.control_names().take_write_id(&mut event.metadata);
+        banyan_core::control::take_write_id(&mut event.metadata);
         let events = self.service.events();
         let route = events.route(&event.topic);
         if route == Route::Log {

@@ -90,20 +90,18 @@ impl ResponseFields {
 /// Checks the transaction, and the control properties that apply only to values.
 async fn prepare(requester: &Requester, request: &Event) -> Result<(Transaction, Layout), Failure> {
     let names = requester.service.control_names();
-    let controls = || {
-        request
-            .metadata
-            .user_properties()
-            .filter_map(|(name, _)| names.meaning(name))
-    };
-    if let Some(condition) = controls().find(|control| control.is_condition()) {
-        return Err(Failure::body(format!(
-            r#"The user property {} does not apply to a transaction. Write the condition into "if"."#,
-            condition.name()
-        )));
+    let mut has_timestamp = false;
+    for (name, _) in request.metadata.user_properties() {
+        let control = names.meaning(name).or_else(|| names.bare_condition(name));
+        if control.is_some_and(Control::is_condition) {
+            return Err(Failure::body(format!(
+                r#"The user property {name} does not apply to a transaction. Write the condition into "if"."#
+            )));
+        }
+        has_timestamp |= control == Some(Control::Timestamp);
     }
     let (transaction, mut layout) = transaction::prepare(requester, &request.payload).await?;
-    if controls().any(|control| control == Control::Timestamp) {
+    if has_timestamp {
         layout.ignore(Control::Timestamp.name().to_owned());
     }
     Ok((transaction, layout))

@@ -1,4 +1,4 @@
-//! The user properties `write-id`, `banyan-sequence` and `banyan-came-from` of a PUBLISH.
+//! The user properties `banyan-write-id`, `banyan-sequence` and `banyan-came-from` of a PUBLISH.
 
 use banyan_core::command::{Command, Event, Operation, RequestKey};
 use banyan_core::control::{self, ControlError};
@@ -16,7 +16,7 @@ impl Task {
     pub(super) fn keyed(&self, mut command: Command) -> Result<Command, ControlError> {
         self.refuse_own_message(&mut command.operation)?;
         let numbered = self.numbered_key(&command.operation)?;
-        let id = write_id::take(&mut command.operation, self.service.control_names());
+        let id = write_id::take(&mut command.operation);
         let key = numbered.or_else(|| write_id::key_of(&self.access, &command.operation, &id?));
         Ok(command.with_key(key))
     }
@@ -47,7 +47,7 @@ impl Task {
             Operation::Event(event) => (&event.metadata, [b"event", event.topic.as_bytes(), &event.payload]),
             _ => return Ok(None),
         };
-        match control::sequence_of(metadata, self.service.control_names())? {
+        match control::sequence_of(metadata)? {
             None => Ok(None),
             Some((writer, number)) => Ok(Some(RequestKey {
                 number: Some(number),
@@ -60,10 +60,7 @@ impl Task {
 
 /// The key of a transaction.
 pub(super) fn of_transaction(requester: &Requester, request: &Event) -> Option<RequestKey> {
-    let id = requester
-        .service
-        .control_names()
-        .take_write_id(&mut request.metadata.clone())?;
+    let id = control::take_write_id(&mut request.metadata.clone())?;
     Some(write_id::key(
         &requester.access,
         &request.topic,

@@ -1,4 +1,4 @@
-//! Idempotency keys: `Idempotency-Key` of HTTP and `write-id` of MQTT.
+//! Idempotency keys: `Idempotency-Key` of HTTP and `banyan-write-id` of MQTT.
 //!
 //! The hashes are stored in receipts, and all nodes must compute the same ones: changing them is a new feature level.
 

@@ -46,7 +46,7 @@ pub(crate) fn translate(
         true => of_write(message, names, &mut ignored)?,
         false => of_event(message, names, &mut ignored)?,
     };
-    let in_properties = names.and_then(|names| names.take_write_id(&mut metadata));
+    let in_properties = names.and_then(|_| control::take_write_id(&mut metadata));
     refuse_too_large(requester, &topic, &metadata, &payload)?;
     let expiry_s = expiry_s(message, requester.service.now_us(), &mut ignored)?;
     let publisher = requester.publisher.clone();

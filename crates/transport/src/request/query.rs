@@ -17,9 +17,9 @@ use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
 use banyan_security::Access;
+use banyan_service::Consistency;
 use banyan_service::read::needle::Needle;
 use banyan_service::read::record::Shown;
-use banyan_service::{Consistency, Service};
 use percent_encoding::percent_decode_str;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
@@ -229,14 +229,13 @@ impl Query {
     }
 
     /// The parameters `preview`, `details`, `qos` and `json`.
-    pub(crate) fn shown(&self, service: &Service, values: bool) -> Result<Shown, Failure> {
+    pub(crate) fn shown(&self, values: bool) -> Result<Shown, Failure> {
         Ok(Shown {
             values,
             preview: self.number("preview")?,
             details: self.flag("details", false)?,
             qos: self.flag("qos", false)?,
             json: self.flag("json", true)?,
-            names: service.control_names(),
         })
     }
 

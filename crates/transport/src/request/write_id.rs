@@ -1,15 +1,15 @@
-//! The user property `write-id`: an idempotency key for the topic of a message. It is neither stored nor delivered.
+//! The user property `banyan-write-id`: an idempotency key for the topic of a message. It is neither stored nor delivered.
 
 use banyan_core::command::{Operation, RequestKey};
-use banyan_core::control::ControlNames;
+use banyan_core::control;
 use banyan_core::topic::TopicName;
 use banyan_security::Access;
 
 use super::key;
 
 /// Removes the write-id from a message, and returns it.
-pub(crate) fn take(operation: &mut Operation, names: ControlNames) -> Option<String> {
-    names.take_write_id(match operation {
+pub(crate) fn take(operation: &mut Operation) -> Option<String> {
+    control::take_write_id(match operation {
         Operation::Put(put) => &mut put.metadata,
         Operation::Delete(delete) => &mut delete.metadata,
         Operation::Event(event) => &mut event.metadata,

@@ -78,8 +78,8 @@ pub fn kinds() -> Vec<Kind> {
     let mqtt = [
         Publish,
         Subscribe("big/#"),
-        SubscribeWith("since", "1"),
-        SubscribeWith("where", "$.text"),
+        SubscribeWith("banyan-since", "1"),
+        SubscribeWith("banyan-where", "$.text"),
         SubscribePersistently("big/#"),
         Subscribe("live/#"),
         Subscribe("$view/wide/rows/#"),

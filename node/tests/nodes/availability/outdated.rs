@@ -18,7 +18,10 @@ fn a_node_without_its_cluster_ends_all_readers_but_local_ones() {
     let ended = [("plain", "a/#"), ("shared", "$share/g/a/#")]
         .map(|(name, filter)| subscriber(name, SubscribeOptions::new(filter)));
     let staying = [
-        subscriber("local", SubscribeOptions::new("a/#").property("consistency", "local")),
+        subscriber(
+            "local",
+            SubscribeOptions::new("a/#").property("banyan-consistency", "local"),
+        ),
         subscriber("monitor", SubscribeOptions::new("$SYS/none")),
         Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("publisher")),
     ];
@@ -42,7 +45,7 @@ fn a_node_without_its_cluster_ends_all_readers_but_local_ones() {
         assert!(status == 503 && body.contains("Use another node"), "{status} {body}");
     }
     for mut client in staying {
-        client.subscribed(&SubscribeOptions::new("b").property("consistency", "local"));
+        client.subscribed(&SubscribeOptions::new("b").property("banyan-consistency", "local"));
     }
 
     cluster.start_node(1);

@@ -100,7 +100,11 @@ fn open_feeds_hold_their_ids_within_a_budget() {
 fn retained_messages_are_complete_after_waiting_for_room() {
     let (node, values) = filled();
     let all = || SubscribeOptions::new("t/#");
-    for options in [all(), all().property("since", "0"), all().property("where", "$.text")] {
+    for options in [
+        all(),
+        all().property("banyan-since", "0"),
+        all().property("banyan-where", "$.text"),
+    ] {
         let mut client = node.client("reader");
         let received = without_room(&node, || {
             client.subscribe(&options).unwrap();

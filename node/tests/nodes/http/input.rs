@@ -82,6 +82,32 @@ fn json_may_begin_with_a_byte_order_mark_and_a_value_keeps_it() {
 }
 
 #[test]
+fn a_condition_without_its_prefix_is_refused() {
+    let node = Node::start();
+    node.put("t", "{}");
+    let header = [(USER_PROPERTY, "if-absent=on")];
+    let put = json!({ "put": { "topic": "t", "json": 1, "user_properties": [["if-absent", "on"]] } });
+    for (answer, kind) in [
+        (node.call("PUT", "/v1/topics/t", &header, b"1"), "invalid-header"),
+        (node.call("PATCH", "/v1/topics/t", &header, b"1"), "invalid-header"),
+        (node.call("DELETE", "/v1/topics/t", &header, b""), "invalid-header"),
+        (publish(&node, "1", &with_property("if-absent", "on")), "invalid-body"),
+        (
+            post(&node, "/v1/transactions", &json!({ "then": [put] })),
+            "invalid-body",
+        ),
+    ] {
+        let detail = answer.is_problem(400, kind);
+        assert!(detail.contains("write banyan-if-absent"), "{detail}");
+    }
+    assert_eq!(node.get("/v1/topics/t").text(), "{}");
+
+    // An import stores it as data.
+    node.call("PUT", "/v1/topics/t", &[header[0], ("Banyan-Verbatim", "true")], b"1");
+    assert_eq!(record(&node)["user_properties"], json!([["if-absent", "on"]]));
+}
+
+#[test]
 fn conditions_hold_however_they_are_written() {
     let node = Node::start();
     publish(&node, "0", &json!({ "if_present": true })).is_problem(412, "condition-failed");
@@ -89,7 +115,7 @@ fn conditions_hold_however_they_are_written() {
     for members in [
         json!({ "if_revision": revision + 1 }),
         json!({ "if_revision": 0 }),
-        with_property("if-absent", "on"),
+        with_property("banyan-if-absent", "on"),
         with_property("banyan-if-revision", "99"),
     ] {
         publish(&node, "no", &members).is_problem(412, "condition-failed");
@@ -101,14 +127,19 @@ fn conditions_hold_however_they_are_written() {
         node.call(
             method,
             "/v1/topics/t",
-            &[(USER_PROPERTY, "if-revision=99")],
+            &[(USER_PROPERTY, "banyan-if-revision=99")],
             body.as_bytes(),
         )
         .is_problem(412, "condition-failed");
     }
     publish(&node, "no", &json!({ "if_revision": revision, "if_absent": true })).is_problem(400, "invalid-body");
     assert_eq!(
-        publish(&node, "yes", &with_property("if-revision", &revision.to_string())).status,
+        publish(
+            &node,
+            "yes",
+            &with_property("banyan-if-revision", &revision.to_string())
+        )
+        .status,
         200
     );
     assert_eq!(
@@ -278,7 +309,7 @@ fn operations_of_a_transaction_take_details_and_refuse_conditions() {
     node.put("t", "kept");
     let run = |operation: Value| post(&node, "/v1/transactions", &json!({ "then": [operation] }));
     for operation in [
-        json!({ "put": { "topic": "t", "json": 1, "properties": { "user_properties": [["if-absent", "on"]] } } }),
+        json!({ "put": { "topic": "t", "json": 1, "properties": { "user_properties": [["banyan-if-absent", "on"]] } } }),
         json!({ "put": { "topic": "t", "json": 1, "properties": { "user_properties": [["timestamp", "5"]] } } }),
         json!({ "put": { "topic": "t", "json": 1, "timestamp": 5 } }),
         json!({ "delete": { "topic": "t", "if_revision": 9 } }),
@@ -291,8 +322,9 @@ fn operations_of_a_transaction_take_details_and_refuse_conditions() {
         run(json!({ "put": { "topic": "t", "json": 1, "message_expiry_s": 5 } })).is_problem(400, "invalid-body");
     assert!(detail.contains("Write `expiry_s`"), "{detail}");
     assert_eq!(node.get("/v1/topics/t").text(), "kept");
-    let answer =
-        run(json!({ "put": { "topic": "t", "json": 1, "expiry_s": 600, "user_properties": [["write-id", "1"]] } }));
+    let answer = run(
+        json!({ "put": { "topic": "t", "json": 1, "expiry_s": 600, "user_properties": [["banyan-write-id", "1"]] } }),
+    );
     assert_eq!(answer.json()["ignored"], json!(["then[0].write-id"]));
     assert!(record(&node)["expires_at"].is_u64());
     assert_eq!(record(&node).get("user_properties"), None);
@@ -356,11 +388,11 @@ fn a_json_patch_is_refused() {
 #[test]
 fn a_write_id_counts_once_and_is_not_stored() {
     let node = Node::start();
-    let first = publish(&node, "1", &with_property("write-id", "a")).json();
+    let first = publish(&node, "1", &with_property("banyan-write-id", "a")).json();
     assert_eq!(record(&node).get("user_properties"), None);
     node.put("t", "2");
     assert_eq!(publish(&node, "1", &json!({ "write_id": "a" })).json(), first);
-    let put = node.call("PUT", "/v1/topics/t", &[(USER_PROPERTY, "write-id=a")], b"1");
+    let put = node.call("PUT", "/v1/topics/t", &[(USER_PROPERTY, "banyan-write-id=a")], b"1");
     assert_eq!(put.json()["revision"], first["revision"]);
     assert_eq!(node.get("/v1/topics/t").text(), "2");
 }
@@ -419,7 +451,7 @@ fn an_import_of_an_export_keeps_small_timestamps_and_stored_control_properties()
         ("Banyan-Verbatim", "true"),
         ("Banyan-Timestamp", "2"),
         (USER_PROPERTY, "timestamp=1"),
-        (USER_PROPERTY, "if-present=on"),
+        (USER_PROPERTY, "banyan-if-present=on"),
     ];
     assert_eq!(source.call("PUT", "/v1/topics/t", &headers, b"null").status, 201);
     let export = run_at(&source.url, "export").stdout;

@@ -22,8 +22,8 @@ fn refused(client: &mut Client, publish: Publish) -> String {
     ack.reason_string.expect("a reason string")
 }
 
-/// `if-absent`, `if-present` and `if-revision` are evaluated at commit, whichever node received the message. A failed
-/// condition returns 0x83 with the current revision, 0 if there is no value; nothing is changed or delivered.
+/// `banyan-if-absent`, `banyan-if-present` and `banyan-if-revision` are evaluated at commit, whichever node received the
+/// message. A failed condition returns 0x83 with the current revision, 0 if there is no value; nothing is changed or delivered.
 #[test]
 fn conditional_publishes() {
     let nodes = Node::three();
@@ -35,42 +35,42 @@ fn conditional_publishes() {
     let with = |payload: &str, name: &str, value: &str| with_properties(state(topic, payload), &[(name, value)]);
 
     assert_eq!(
-        refused(&mut one, with("0", "if-present", "")),
+        refused(&mut one, with("0", "banyan-if-present", "")),
         "condition-failed: current revision 0"
     );
     assert_eq!(
-        refused(&mut one, with("0", "if-revision", "12")),
+        refused(&mut one, with("0", "banyan-if-revision", "12")),
         "condition-failed: current revision 0"
     );
-    let first = revision(&one.put(with("1", "if-absent", "")));
+    let first = revision(&one.put(with("1", "banyan-if-absent", "")));
     for value in ["", "on"] {
         assert_eq!(
-            refused(&mut other, with("no", "if-absent", value)),
+            refused(&mut other, with("no", "banyan-if-absent", value)),
             format!("condition-failed: current revision {first}")
         );
     }
     assert_eq!(
-        refused(&mut other, with("no", "if-revision", "0")),
+        refused(&mut other, with("no", "banyan-if-revision", "0")),
         format!("condition-failed: current revision {first}")
     );
-    let second = revision(&other.put(with("2", "if-revision", &first.to_string())));
+    let second = revision(&other.put(with("2", "banyan-if-revision", &first.to_string())));
     assert!(second > first);
     assert_eq!(
-        refused(&mut one, with("no", "if-revision", &first.to_string())),
+        refused(&mut one, with("no", "banyan-if-revision", &first.to_string())),
         format!("condition-failed: current revision {second}")
     );
-    let third = revision(&one.put(with("3", "if-present", "")));
+    let third = revision(&one.put(with("3", "banyan-if-present", "")));
     // Deletes support them too.
     assert_eq!(
-        refused(&mut other, with("", "if-revision", &second.to_string())),
+        refused(&mut other, with("", "banyan-if-revision", &second.to_string())),
         format!("condition-failed: current revision {third}")
     );
-    other.put(with("", "if-revision", &third.to_string()));
+    other.put(with("", "banyan-if-revision", &third.to_string()));
     assert_eq!(
-        refused(&mut one, with("", "if-present", "")),
+        refused(&mut one, with("", "banyan-if-present", "")),
         "condition-failed: current revision 0"
     );
-    one.put(with("4", "if-revision", "0"));
+    one.put(with("4", "banyan-if-revision", "0"));
 
     for payload in ["1", "2", "3", "", "4"] {
         let publish = follower.expect(topic, payload);
@@ -85,9 +85,12 @@ fn invalid_conditions_are_refused() {
     let node = Node::start();
     let mut client = node.client("client");
     for (properties, begins) in [
-        (&[("if-revision", "x")][..], "condition-invalid: "),
-        (&[("if-absent", "maybe")], "condition-invalid: "),
-        (&[("if-absent", ""), ("if-present", "")], "condition-invalid: "),
+        (&[("banyan-if-revision", "x")][..], "condition-invalid: "),
+        (&[("banyan-if-absent", "maybe")], "condition-invalid: "),
+        (
+            &[("banyan-if-absent", ""), ("banyan-if-present", "")],
+            "condition-invalid: ",
+        ),
         (&[("timestamp", "-1")], "timestamp-invalid: "),
         (&[("timestamp", "99999999999999999999")], "timestamp-ahead: "),
     ] {
@@ -221,7 +224,7 @@ fn future_and_invalid_timestamps_are_refused() {
     assert_eq!(reader.next().metadata.user_property("timestamp"), Some("soon"));
 }
 
-/// `annotate=on`: delivered retained values have `revision` and `timestamp`, which replace the publisher's own; PUBACK
+/// `banyan-annotate=on`: delivered retained values have `revision` and `timestamp`, which replace the publisher's own; PUBACK
 /// and SUBACK have `revision`. Non-retained messages have neither, and clients that did not request annotations receive
 /// none.
 #[test]
@@ -280,7 +283,7 @@ fn without_problem_information() {
     assert_eq!((suback.reason_string, suback.user_properties), (None, Vec::new()));
     let ack = client.write("p", "x");
     assert_eq!((ack.reason_string, ack.user_properties), (None, Vec::new()));
-    let failed = with_properties(state("p", "y"), &[("if-absent", "")]);
+    let failed = with_properties(state("p", "y"), &[("banyan-if-absent", "")]);
     let ack = client.publish(failed).expect("PUBACK");
     assert_eq!(ack.reason, ReasonCode::ImplementationSpecificError);
     assert_eq!((ack.reason_string, ack.user_properties), (None, Vec::new()));

@@ -1,4 +1,4 @@
-//! Control properties: their two spellings, and the names that subscribers never receive from a writer.
+//! Control properties: their spelling, and the names that subscribers never receive from a writer.
 
 use banyan_core::command::{Condition, Operation, Put};
 use banyan_mqtt::packet::{Publish, QoS, Will};
@@ -25,11 +25,11 @@ fn a_received_message_can_be_published_again() {
     let node = Node::start();
     let (mut reader, mut writer) = (node.client("reader"), node.client("writer"));
     reader.follow("t");
-    let properties = [("write-id", "1"), ("unit", "C")];
+    let properties = [("banyan-write-id", "1"), ("unit", "C")];
     writer.put(with_properties(state("t", "1"), &properties));
     let received = reader.expect("t", "1");
     assert_eq!(names(&received), ["unit"]);
-    assert!(!node.get("/v1/topics/t?view=record").1.contains("write-id"));
+    assert!(!node.get("/v1/topics/t?view=record").1.contains("banyan-write-id"));
     writer.write("t", "2");
     writer.put(Publish {
         metadata: received.metadata,
@@ -44,7 +44,7 @@ fn a_received_message_can_be_published_again() {
     };
     writer.publish_unacknowledged(unlogged).unwrap();
     assert_eq!(names(&reader.expect("t", "0")), ["unit"]);
-    writer.put(with_properties(state("t", ""), &[("write-id", "2")]));
+    writer.put(with_properties(state("t", ""), &[("banyan-write-id", "2")]));
     assert!(names(&reader.expect("t", "")).is_empty());
 
     let mut options = ConnectOptions::v5("mortal");
@@ -62,12 +62,12 @@ fn a_received_message_can_be_published_again() {
 }
 
 #[test]
-fn a_write_id_that_an_earlier_version_has_stored_is_not_delivered() {
+fn a_stored_write_id_is_not_delivered() {
     let node = Node::start();
     let put = Put {
         topic: "t".parse().unwrap(),
         payload: "1".into(),
-        metadata: user_properties(&[("write-id", "1"), ("unit", "C")]),
+        metadata: user_properties(&[("banyan-write-id", "1"), ("unit", "C")]),
         publisher: "old".into(),
         timestamp_us: None,
         expiry_s: None,
@@ -102,23 +102,56 @@ fn listed_names_belong_to_the_clients() {
     };
     let error = load("write_id").expect_err("an unknown name").to_string();
     assert!(error.contains("`write_id`") && error.contains("write-id"), "{error}");
-    let listed = load("write-id,where").unwrap().with_node_id(1).control_names;
+    let all = "annotate,timestamp,if-revision,if-absent,if-present,write-id,since,marker,consistency,deliver,where";
+    let listed = load(all).unwrap().with_node_id(1).control_names;
     let node = Node::start_with(|settings| settings.control_names = listed);
     let mut client = node.client("client");
-    client.subscribed(&SubscribeOptions::new("t").property("where", "kitchen"));
+    client.follow("t");
+    for (payload, timestamp) in [("1", "9"), ("2", "5")] {
+        client.put(with_properties(
+            state("t", payload),
+            &[("if-absent", "on"), ("timestamp", timestamp)],
+        ));
+        assert_eq!(names(&client.expect("t", payload)), ["if-absent", "timestamp"]);
+    }
+    let conditional = with_properties(state("t", "3"), &[("banyan-if-absent", "on")]);
+    assert!(refusal(&mut client, conditional).starts_with("condition-failed"));
+}
+
+#[test]
+fn other_names_without_the_prefix_have_no_meaning() {
+    let node = Node::start();
+    let mut options = ConnectOptions::v5("client");
+    options.connect.user_properties.push(property("annotate", "on"));
+    let mut client = node.connect(&options);
+    let subscribe = ["since", "marker", "consistency", "deliver", "where"]
+        .into_iter()
+        .fold(SubscribeOptions::new("t"), |options, name| {
+            options.property(name, "kitchen")
+        });
+    client.subscribed(&subscribe);
     for payload in ["1", "2"] {
         client.put(with_properties(state("t", payload), &[("write-id", "7")]));
         assert_eq!(names(&client.expect("t", payload)), ["write-id"]);
     }
     assert!(node.get("/v1/topics?details=true").1.contains("write-id"));
+}
 
-    client.subscribed(&SubscribeOptions::new("u").property("banyan-where", "$ > 1"));
-    for (payload, id) in [("1", "a"), ("2", "b"), ("2", "b"), ("3", "c")] {
-        client.put(with_properties(state("u", payload), &[("banyan-write-id", id)]));
+#[test]
+fn a_condition_without_the_prefix_is_refused() {
+    let node = Node::start();
+    let mut client = node.client("client");
+    client.write("t", "kept");
+    for name in ["if-revision", "if-absent", "if-present"] {
+        for payload in ["new", ""] {
+            let reason = refusal(&mut client, with_properties(state("t", payload), &[(name, "1")]));
+            assert!(
+                reason.starts_with(&format!("condition-invalid: write banyan-{name};")),
+                "{reason}"
+            );
+        }
     }
-    for payload in ["2", "3"] {
-        assert!(names(&client.expect("u", payload)).is_empty());
-    }
+    assert_eq!(node.get("/v1/topics/t").1, "kept");
 }
 
 #[test]
@@ -128,7 +161,7 @@ fn a_writer_cannot_imitate_revisions_and_resets() {
         (node.client("plain"), node.annotated("annotated"), node.client("marked"));
     plain.follow("t");
     annotated.follow("t");
-    marked.subscribed(&SubscribeOptions::new("t").property("marker", "on"));
+    marked.subscribed(&SubscribeOptions::new("t").property("banyan-marker", "on"));
     marked.expect("$SYS/marker", "");
     let own = [("revision", "999"), ("reset", "on"), ("reset-revision", "999")];
     let mut writer = node.client("writer");
@@ -209,12 +242,14 @@ fn a_condition_beside_a_transaction_is_refused() {
     let mut client = node.client("client");
     client.write("t", "kept");
     client.follow("reply");
-    client.put(transaction(
-        r#"{"then":[{"delete":{"topic":"t"}}]}"#,
-        "reply",
-        &[("if-absent", "on")],
-    ));
-    assert_eq!(client.next().metadata.content_type(), Some("application/problem+json"));
+    for name in ["banyan-if-absent", "if-absent"] {
+        client.put(transaction(
+            r#"{"then":[{"delete":{"topic":"t"}}]}"#,
+            "reply",
+            &[(name, "on")],
+        ));
+        assert_eq!(client.next().metadata.content_type(), Some("application/problem+json"));
+    }
     client.put(transaction(
         r#"{"then":[{"get":{"topic":"t"}}]}"#,
         "reply",

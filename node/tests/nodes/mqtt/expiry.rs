@@ -80,7 +80,7 @@ fn time_queued_for_slow_client_counts_towards_expiry() {
 fn copy_shows_no_replaced_value_at_a_marker() {
     let node = Node::start();
     let mut writer = node.client("writer");
-    let marked = |filter: &str| SubscribeOptions::new(filter).property("marker", "on");
+    let marked = |filter: &str| SubscribeOptions::new(filter).property("banyan-marker", "on");
     let pair = |name: &str| {
         [0, 600].map(|expiry_s| {
             let mut options = ConnectOptions::v5(&format!("{name}-{expiry_s}")).receive_maximum(1);
@@ -106,7 +106,7 @@ fn copy_shows_no_replaced_value_at_a_marker() {
             client.subscribed(&marked("none"));
         }
         for client in &mut resuming {
-            client.subscribed(&marked("c/#").property("since", "1"));
+            client.subscribed(&marked("c/#").property("banyan-since", "1"));
         }
         (node.topic_status("c/value") == 200).then_some([live, resuming])
     });

@@ -215,7 +215,7 @@ fn rumqttc_3_1_1() {
 #[test]
 fn rumqttc_5_0() {
     let nodes = Node::three();
-    let mut writer = New::connect(&nodes[0], "writer", &[("annotate", "on")]);
+    let mut writer = New::connect(&nodes[0], "writer", &[("banyan-annotate", "on")]);
     let properties = PublishProperties {
         payload_format_indicator: Some(1),
         message_expiry_interval: Some(1000),
@@ -229,7 +229,7 @@ fn rumqttc_5_0() {
     assert_eq!(reason, PubAckReason::Success);
     assert_eq!(annotations[0].0, "revision");
     let refused = PublishProperties {
-        user_properties: owned(&[("if-absent", "")]),
+        user_properties: owned(&[("banyan-if-absent", "")]),
         ..PublishProperties::default()
     };
     let (reason, text, _) = writer.publish("new/state", "294", refused);
@@ -245,7 +245,7 @@ fn rumqttc_5_0() {
     filter.retain_forward_rule = RetainForwardRule::OnEverySubscribe;
     let subscribe = SubscribeProperties {
         id: Some(77),
-        user_properties: owned(&[("marker", "on")]),
+        user_properties: owned(&[("banyan-marker", "on")]),
     };
     reader.subscribe(filter, subscribe);
     let publish = reader.message();

@@ -221,8 +221,8 @@ fn retained_messages_are_copied_with_their_time_but_transactions_are_not() {
     let mut device = node.client("device");
     device.put(with_properties(state("a/1", "new"), &[("timestamp", "2000")]));
     device.put(with_properties(state("a/1", "old"), &[("timestamp", "1000")]));
-    device.put(with_properties(event("a/2", "once"), &[("write-id", "1")]));
-    device.put(with_properties(event("a/2", "once"), &[("write-id", "1")]));
+    device.put(with_properties(event("a/2", "once"), &[("banyan-write-id", "1")]));
+    device.put(with_properties(event("a/2", "once"), &[("banyan-write-id", "1")]));
     device.put(transaction(
         r#"{"then":[{"put":{"topic":"a/3","payload":"3"}}]}"#,
         "answer",

@@ -13,7 +13,7 @@
 //! | [`resume`] | `since`, `marker`, `consistency`, expired snapshots |
 //! | [`conditions`] | `if-*`, timestamps, annotations |
 //! | [`control`] | names with `banyan-`; properties that subscribers never receive |
-//! | [`transactions`] | `$db/txn`, `write-id` |
+//! | [`transactions`] | `$db/txn`, `banyan-write-id` |
 //! | [`views`] | `$view/…` |
 //! | [`where_property`] | subscriptions with a condition |
 //! | [`expiry`] | Message Expiry Interval |

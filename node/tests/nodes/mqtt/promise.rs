@@ -153,7 +153,7 @@ impl Subscriber<'_> {
         for _ in 0..rounds {
             for (at, filter) in self.manner.filters.iter().enumerate() {
                 next_id += 1;
-                let mut options = SubscribeOptions::new(filter).property("marker", "on");
+                let mut options = SubscribeOptions::new(filter).property("banyan-marker", "on");
                 options.subscribe.subscription_id = Some(next_id);
                 self.subscribe(&mut client, &options, at, &mut record);
                 self.read_until_marker(&mut client, next_id, &mut record);
@@ -402,7 +402,7 @@ fn keep_the_promise(manners: &[Manner]) {
     let last = *history.keys().next_back().expect("changes");
     for node in &nodes {
         let mut reader = node.annotated("reader");
-        reader.subscribed(&SubscribeOptions::new("tree/#").property("marker", "on"));
+        reader.subscribed(&SubscribeOptions::new("tree/#").property("banyan-marker", "on"));
         let expected = tree_at(&history, "tree/#", last);
         for (topic, (revision, change)) in &expected {
             let publish = reader.expect(topic, &change.payload);

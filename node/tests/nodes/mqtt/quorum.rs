@@ -19,7 +19,7 @@ const ELECTION: Duration = Duration::from_secs(4);
 
 /// Two of three nodes are stopped. CONNECT is held, then closed without a CONNACK. A write of a connected client ends
 /// with DISCONNECT 0x89 and no acknowledgement (3.1.1: closed). SUBSCRIBE fails with 0x83 (3.1.1: 0x80), and the reason
-/// suggests `consistency=local`, which still works.
+/// suggests `banyan-consistency=local`, which still works.
 /// Shows 3.1.1 [MQTT-4.8.0-2].
 #[test]
 fn behaviour_without_quorum() {
@@ -68,11 +68,11 @@ fn behaviour_without_quorum() {
     let suback = subscriber.subscribe(&SubscribeOptions::new("q/#")).expect("SUBACK");
     assert_eq!(suback.reasons, [ReasonCode::ImplementationSpecificError]);
     let text = suback.reason_string.expect("a reason string");
-    assert!(text.contains("consistency=local"), "{text}");
+    assert!(text.contains("banyan-consistency=local"), "{text}");
     let suback = old_subscriber.subscribe(&SubscribeOptions::new("q/#")).expect("SUBACK");
     assert!(suback.reasons[0].is_failure());
 
-    subscriber.subscribed(&SubscribeOptions::new("q/#").property("consistency", "local"));
+    subscriber.subscribed(&SubscribeOptions::new("q/#").property("banyan-consistency", "local"));
     let found = [subscriber.next(), subscriber.next()].map(|publish| topic_of(&publish));
     assert_eq!(found, ["q/1", "q/2"]);
 }

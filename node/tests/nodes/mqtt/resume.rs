@@ -12,11 +12,11 @@ use crate::in_process::Node;
 
 fn since(filter: &str, revision: u64) -> SubscribeOptions {
     SubscribeOptions::new(filter)
-        .property("since", &revision.to_string())
-        .property("marker", "on")
+        .property("banyan-since", &revision.to_string())
+        .property("banyan-marker", "on")
 }
 
-/// `since=R0` sends each topic's latest change after R0, in the order of revisions, deletions as empty retained
+/// `banyan-since=R0` sends each topic's latest change after R0, in the order of revisions, deletions as empty retained
 /// messages; then live changes. R0 may come from any node.
 #[test]
 fn since_sends_only_changes() {
@@ -26,7 +26,7 @@ fn since_sends_only_changes() {
         writer.write(topic, "old");
     }
     let mut first = nodes[1].annotated("first");
-    let suback = first.subscribed(&SubscribeOptions::new("s/#").property("marker", "on"));
+    let suback = first.subscribed(&SubscribeOptions::new("s/#").property("banyan-marker", "on"));
     let seen = number_property(&suback.user_properties, "revision").expect("R");
     drop(first);
     writer.write("s/deleted", "");
@@ -64,7 +64,11 @@ fn since_sends_only_changes() {
         // Single topics, subscribed one after the other.
         let mut named = node.annotated("named");
         let single = filters(&["s/kept", "s/changed", "s/deleted", "s/none"]);
-        named.subscribed(&single.property("since", &seen.to_string()).property("marker", "on"));
+        named.subscribed(
+            &single
+                .property("banyan-since", &seen.to_string())
+                .property("banyan-marker", "on"),
+        );
         named.expect("s/changed", "new");
         named.expect("s/deleted", "");
         named.expect("$SYS/marker", "");
@@ -106,15 +110,18 @@ fn unreadable_requests_are_refused() {
     let mut client = node.client("client");
     for (name, value) in [("since", "yesterday"), ("marker", "please"), ("consistency", "strong")] {
         let suback = client
-            .subscribe(&filters(&["a", "b"]).property(name, value))
+            .subscribe(&filters(&["a", "b"]).property(&format!("banyan-{name}"), value))
             .expect("SUBACK");
         assert_eq!(suback.reasons, [ReasonCode::ImplementationSpecificError; 2]);
         let text = suback.reason_string.expect("a reason string");
-        assert!(text.starts_with(name), "{text}");
+        assert!(
+            text.starts_with(&format!("{name}-invalid: write banyan-{name}=")),
+            "{text}"
+        );
     }
 }
 
-/// `marker=on`: after the last retained message of all filters, an empty non-retained message to `$SYS/marker` with R
+/// `banyan-marker=on`: after the last retained message of all filters, an empty non-retained message to `$SYS/marker` with R
 /// and the identifier is sent, even if there was no retained message. Without the option there is no marker.
 #[test]
 fn end_marker_follows_retained_messages() {
@@ -122,7 +129,7 @@ fn end_marker_follows_retained_messages() {
     let mut client = node.client("client");
     client.write("m/1", "x");
     client.write("m/2", "x");
-    client.subscribed(&with_id(filters(&["m/2", "m/1", "none/#"]), 3).property("marker", "on"));
+    client.subscribed(&with_id(filters(&["m/2", "m/1", "none/#"]), 3).property("banyan-marker", "on"));
     client.expect("m/2", "x");
     client.expect("m/1", "x");
     let marker = client.expect("$SYS/marker", "");
@@ -130,9 +137,9 @@ fn end_marker_follows_retained_messages() {
     assert_eq!((marker.qos, marker.subscription_ids), (QoS::AtMostOnce, vec![3]));
     assert_eq!(marker.metadata.user_properties().count(), 1);
     let options = SubscribeOptions::new("m/#").each_filter(|filter| filter.retain_handling = RetainHandling::DoNotSend);
-    client.subscribed(&options.property("marker", "on"));
+    client.subscribed(&options.property("banyan-marker", "on"));
     client.expect("$SYS/marker", "");
-    client.subscribed(&SubscribeOptions::new("m/+").property("marker", "off"));
+    client.subscribed(&SubscribeOptions::new("m/+").property("banyan-marker", "off"));
     client.expect("m/1", "x");
     client.expect("m/2", "x");
     client.put(event("fence", ""));
@@ -141,15 +148,15 @@ fn end_marker_follows_retained_messages() {
     client.expect("fence", "end");
 }
 
-/// `consistency=local` and `linearizable` are both served while there is a quorum.
+/// `banyan-consistency=local` and `linearizable` are both served while there is a quorum.
 #[test]
 fn read_consistency_is_selectable() {
     let nodes = Node::three();
     nodes[0].client("writer").write("c", "x");
     let mut client = nodes[2].client("client");
-    client.subscribed(&SubscribeOptions::new("c").property("consistency", "linearizable"));
+    client.subscribed(&SubscribeOptions::new("c").property("banyan-consistency", "linearizable"));
     client.expect("c", "x");
-    client.subscribed(&SubscribeOptions::new("c").property("consistency", "local"));
+    client.subscribed(&SubscribeOptions::new("c").property("banyan-consistency", "local"));
     client.expect("c", "x");
 }
 

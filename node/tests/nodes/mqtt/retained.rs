@@ -208,7 +208,7 @@ fn publishing_to_dollar_topics_is_refused() {
     // with a wildcard.
     let mut wildcard = node.client("wildcard");
     wildcard.subscribed(&filters(&["#", "+/#", "+/marker", "$SYS/#"]));
-    client.subscribed(&SubscribeOptions::new("s").property("marker", "on"));
+    client.subscribed(&SubscribeOptions::new("s").property("banyan-marker", "on"));
     assert_eq!(topic_of(&client.next()), "$SYS/marker");
     client.put(event("fence", "end"));
     let received = wildcard.next();

@@ -50,7 +50,7 @@ fn a_number_that_would_have_no_effect_is_refused() {
     let mut writer = node.client("writer");
     let malformed = ["", "w", "w:", ":1", "w:0", "w:+1", "w:18446744073709551616"];
     let others = [
-        with_properties(state("t", "1"), &[("banyan-sequence", "w:1"), ("write-id", "1")]),
+        with_properties(state("t", "1"), &[("banyan-sequence", "w:1"), ("banyan-write-id", "1")]),
         with_properties(state("t", "1"), &[("banyan-sequense", "w:1")]),
         numbered(event("$db/txn", "{}"), "w:1"),
     ];

@@ -35,7 +35,7 @@ fn slow_client_ends_with_latest_values() {
         let mut options = ConnectOptions::v5("slow");
         options.connect.session_expiry_s = session_expiry_s;
         let mut slow = node.connect(&options);
-        let subscribe = SubscribeOptions::new("s/#").property("deliver", "latest");
+        let subscribe = SubscribeOptions::new("s/#").property("banyan-deliver", "latest");
         slow.subscribed(&subscribe.each_filter(|filter| filter.qos = qos));
         let mut writer = node.client("writer");
         let mut written = BTreeMap::new();

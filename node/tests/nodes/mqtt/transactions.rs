@@ -32,7 +32,7 @@ fn a_transaction_is_answered_and_repeated_at_any_node() {
     for node in &nodes[..2] {
         let mut client = annotated(node, "writer");
         client.follow("reply");
-        let ack = client.put(transaction(CREATE, "reply", &[("write-id", "1")]));
+        let ack = client.put(transaction(CREATE, "reply", &[("banyan-write-id", "1")]));
         assert_eq!(number_property(&ack.user_properties, "revision"), Some(1));
         assert_eq!(
             response(&mut client, "application/json"),
@@ -118,7 +118,7 @@ fn a_message_with_a_write_id_counts_once() {
     let nodes = Node::three();
     let mut reader = nodes[2].client("reader");
     reader.follow("#");
-    let once = |publish| with_properties(publish, &[("write-id", "7"), ("if-absent", "on")]);
+    let once = |publish| with_properties(publish, &[("banyan-write-id", "7"), ("banyan-if-absent", "on")]);
     for (node, client_id) in nodes.iter().zip(["first", "second"]) {
         let mut client = annotated(node, client_id);
         for (revision, publish) in [(1, state("value", "1")), (2, event("bell", "ring"))] {

@@ -34,7 +34,7 @@ fn row(key: impl std::fmt::Display) -> String {
 }
 
 fn marked(filter: &str) -> SubscribeOptions {
-    SubscribeOptions::new(filter).property("marker", "on")
+    SubscribeOptions::new(filter).property("banyan-marker", "on")
 }
 
 fn until_marker(client: &mut Client) -> Vec<Publish> {
@@ -139,20 +139,20 @@ fn since_continues_at_a_marker() {
         client.subscribed(&options);
         client
     };
-    let mut client = subscribe(with_id(marked(ROWS).property("consistency", "local"), 9));
+    let mut client = subscribe(with_id(marked(ROWS).property("banyan-consistency", "local"), 9));
     assert_eq!(client.next().subscription_ids, [9]);
     let marker = client.expect("$SYS/marker", "");
     assert_eq!(marker.metadata.user_property("filter"), Some(ROWS));
     let revision = number(&marker, "revision");
     writer.write("t/b", "40");
-    let mut client = subscribe(marked(ROWS).property("since", &revision.to_string()));
+    let mut client = subscribe(marked(ROWS).property("banyan-since", &revision.to_string()));
     assert_eq!(
         number(&client.expect("$view/v/rows/t/b", &row(40)), "revision"),
         revision + 1
     );
     client.expect("$SYS/marker", "");
     for since in ["1", "999"] {
-        let mut client = subscribe(marked(ROWS).property("since", since));
+        let mut client = subscribe(marked(ROWS).property("banyan-since", since));
         expect_reset(&mut client, ROWS);
         let resets = until_marker(&mut client)
             .into_iter()
@@ -283,7 +283,7 @@ fn views_are_read_only_unshared_and_limited() {
     );
     let suback = client.subscribe(&filters(&["$share/g/$view/v/rows/#"])).unwrap();
     assert_eq!(suback.reasons, [ReasonCode::SharedSubscriptionsNotSupported]);
-    client.subscribed(&filters(&["$view/#", "$view/+/rows/#", "$view/v/other"]).property("marker", "on"));
+    client.subscribed(&filters(&["$view/#", "$view/+/rows/#", "$view/v/other"]).property("banyan-marker", "on"));
     client.expect("$SYS/marker", "");
 
     let many = Vec::from_iter((0..=100).map(|at| format!("$view/none/rows/{at}")));

@@ -7,7 +7,7 @@ use banyan_testing::packets::{event, filters, with_id};
 use crate::in_process::Node;
 
 fn hot(filter: &str) -> SubscribeOptions {
-    SubscribeOptions::new(filter).property("where", "$ > 30")
+    SubscribeOptions::new(filter).property("banyan-where", "$ > 30")
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn refusals_name_their_reason() {
         options.connect.session_expiry_s = Some(expiry_s);
         let mut client = node.connect(&options);
         let suback = client
-            .subscribe(&filters(&[filter; 2]).property("where", condition))
+            .subscribe(&filters(&[filter; 2]).property("banyan-where", condition))
             .unwrap();
         assert_eq!(suback.reasons, [ReasonCode::ImplementationSpecificError; 2]);
         assert!(suback.reason_string.as_ref().unwrap().contains(reason), "{suback:?}");

@@ -395,11 +395,11 @@ impl Guest {
             });
             if version == ProtocolVersion::V5 && !filter.starts_with("$share") {
                 let options = [
-                    ("marker", "on"),
-                    ("since", "1"),
-                    ("deliver", "latest"),
-                    ("where", "$.value"),
-                    ("consistency", "local"),
+                    ("banyan-marker", "on"),
+                    ("banyan-since", "1"),
+                    ("banyan-deliver", "latest"),
+                    ("banyan-where", "$.value"),
+                    ("banyan-consistency", "local"),
                 ];
                 let (name, value) = options.choose(random).expect("options");
                 subscribe = subscribe.property(name, value);

@@ -390,7 +390,7 @@ fn acknowledged(ack: Ack) -> Response {
 }
 
 fn subscribed(client: &mut Client, filter: &str) -> Response {
-    let subscribe = SubscribeOptions::new(filter).property("marker", "on");
+    let subscribe = SubscribeOptions::new(filter).property("banyan-marker", "on");
     let suback = client.subscribe(&subscribe).expect("SUBACK");
     let reason = suback.reasons[0];
     let mut response = response(&Packet::SubAck(suback), reason);

@@ -43,12 +43,12 @@ fn expect_load(client: &mut Client, topics: &[&str], is_reset: bool) -> Load {
 }
 
 fn marked(filter: &str) -> SubscribeOptions {
-    SubscribeOptions::new(filter).property("marker", "on")
+    SubscribeOptions::new(filter).property("banyan-marker", "on")
 }
 
 fn resume(node: &Node, filter: &str, since: u64) -> Client {
     let mut client = node.connect(&login("ana", ANA));
-    client.subscribed(&marked(filter).property("since", &since.to_string()));
+    client.subscribed(&marked(filter).property("banyan-since", &since.to_string()));
     client
 }
 
@@ -100,7 +100,7 @@ fn connected_clients_with_markers_get_a_reset_when_rights_grow_or_shrink() {
         let mut options = login("ana", ANA);
         options.connect.session_expiry_s = expiry_s;
         let mut ana = node.connect(&options);
-        let both = with_id(filters(&["r/#", "s/#"]).property("marker", "on"), 1);
+        let both = with_id(filters(&["r/#", "s/#"]).property("banyan-marker", "on"), 1);
         ana.subscribed(&both);
         expect_load(&mut ana, &["r/a/1", "s/1"], false);
         ana.subscribed(&with_id(marked("t/#"), 2));

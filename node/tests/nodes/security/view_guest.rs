@@ -63,7 +63,7 @@ impl Guest {
         let mut options = self.options(ProtocolVersion::V5, &format!("view-{}", self.name));
         (options.connect.clean_start, options.connect.session_expiry_s) = (false, Some(3_600));
         let mut client = Client::connect_soon(self.mqtt[round % 3], &options);
-        client.subscribed(&SubscribeOptions::new("$view/all/rows/#").property("marker", "on"));
+        client.subscribed(&SubscribeOptions::new("$view/all/rows/#").property("banyan-marker", "on"));
         loop {
             let message = client.next();
             let rows = serde_json::from_slice::<Value>(&message.payload);

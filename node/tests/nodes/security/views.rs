@@ -140,7 +140,7 @@ fn subscriptions_are_judged_by_the_records() {
 
     add_user(&node, "curious", &["allow read $view/#"]);
     let mut client = node.connect(&login("curious", By::User("curious")));
-    let subscribe = filters(&["$view/#", "$view/all/rows/#", "$view/all/groups"]).property("marker", "on");
+    let subscribe = filters(&["$view/#", "$view/all/rows/#", "$view/all/groups"]).property("banyan-marker", "on");
     assert_eq!(
         client.subscribe(&subscribe).unwrap().reasons,
         [GrantedQoS1, GrantedQoS1, NotAuthorized]

@@ -6,7 +6,7 @@
 //! | [`lists`] | sessions and groups as an operator lists them |
 //! | [`selection`] | the details of a session, and selections of sessions |
 //! | [`ends`] | the cause of each ended connection |
-//! | [`offline`] | messages for offline clients: order, options, `deliver=latest`, expiry, gaps |
+//! | [`offline`] | messages for offline clients: order, options, `banyan-deliver=latest`, expiry, gaps |
 //! | [`failover`] | nodes killed and restarted |
 //! | [`unrecorded`] | messages that are sent before they are recorded; late acknowledgements |
 //! | [`retained`] | retained messages of a session |

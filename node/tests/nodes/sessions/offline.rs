@@ -140,7 +140,7 @@ fn in_flight_messages_are_resent_with_same_packet_id() {
 fn latest_value_per_topic_on_request() {
     let node = Node::start();
     let mut subscriber = resume(node.mqtt(), &session("s"), false);
-    subscriber.subscribed(&SubscribeOptions::new("a/#").property("deliver", "latest"));
+    subscriber.subscribed(&SubscribeOptions::new("a/#").property("banyan-deliver", "latest"));
     go_away(subscriber, &node, "s");
     let mut publisher = Client::connect_soon(node.mqtt(), &ConnectOptions::v5("p"));
     for round in 0..20 {

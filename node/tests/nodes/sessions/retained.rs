@@ -18,7 +18,7 @@ fn retained_messages_precede_changes() {
         publisher.write(topic, "before");
     }
     let mut subscriber = resume(node.mqtt(), &session("s"), false);
-    subscriber.subscribed(&SubscribeOptions::new("a/#").property("marker", "on"));
+    subscriber.subscribed(&SubscribeOptions::new("a/#").property("banyan-marker", "on"));
     for topic in ["a/1", "a/2", "a/3"] {
         assert!(subscriber.expect(topic, "before").retain);
     }

@@ -146,7 +146,7 @@ fn a_persistent_session_finishes_its_messages_after_unsubscribing() {
 fn a_replaced_value_in_flight_is_no_loss_to_retention() {
     let node = Node::start();
     let (mut publisher, mut client) = (node.client("p"), resume(node.mqtt(), &session("c"), false));
-    client.subscribed(&SubscribeOptions::new("a").property("deliver", "latest"));
+    client.subscribed(&SubscribeOptions::new("a").property("banyan-deliver", "latest"));
     for payload in ["old", "new"] {
         publisher.write("a", payload);
         next_unacknowledged(&mut client);

@@ -107,8 +107,8 @@ fn status_and_line(cluster: &Cluster, index: usize, path: &str, last_event_id: O
 fn is_reset(cluster: &Cluster, index: usize, revision: u64) -> bool {
     let mut client = Client::connect_soon(cluster.mqtt(index), &ConnectOptions::v5("reader"));
     let options = SubscribeOptions::new("#")
-        .property("since", &revision.to_string())
-        .property("marker", "on");
+        .property("banyan-since", &revision.to_string())
+        .property("banyan-marker", "on");
     client.subscribe(&options).expect("subscribed");
     loop {
         let message = client.next_message(TIMEOUT).expect("a message");

@@ -283,7 +283,7 @@ fn unavailable_closes_without_connack() {
 
 #[test]
 fn annotations_on_request() {
-    let user_properties = vec![user_property("annotate", "on")];
+    let user_properties = vec![user_property("banyan-annotate", "on")];
     let (harness, effects) = first(Connect {
         user_properties,
         ..connect(V5)

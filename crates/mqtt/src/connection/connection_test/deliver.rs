@@ -93,7 +93,7 @@ fn all_fields() {
     assert_eq!(publish, Some(plain));
 }
 
-/// Contract: with `annotate=on`, delivered state contains `revision` and `timestamp`; the latter replaces the
+/// Contract: with `banyan-annotate=on`, delivered state contains `revision` and `timestamp`; the latter replaces the
 /// publisher's.
 #[test]
 fn annotations() {

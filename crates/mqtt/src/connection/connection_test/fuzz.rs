@@ -83,21 +83,22 @@ fn write_property() -> impl Strategy<Value = (&'static str, &'static str)> {
         ("timestamp", "12.5"),
         ("timestamp", "-1"),
         ("timestamp", "x"),
-        ("if-absent", "on"),
+        ("banyan-if-absent", "on"),
+        ("banyan-if-present", "on"),
         ("if-present", "on"),
-        ("if-revision", "3"),
-        ("if-revision", "x"),
+        ("banyan-if-revision", "3"),
+        ("banyan-if-revision", "x"),
         ("k", "v"),
     ])
 }
 
 fn subscribe_property() -> impl Strategy<Value = (&'static str, &'static str)> {
     prop::sample::select(vec![
-        ("since", "1"),
-        ("since", "x"),
-        ("marker", "on"),
-        ("consistency", "local"),
-        ("deliver", "latest"),
+        ("banyan-since", "1"),
+        ("banyan-since", "x"),
+        ("banyan-marker", "on"),
+        ("banyan-consistency", "local"),
+        ("banyan-deliver", "latest"),
         ("k", "v"),
     ])
 }

@@ -78,7 +78,7 @@ impl Harness {
     }
 
     fn annotated() -> Self {
-        let user_properties = vec![(Bytes::from("annotate"), Bytes::from("on"))];
+        let user_properties = vec![(Bytes::from("banyan-annotate"), Bytes::from("on"))];
         Self::connected_with(
             ConnectionSettings::default(),
             Connect {

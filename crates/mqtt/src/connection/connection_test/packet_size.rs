@@ -5,10 +5,10 @@ use ProtocolVersion::V5;
 use super::*;
 use crate::packet::Unsubscribe;
 
-/// A connection with `annotate=on` to a client with a Maximum Packet Size of `bytes_max`.
+/// A connection with `banyan-annotate=on` to a client with a Maximum Packet Size of `bytes_max`.
 fn small(bytes_max: u32) -> Harness {
     let connect = Connect {
-        user_properties: vec![user_property("annotate", "on")],
+        user_properties: vec![user_property("banyan-annotate", "on")],
         maximum_packet_size: Some(bytes_max),
         ..connect(V5)
     };

@@ -195,7 +195,7 @@ fn unavailable_is_not_acknowledged() {
     }
 }
 
-/// Contract: with `annotate=on` PUBACK carries `revision`, and `superseded` where it applies.
+/// Contract: with `banyan-annotate=on` PUBACK carries `revision`, and `superseded` where it applies.
 #[test]
 fn annotated_acknowledgements() {
     let mut harness = Harness::annotated();
@@ -221,7 +221,7 @@ fn annotated_acknowledgements() {
 /// [MQTT-3.1.2-29]: with Request Problem Information 0 a PUBACK has neither reason string nor user properties.
 #[test]
 fn no_problem_information() {
-    let user_properties = vec![user_property("annotate", "on")];
+    let user_properties = vec![user_property("banyan-annotate", "on")];
     let silent = Connect {
         user_properties,
         request_problem_information: false,
@@ -268,7 +268,7 @@ fn acknowledgements_fit_into_the_packet_size_of_the_client() {
 #[test]
 fn timestamp_and_conditions_are_read() {
     let mut harness = Harness::connected(V5);
-    let publish = with_user_properties(&[("timestamp", "1.5"), ("if-revision", "3"), ("k", "v")], 1);
+    let publish = with_user_properties(&[("timestamp", "1.5"), ("banyan-if-revision", "3"), ("k", "v")], 1);
     let (_, operation) = proposed(&harness.publish(publish));
     let expected = Put {
         timestamp_us: Some(1_500_000),
@@ -282,13 +282,16 @@ fn timestamp_and_conditions_are_read() {
 #[test]
 fn malformed_conditions_are_refused_here() {
     let mut harness = Harness::connected(V5);
-    let effects = harness.publish(with_user_properties(&[("if-absent", "on"), ("if-present", "on")], 1));
-    let detail = "condition-invalid: if-absent, if-present and if-revision contradict each other; write one of them";
+    let effects = harness.publish(with_user_properties(
+        &[("banyan-if-absent", "on"), ("banyan-if-present", "on")],
+        1,
+    ));
+    let detail = "condition-invalid: banyan-if-absent, banyan-if-present and banyan-if-revision contradict each other; write one of them";
     assert_eq!(effects, [refusal(1, ReasonCode::ImplementationSpecificError, detail)]);
     let qos_0 = Publish {
         qos: QoS::AtMostOnce,
         packet_id: None,
-        ..with_user_properties(&[("if-revision", "x")], 1)
+        ..with_user_properties(&[("banyan-if-revision", "x")], 1)
     };
     assert_eq!(harness.publish(qos_0), []);
     let counters = harness.connection.counters();

@@ -272,7 +272,7 @@ fn back_pressure_of_3_1_1() {
     assert_eq!(harness.pubrel(1), [pubcomp(1, Success)]);
 }
 
-/// Contract: with `annotate=on` PUBREC carries `revision`.
+/// Contract: with `banyan-annotate=on` PUBREC carries `revision`.
 #[test]
 fn annotated_pubrec() {
     let mut harness = Harness::annotated();

@@ -53,10 +53,10 @@ fn all_options_reach_the_driver() {
         packet_id: 7,
         subscription_id: Some(42),
         user_properties: vec![
-            user_property("since", "5"),
-            user_property("marker", "on"),
-            user_property("consistency", "local"),
-            user_property("deliver", "latest"),
+            user_property("banyan-since", "5"),
+            user_property("banyan-marker", "on"),
+            user_property("banyan-consistency", "local"),
+            user_property("banyan-deliver", "latest"),
         ],
         filters: vec![
             options,
@@ -117,7 +117,7 @@ fn all_options_reach_the_driver() {
     assert_eq!(held, [("#".to_owned(), second), ("a/+".to_owned(), first)]);
 }
 
-/// Contract: with `annotate=on` SUBACK carries `revision`.
+/// Contract: with `banyan-annotate=on` SUBACK carries `revision`.
 #[test]
 fn annotated_suback() {
     let mut harness = Harness::annotated();
@@ -377,12 +377,12 @@ fn shared_subscriptions() {
     assert_eq!(harness.connection.subscriptions().count(), 3);
 }
 
-/// `deliver=latest` applies to the messages that one session has missed, so it is not valid for a group.
+/// `banyan-deliver=latest` applies to the messages that one session has missed, so it is not valid for a group.
 #[test]
 fn latest_of_a_shared_subscription_is_refused() {
     let mut harness = Harness::connected(V5);
     let packet = Subscribe {
-        user_properties: vec![user_property("deliver", "latest")],
+        user_properties: vec![user_property("banyan-deliver", "latest")],
         ..subscribe(1, &["$share/g/a", "a"])
     };
     let request = requested(&harness.subscribe(packet));
@@ -421,7 +421,7 @@ fn subscriptions_beyond_the_limits_are_refused() {
     assert_eq!(harness.connection.subscriptions().count(), 3);
 }
 
-/// Contract: without a quorum SUBSCRIBE returns 0x83 with a reason that contains `consistency=local`.
+/// Contract: without a quorum SUBSCRIBE returns 0x83 with a reason that contains `banyan-consistency=local`.
 #[test]
 fn no_quorum() {
     let mut harness = Harness::connected(V5);
@@ -432,7 +432,13 @@ fn no_quorum() {
                 suback.reasons,
                 [ReasonCode::ImplementationSpecificError, ReasonCode::TopicFilterInvalid]
             );
-            assert!(suback.reason_string.as_deref().unwrap().contains("consistency=local"));
+            assert!(
+                suback
+                    .reason_string
+                    .as_deref()
+                    .unwrap()
+                    .contains("banyan-consistency=local")
+            );
         }
         other => panic!("{other:?}"),
     }
@@ -444,7 +450,7 @@ fn no_quorum() {
 fn malformed_user_properties() {
     let mut harness = Harness::connected(V5);
     let packet = Subscribe {
-        user_properties: vec![user_property("since", "yesterday")],
+        user_properties: vec![user_property("banyan-since", "yesterday")],
         ..subscribe(1, &["a", "b"])
     };
     match &harness.subscribe(packet)[..] {
@@ -455,7 +461,7 @@ fn malformed_user_properties() {
                     .reason_string
                     .as_deref()
                     .unwrap()
-                    .starts_with("since-invalid: write since=N")
+                    .starts_with("since-invalid: write banyan-since=N")
             );
         }
         other => panic!("{other:?}"),

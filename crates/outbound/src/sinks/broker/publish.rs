@@ -3,7 +3,7 @@
 //! Another Banyan gets each value with its timestamp, and each message with a rising number, so that a repetition has no second
 //! effect. A number that has been refused or overtaken cannot be used again, so the rest of that batch is sent without numbers.
 
-use banyan_core::control::{self, Control, ControlNames, PropertyCarrier, SEQUENCE};
+use banyan_core::control::{self, Control, PropertyCarrier, SEQUENCE};
 use banyan_core::metadata::Metadata;
 use banyan_core::timestamp::format_timestamp_us;
 use banyan_mqtt::codec::encoded_len;
@@ -95,11 +95,12 @@ impl Broker {
     ) -> Result<Metadata, String> {
         let written = if session.peer.is_some() {
             // Stored properties are data, also if they have the name of a control property.
-            let is_control = |name: &str| match ControlNames::default().meaning(name) {
-                Some(Control::Timestamp) => name != Control::Timestamp.name(),
-                Some(control) => control.is_condition() || matches!(control, Control::WriteId | Control::Sequence),
-                None => name == CAME_FROM,
-            } || control::check_name(name, PropertyCarrier::Event).is_err();
+            let is_control = |name: &str| {
+                // The other cluster refuses a condition without `banyan-`. One of version 0.6 acts on it, and on `write-id`.
+                let is_bare = Control::named(name).is_some_and(|bare| bare.is_condition() || bare == Control::WriteId);
+                let is_refused = control::check_name(name, PropertyCarrier::Event).is_err();
+                is_bare || is_refused || Control::prefixed(name).is_some() || name == CAME_FROM
+            };
             let number = item
                 .key
                 .filter(|key| Some(*key) > self.refused_through)

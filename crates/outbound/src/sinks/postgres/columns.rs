@@ -8,7 +8,7 @@ use banyan_core::publisher;
 use banyan_service::jobs::local_node::NodeHandle;
 use banyan_service::jobs::sinks::{Content, Item};
 use banyan_service::read::feeds::Message;
-use banyan_service::read::record::{Shown, user_properties};
+use banyan_service::read::record::user_properties;
 use serde_json::{Map, Value, json};
 use tokio_postgres::types::Type;
 
@@ -30,7 +30,6 @@ pub(super) struct Columns<'a> {
 impl<'a> Columns<'a> {
     pub(super) fn of(items: &'a [Item], node: &NodeHandle) -> Self {
         let (mut columns, now_us) = (Self::default(), node.log_time_us());
-        let shown = Shown::whole(node.control_names());
         for item in items {
             let payload = match &item.content {
                 Content::Message(message) if message.retain() && message.payload().is_empty() => None,
@@ -53,7 +52,7 @@ impl<'a> Columns<'a> {
             columns.payload.push(payload);
             columns
                 .properties
-                .push(message.and_then(|message| properties(item, message, shown)));
+                .push(message.and_then(|message| properties(item, message)));
         }
         columns
     }
@@ -74,9 +73,9 @@ impl<'a> Columns<'a> {
 }
 
 /// The properties that `message` has, by their names in the HTTP API; `None` if it has none.
-fn properties(item: &Item, message: &Message, shown: Shown) -> Option<String> {
+fn properties(item: &Item, message: &Message) -> Option<String> {
     let metadata = message.metadata();
-    let pairs = user_properties(metadata, shown);
+    let pairs = user_properties(metadata);
     let members = [
         ("content_type", metadata.content_type().map(Value::from)),
         ("payload_format", metadata.payload_format().map(Value::from)),

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use banyan_api::past::{RevertAnswer, RevertedTopic};
 use banyan_core::command::EarlierValue;
 use banyan_core::command::Presence;
-use banyan_core::control::{Control, ControlNames};
+use banyan_core::control::{self, Control, ControlNames};
 use banyan_core::keyspace::{Scan, Selection, TopicRecord};
 use banyan_core::state::{HistoryError, Past, Reverted, StateSnapshot};
 use banyan_core::store::{Direction, StoreError};
@@ -184,7 +184,7 @@ impl Comparison {
 
     fn value_of(&self, record: &TopicRecord) -> EarlierValue {
         let is_of_write =
-            |name: &str| self.names.meaning(name) == Some(Control::Timestamp) || !self.names.is_delivered(name);
+            |name: &str| self.names.meaning(name) == Some(Control::Timestamp) || !control::is_delivered(name);
         EarlierValue {
             payload: record.payload(),
             metadata: record.metadata().without_user_properties(is_of_write),

@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::Response;
 use banyan_api::{VERBATIM_HEADER, timestamp};
 use banyan_core::command::{Condition, Operation};
-use banyan_core::control::{ControlNames, WriteProperties, both_conditions};
+use banyan_core::control::{self, WriteProperties, both_conditions};
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::state::Outcome;
@@ -66,7 +66,7 @@ impl Described {
             condition,
             mut metadata,
         } = message::write_properties(metadata, names).map_err(invalid)?;
-        let write_id = names.and_then(|names| names.take_write_id(&mut metadata));
+        let write_id = names.and_then(|_| control::take_write_id(&mut metadata));
         let in_headers = conditions::of_write(http, topic, request).await?;
         Ok(Self {
             condition: both_conditions(condition, in_headers).map_err(invalid)?,
@@ -244,7 +244,7 @@ pub(crate) fn describe(record: &TopicRecord, form: Form, headers: &mut HeaderMap
 
 /// Adds the headers of responses with the plain payload: its type and the user properties. They also prevent browsers
 /// from guessing the type and from running published content.
-pub(crate) fn describe_payload(metadata: &Metadata, names: ControlNames, headers: &mut HeaderMap) {
+pub(crate) fn describe_payload(metadata: &Metadata, headers: &mut HeaderMap) {
     // Room for these and those that follow, so that the map does not grow in steps.
     headers.reserve(12);
     let content_type = metadata
@@ -261,7 +261,10 @@ pub(crate) fn describe_payload(metadata: &Metadata, names: ControlNames, headers
         CONTENT_SECURITY_POLICY,
         HeaderValue::from_static("default-src 'none'; sandbox"),
     );
-    for (name, value) in metadata.user_properties().filter(|(name, _)| names.is_delivered(name)) {
+    for (name, value) in metadata
+        .user_properties()
+        .filter(|(name, _)| control::is_delivered(name))
+    {
         if let Ok(value) = HeaderValue::from_bytes(format!("{name}={value}").as_bytes()) {
             headers.append(BANYAN_USER_PROPERTY, value);
         }

@@ -135,7 +135,7 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
         }
     };
     position.rules = rules;
-    let shown = query.shown(&http.service, query.flag("values", true)?)?;
+    let shown = query.shown(query.flag("values", true)?)?;
     let mut reader = ChangeReader::new(Arc::clone(&http.access), filters, readable, shown, position);
     reader.condition = condition;
     reader.every = past.map(|past| Coverage::of(&past));

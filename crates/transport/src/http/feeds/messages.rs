@@ -34,7 +34,7 @@ pub(crate) async fn get(http: Caller, target: RequestTarget, headers: HeaderMap)
     }
     http.require_some_of_each(&filters)?;
     let rate = query.number_up_to("rate", RATE_MAX)?.unwrap_or(RATE_DEFAULT);
-    let shown = query.shown(&http.service, query.flag("values", true)?)?;
+    let shown = query.shown(query.flag("values", true)?)?;
     if http.service.drain().is_draining() {
         return Err(Failure::unavailable(
             "This node is shutting down and accepts no new streams. Use another node.",

@@ -43,7 +43,7 @@ const EXPIRES: Parameter = header(
 const VERBATIM: Parameter = header(
     banyan_api::VERBATIM_HEADER,
     Flag,
-    "Stores user properties such as `timestamp` and `if-absent` as data, without their meaning.",
+    "Stores user properties such as `timestamp` and `banyan-if-absent` as data, without their meaning.",
 );
 const IGNORED: Parameter = header(
     "Banyan-Ignored",

@@ -40,11 +40,7 @@ const ATTEMPTS_MAX: usize = 20;
 
 pub async fn list(http: Caller, target: RequestTarget) -> Answer {
     let query = target.query()?;
-    let (filter, after, shown) = (
-        query.filter()?,
-        query.topic("after")?,
-        query.shown(&http.service, true)?,
-    );
+    let (filter, after, shown) = (query.filter()?, query.topic("after")?, query.shown(true)?);
     let limit = query.number_up_to("limit", PAGE_TOPICS)?.unwrap_or(PAGE_TOPICS);
     http.require_some(filter.as_ref())?;
     let read = consistency::read(&http, &query).await?;

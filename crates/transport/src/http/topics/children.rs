@@ -46,7 +46,7 @@ async fn answer(http: &Caller, parent: Option<&str>, query: &Query, headers: &He
         }
         None => list::begin(http, listing(parent, query)?, query).await?,
     };
-    let shown = query.shown(&http.service, list.listing().values)?;
+    let shown = query.shown(list.listing().values)?;
     let mut permit = http.service.budgets().pages.take_soon(&http.access).await?;
     let found = list.next_children(parent, limit, beneath_max, &mut permit).await?;
     let last = found.items.last().filter(|_| found.more && keeps_snapshot);

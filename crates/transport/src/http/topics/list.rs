@@ -59,7 +59,7 @@ pub(crate) async fn get_root(http: Caller, target: RequestTarget, headers: Heade
     conditions::refuse_tags(&headers)?;
     let stream = accepts_ndjson(&headers);
     let limit = query.limit(stream)?;
-    let shown = query.shown(&http.service, true)?;
+    let shown = query.shown(true)?;
     if query.flag("count", false)? {
         refuse(
             &query,

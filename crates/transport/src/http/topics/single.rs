@@ -62,7 +62,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
     let shown = render::Shown {
         qos: query.flag("qos", false)?,
         json: query.flag("json", true)?,
-        ..render::Shown::whole(http.service.control_names())
+        ..render::Shown::whole()
     };
     let moment = moment::of(query)?;
     if topic.is_system() && moment.is_none() {
@@ -99,7 +99,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         ReadDecision::NotModified | ReadDecision::Send => match form {
             Form::Payload => {
                 let mut response = Response::new(Body::from(record.payload()));
-                headers::describe_payload(&record.metadata(), http.service.control_names(), response.headers_mut());
+                headers::describe_payload(&record.metadata(), response.headers_mut());
                 response
             }
             Form::Record => blocking::read(permit.is_some(), || {

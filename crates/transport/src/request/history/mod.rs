@@ -97,7 +97,7 @@ impl Pages {
         let readable = access.readable(Some(&selection.filter));
         let values = Values {
             past: snapshot.past(readable.filters())?,
-            shown: query.shown(service, has_values)?,
+            shown: query.shown(has_values)?,
             readable,
             selection,
         };

@@ -4,7 +4,6 @@ use banyan_api::problem::{Problem, ProblemKind};
 use banyan_api::publish::PublishAnswer;
 use banyan_api::transaction::{ListResult, Operation, OperationResult, TransactionAnswer};
 use banyan_api::write::{DeleteAnswer, DeleteFilterAnswer, PutAnswer};
-use banyan_core::control::ControlNames;
 use banyan_core::state::{Outcome, StepResult, Transacted};
 use banyan_runtime::blocking;
 use banyan_security::{Access, Permissions};
@@ -18,7 +17,6 @@ pub(crate) struct Layout {
     then: Vec<ResultKind>,
     otherwise: Vec<ResultKind>,
     ignored: Vec<String>,
-    names: ControlNames,
 }
 
 #[derive(Clone, Copy)]
@@ -28,7 +26,7 @@ enum ResultKind {
 }
 
 impl Layout {
-    pub(super) fn new(then: &[Operation], otherwise: &[Operation], names: ControlNames) -> Self {
+    pub(super) fn new(then: &[Operation], otherwise: &[Operation]) -> Self {
         let kind = |operation: &Operation| match operation {
             Operation::List(list) => ResultKind::List {
                 values: list.values.unwrap_or(true),
@@ -39,7 +37,6 @@ impl Layout {
             then: then.iter().map(kind).collect(),
             otherwise: otherwise.iter().map(kind).collect(),
             ignored: Vec::new(),
-            names,
         }
     }
 
@@ -73,9 +70,7 @@ impl Layout {
         let results = transacted.results.iter().zip(kinds).map(|both| match both {
             (StepResult::Written(outcome), _) => written(outcome, revision),
             (StepResult::Read { rows, more }, ResultKind::Single) => match rows.first() {
-                Some((topic, record)) => {
-                    OperationResult::Record(Box::new(item(topic, record, Shown::whole(self.names))))
-                }
+                Some((topic, record)) => OperationResult::Record(Box::new(item(topic, record, Shown::whole()))),
                 None if *more => omitted(),
                 None => OperationResult::Problem(topic_not_found().into_problem()),
             },

@@ -45,7 +45,7 @@ pub(super) fn transaction(requester: &Requester, body: &[u8]) -> Result<(Transac
     for (index, condition) in request.conditions.into_iter().enumerate() {
         tests.extend(tests_of(condition).map_err(|failure| failure.at("if", index))?);
     }
-    let mut layout = Layout::new(&request.then, &request.otherwise, requester.service.control_names());
+    let mut layout = Layout::new(&request.then, &request.otherwise);
     let partial = [&request.then, &request.otherwise].map(|operations| {
         let is_partial =
             |index: &usize| matches!(operations.get(*index), Some(api::Operation::Delete(delete)) if delete.partial);
@@ -175,7 +175,9 @@ fn message(
     if let Some(name) = message.unknown.first() {
         let advice = match names::meant_member(name) {
             _ if belongs_in_if(name) => ONLY_IN_IF.to_owned(),
-            Some("write_id") => "Send the whole transaction with Idempotency-Key, over MQTT with write-id.".to_owned(),
+            Some("write_id") => {
+                "Send the whole transaction with Idempotency-Key, over MQTT with banyan-write-id.".to_owned()
+            }
             Some(member) => format!("Write `{member}`."),
             None => "Remove it.".to_owned(),
         };

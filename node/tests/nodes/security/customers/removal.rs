@@ -141,7 +141,7 @@ fn a_new_tenant_of_the_same_name_finds_nothing() {
     );
     for since in ["0".to_owned(), then.to_string()] {
         let mut copy = shared.connect(&login("", acme));
-        copy.subscribed(&SubscribeOptions::new("acme/#").property("since", &since));
+        copy.subscribed(&SubscribeOptions::new("acme/#").property("banyan-since", &since));
         copy.put(event("acme/first", "new"));
         copy.expect("acme/first", "new");
     }

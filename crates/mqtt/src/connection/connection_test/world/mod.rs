@@ -84,7 +84,7 @@ impl World {
         is_replicated: bool,
     ) -> Self {
         let user_properties = if annotate {
-            vec![user_property("annotate", "on")]
+            vec![user_property("banyan-annotate", "on")]
         } else {
             Vec::new()
         };
