@@ -274,6 +274,7 @@ pub fn start<'scope>(
     };
     let mut all = all(target, attackers);
     all.retain(|(name, _)| name.contains(only));
+    assert!(!all.is_empty(), "BANYAN_ATTACK={only} selects no attack");
     all.into_iter().map(begin).collect()
 }
 

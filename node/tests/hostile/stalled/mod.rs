@@ -66,6 +66,12 @@ fn a_thousand_stalled_clients_of_each_kind_cause_no_election() {
     let count = number_from_environment("BANYAN_ATTACKERS", 1_000);
     let time = Duration::from_secs(number_from_environment("BANYAN_SECONDS", 4) as u64);
     let only = std::env::var("BANYAN_ATTACK").unwrap_or_default();
+    let kinds = Vec::from_iter(
+        clients::kinds()
+            .into_iter()
+            .filter(|kind| kind.to_string().contains(&only)),
+    );
+    assert!(!kinds.is_empty(), "BANYAN_ATTACK={only} selects no kind of client");
     let mut groups = memory::Groups::default();
     let scene = Scene::start(3);
     if let Some(parent) = std::env::var_os("BANYAN_CGROUP") {
@@ -79,10 +85,7 @@ fn a_thousand_stalled_clients_of_each_kind_cause_no_election() {
         scene.cluster.wait_for_leader() + 1,
         watch.restart_peak()
     );
-    for kind in clients::kinds()
-        .into_iter()
-        .filter(|kind| kind.to_string().contains(&only))
-    {
+    for kind in kinds {
         let served = scene.stall(&vec![kind; count], time);
         println!("{:>4} MiB, term {}, {served:.1?}: {kind}", watch.restart_peak(), term());
     }

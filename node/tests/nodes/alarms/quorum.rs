@@ -50,7 +50,8 @@ fn quorum_loss_and_recovery_reported_everywhere() {
     let status = cluster.status(0).expect("an answer without a quorum");
     assert!(alarm(&status, "no-quorum", 1).is_some(), "{:?}", status.alarms);
     assert_eq!(status.leader, None);
-    assert!(status.members.iter().all(|member| member.role == "voter"), "{status:?}");
+    let roles = Vec::from_iter(status.members.iter().map(|member| member.role.as_str()));
+    assert_eq!(roles, ["voter"; 3], "{status:?}");
     for lost in [2, 3] {
         let unreachable = wait::until("unreachable members", ALARM_TIMEOUT, || {
             alarm(&cluster.status(0)?, "unreachable", lost).cloned()

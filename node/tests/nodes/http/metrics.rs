@@ -145,7 +145,9 @@ fn metric_names_follow_conventions() {
         scrape.samples.len()
     );
     // Buckets are cumulative, and the last one equals the count.
-    for (sample, count) in scrape.samples.iter().filter(|(sample, _)| sample.contains("_count")) {
+    let counts = Vec::from_iter(scrape.samples.iter().filter(|(sample, _)| sample.contains("_count")));
+    assert!(!counts.is_empty(), "there is no histogram");
+    for (sample, count) in counts {
         let all = match sample.split_once("_count{") {
             Some((name, labels)) => format!("{name}_bucket{{{},le=\"+Inf\"}}", labels.trim_end_matches('}')),
             None => format!("{}_bucket{{le=\"+Inf\"}}", sample.trim_end_matches("_count")),

@@ -393,6 +393,13 @@ fn keep_the_promise(manners: &[Manner]) {
     });
     let mut messages = 0;
     for (manner, records) in manners.iter().zip(&records) {
+        // `check` finds no gap in a connection without live messages.
+        let has_live = records.iter().flatten().any(|got| matches!(got, Got::Live { .. }));
+        assert!(
+            has_live,
+            "a subscriber of {:?} has received no live message",
+            manner.filters
+        );
         for record in records {
             check(&history, *manner, record);
             messages += record.len();
