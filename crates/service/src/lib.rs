@@ -70,8 +70,10 @@ use self::cluster::readiness::{Readiness, WhileCopying};
 use self::cluster::status::Status;
 pub use self::cluster::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
 use self::health::metrics::ConnectionGauges;
+use self::jobs::alerts::Alerts;
 use self::jobs::sinks::Sinks;
 pub use self::layers::Layers;
+use self::objects::Objects;
 use self::read::documents::Documents;
 use self::read::feeds::Feeds;
 use self::read::lists::Lists;
@@ -150,16 +152,18 @@ parts! {
     events: Arc<Events>,
     /// Lists of topics.
     lists: Arc<Lists>,
-    /// The common part of live queries.
-    queries: objects::live::Queries,
+    /// Queries of objects.
+    objects: Arc<Objects>,
     /// Change feeds and message streams.
-    feeds: Feeds,
+    feeds: Arc<Feeds>,
     /// The indexes of views.
     views: Arc<Views>,
     /// The documents of sync.
     documents: Arc<Documents>,
     /// The sinks.
     sinks: Arc<Sinks>,
+    /// The alerts.
+    alerts: Arc<Alerts>,
     /// The keep rules.
     keeps: Keeps,
     /// MQTT clients.
@@ -231,11 +235,16 @@ impl Service {
             settings.identity.clone(),
         ));
         let levels = Arc::new(Levels::new(layers, &status));
+        let lists = Arc::new(Lists::new(layers, settings.snapshot_lease, settings.read_timeout));
+        let feeds = Arc::new(Feeds::new(layers, &reader));
+        let objects = Arc::new(Objects::new(layers, &lists, &feeds));
+        let alerts = Arc::new(Alerts::new(layers, &reader));
         let parts = Parts {
             writer: Writer::new(layers),
-            lists: Arc::new(Lists::new(layers, settings.snapshot_lease, settings.read_timeout)),
-            queries: objects::live::Queries::default(),
-            feeds: Feeds::new(layers, &reader),
+            objects,
+            lists,
+            feeds,
+            alerts,
             documents: Arc::new(Documents::new(layers)),
             sinks: Arc::new(Sinks::new(layers, settings.retention)),
             keeps: Keeps::new(layers),
@@ -297,7 +306,7 @@ impl Service {
         tasks.spawn("load statistics", Arc::clone(&parts.load_statistics).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
         tasks.spawn("job placement", jobs::scheduler::keep_spreading(self.clone()));
-        tasks.spawn("alerts", jobs::alerts::keep_running(self.clone()));
+        tasks.spawn("alerts", Arc::clone(&parts.alerts).keep_running());
         tasks.spawn("alarms of drops", health::accounting::keep_watching(layers.clone()));
         tasks.spawn("alarms of jobs", jobs::scheduler::keep_watching(self.clone()));
         tasks.spawn(

@@ -54,7 +54,7 @@ impl Service {
         self.views().gather(families);
         crate::jobs::scheduler::gather(self, families);
         self.keeps().gather(families);
-        self.queries().gather(self.lists(), families);
+        self.objects().gather(families);
         families.add([
             gauge("banyan_state_layer", seen.layer_bytes, "Changes in memory that are not in a checkpoint yet.").bytes(),
             gauge("banyan_change_ring", seen.ring_bytes, "Recent changes kept in memory until they are dispatched to subscribers.").bytes(),

@@ -69,6 +69,14 @@ impl Writer {
             .unwrap_or_else(|_| Err(ProposeError::Unknown("the node is stopping".to_owned())))
     }
 
+    /// Proposes `operation` with all rights, and waits for its outcome.
+    pub(crate) async fn write_as_node(&self, operation: Operation) -> Reply {
+        match operation {
+            Operation::Sync(change) => self.change_sync(&Access::free(), *change).await,
+            other => self.write(&Access::free(), other).await,
+        }
+    }
+
     /// Proposes `change` until it is not deferred, and returns its outcome.
     ///
     /// # Errors

@@ -11,8 +11,8 @@ use banyan_document::query::{self, Field, Goal, Order, Selection};
 use banyan_runtime::blocking;
 use banyan_security::Access;
 use banyan_service::Service;
+use banyan_service::objects::Roots;
 use banyan_service::objects::live::LiveQuery;
-use banyan_service::read::lists::Roots;
 
 use super::failure::Failure;
 use super::query::Query;
@@ -64,8 +64,14 @@ pub(crate) async fn follow(
         ));
     }
     let question = Arc::new(question(service, access, query).await?);
-    LiveQuery::new(service, access, roots, (question, query.bytes()), revision_min)
-        .map_err(|error| Failure::of_query(access, error))
+    LiveQuery::new(
+        service.objects(),
+        access,
+        roots,
+        (question, query.bytes()),
+        revision_min,
+    )
+    .map_err(|error| Failure::of_query(access, error))
 }
 
 /// The next message of `live` as JSON, or the reason for its end.

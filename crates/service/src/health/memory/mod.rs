@@ -160,7 +160,10 @@ pub(crate) async fn keep_bounding(service: Service) {
         } else {
             COLUMNS_SHARE
         };
-        (service.lists().columns).trim(usize::try_from(usage.limit_bytes / share).unwrap_or(usize::MAX));
+        service
+            .objects()
+            .columns()
+            .trim(usize::try_from(usage.limit_bytes / share).unwrap_or(usize::MAX));
         // Afterwards, since it can take long on a busy processor.
         of_snapshots = end_first_pages(&service, &usage).await;
         if pressure >= Pressure::PausedReaders {

@@ -1,7 +1,5 @@
 //! Adds up the memory of each part of a node. Parts of many small items are estimated from their number.
 
-use std::sync::atomic::Ordering;
-
 use banyan_budget::{MemoryUsage, Part};
 use banyan_core::topic::TopicFilter;
 use banyan_runtime::memory::Resident;
@@ -59,11 +57,8 @@ pub(super) fn measure(service: &Service, allocator_bytes: Option<u64>) -> Memory
             (idle_bytes + layers.origin.waiting_bytes()) as u64 + budgets.memory.reserved_bytes()
         }
         Part::Views => rounded(views.change_bytes) + indexes.cache_bytes + indexes.table_bytes,
-        Part::Columns => rounded(service.lists().columns.bytes()),
-        Part::Queries => {
-            let alert_bytes = service.queries().alert_bytes.load(Ordering::Relaxed);
-            budgets.results.taken_count() + budgets.steps.taken_count() + alert_bytes
-        }
+        Part::Columns => rounded(service.objects().columns().bytes()),
+        Part::Queries => budgets.results.taken_count() + budgets.steps.taken_count() + service.alerts().bytes(),
         Part::Functions => function_bytes,
         Part::Allocator => allocator_bytes.or_else(ask_allocator).unwrap_or(0),
     });

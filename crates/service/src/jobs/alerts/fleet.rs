@@ -12,7 +12,8 @@ use banyan_document::{Fit, Folded, Members, Object};
 
 use super::member::{Member, Stored, Turn, Written};
 use super::schedule::{NEVER, RANGE_OBJECTS, Range, Schedule, key_of};
-use crate::read::lists::{Needs, ObjectRows, Roots, Row};
+use crate::objects::{Needs, ObjectRows, Roots};
+use crate::read::lists::Row;
 
 /// Topics that are read at a time, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (128, 256 * 1024);

@@ -16,7 +16,7 @@ use super::AlertKind;
 use super::fleet::Gathered;
 use super::schedule::NEVER;
 use crate::jobs::JobKind;
-use crate::read::lists::Needs;
+use crate::objects::Needs;
 
 /// The moment of a turn, and its result so far.
 pub(super) struct Turn {

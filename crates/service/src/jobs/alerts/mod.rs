@@ -25,9 +25,38 @@ mod fleet;
 mod kind;
 mod member;
 mod monitor;
-pub mod raised;
+mod raised;
 mod runner;
 mod schedule;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 pub use self::kind::{AlertKind, describe};
-pub(crate) use self::runner::keep_running;
+use crate::layers::Layers;
+use crate::read::reader::Reader;
+use crate::write::writer::Writer;
+
+/// Runs the alerts of this node, and lists the raised ones of the cluster.
+pub struct Alerts {
+    layers: Layers,
+    reader: Arc<Reader>,
+    writer: Writer,
+    bytes: AtomicU64,
+}
+
+impl Alerts {
+    pub(crate) fn new(layers: &Layers, reader: &Arc<Reader>) -> Self {
+        Self {
+            layers: layers.clone(),
+            reader: Arc::clone(reader),
+            writer: Writer::new(layers),
+            bytes: AtomicU64::new(0),
+        }
+    }
+
+    /// The memory of the alerts that this node runs, after their last turn.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+}

@@ -13,7 +13,7 @@ use banyan_core::topic::TopicFilter;
 
 use super::fleet::Fleet;
 use super::member::{Member, Turn};
-use crate::read::lists::Roots;
+use crate::objects::Roots;
 use crate::read::record::weight;
 
 /// Changes that are read at a time, and their approximate size in bytes.

@@ -14,8 +14,9 @@ use banyan_security::Access;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::Service;
-use crate::read::lists::{ListError, QueryError};
+use super::Alerts;
+use crate::objects::QueryError;
+use crate::read::lists::ListError;
 
 /// Topics that are read with one permit, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (2_048, 256 * 1024);
@@ -32,71 +33,76 @@ fn payload_of(record: &TopicRecord) -> Option<Payload<'_>> {
     serde_json::from_slice(record.payload_bytes()).ok()
 }
 
-/// The first `limit` of all alerts, or `only` of the one with that name, as far as they fit into a result.
-///
-/// # Errors
-/// The store cannot be read, or other clients take all permits.
-pub async fn list(
-    service: &Service,
-    access: &Arc<Access>,
-    snapshot: StateSnapshot,
-    only: Option<&str>,
-    limit: usize,
-) -> Result<RaisedAlerts, QueryError> {
-    let mut answer = RaisedAlerts {
-        revision: snapshot.revision,
-        now: service.log_time_us(),
-        ..RaisedAlerts::default()
-    };
-    let (pages, mut oldest) = (&service.budgets().pages, BinaryHeap::<(String, TopicName)>::new());
-    let alerts = snapshot.definitions().alerts.iter();
-    for (name, alert) in alerts.filter(|(name, _)| only.is_none_or(|only| only == *name)) {
-        let Some(topics) = alert.input.place.topics() else {
-            continue;
+impl Alerts {
+    /// The first `limit` of all alerts, or `only` of the one with that name, as far as they fit into a result.
+    ///
+    /// # Errors
+    /// The store cannot be read, or other clients take all permits.
+    pub async fn raised(
+        &self,
+        access: &Arc<Access>,
+        snapshot: StateSnapshot,
+        only: Option<&str>,
+        limit: usize,
+    ) -> Result<RaisedAlerts, QueryError> {
+        let mut answer = RaisedAlerts {
+            revision: snapshot.revision,
+            now: self.layers.replica.log_time_us(),
+            ..RaisedAlerts::default()
         };
-        let readable = access.readable(Some(&topics));
-        let filters = readable.filters().unwrap_or_default();
-        answer.filters.extend(filters.iter().map(ToString::to_string));
-        let mut scan = readable.narrow(snapshot.scan(Selection::Filter(topics), Direction::Ascending));
-        let mut has_more = alert.input.raised > 0 && !filters.is_empty();
-        while has_more {
-            let (permit, name) = (pages.take_soon(access).await?, name.clone());
-            let found;
-            (found, scan) = blocking::run_in_background(move || {
-                let (_permit, mut rows) = (permit, Vec::new());
-                let read = scan.next_chunk(CHUNK.0, CHUNK.1, &mut rows);
-                rows.retain(|(_, record)| record.alert() == Some(&name));
-                let keys = (rows.iter())
-                    .filter_map(|(topic, record)| Some((payload_of(record)?.since.to_owned(), topic.detach())));
-                (read.map(|has_more| (has_more, Vec::from_iter(keys))), scan)
-            })
-            .await;
-            let keys;
-            (has_more, keys) = found.map_err(ListError::from)?;
-            answer.count += keys.len() as u64;
-            oldest.extend(keys);
-            while oldest.len() > limit {
-                oldest.pop();
+        let (pages, mut oldest) = (
+            &self.layers.broker.budgets().pages,
+            BinaryHeap::<(String, TopicName)>::new(),
+        );
+        let alerts = snapshot.definitions().alerts.iter();
+        for (name, alert) in alerts.filter(|(name, _)| only.is_none_or(|only| only == *name)) {
+            let Some(topics) = alert.input.place.topics() else {
+                continue;
+            };
+            let readable = access.readable(Some(&topics));
+            let filters = readable.filters().unwrap_or_default();
+            answer.filters.extend(filters.iter().map(ToString::to_string));
+            let mut scan = readable.narrow(snapshot.scan(Selection::Filter(topics), Direction::Ascending));
+            let mut has_more = alert.input.raised > 0 && !filters.is_empty();
+            while has_more {
+                let (permit, name) = (pages.take_soon(access).await?, name.clone());
+                let found;
+                (found, scan) = blocking::run_in_background(move || {
+                    let (_permit, mut rows) = (permit, Vec::new());
+                    let read = scan.next_chunk(CHUNK.0, CHUNK.1, &mut rows);
+                    rows.retain(|(_, record)| record.alert() == Some(&name));
+                    let keys = (rows.iter())
+                        .filter_map(|(topic, record)| Some((payload_of(record)?.since.to_owned(), topic.detach())));
+                    (read.map(|has_more| (has_more, Vec::from_iter(keys))), scan)
+                })
+                .await;
+                let keys;
+                (has_more, keys) = found.map_err(ListError::from)?;
+                answer.count += keys.len() as u64;
+                oldest.extend(keys);
+                while oldest.len() > limit {
+                    oldest.pop();
+                }
             }
         }
+        let permit = pages.take_soon(access).await?;
+        blocking::run_in_background(move || {
+            let (_permit, mut bytes) = (permit, 0);
+            for (_, topic) in oldest.into_sorted_vec() {
+                let Some(record) = snapshot
+                    .get(&topic)
+                    .map_err(ListError::from)?
+                    .filter(|_| bytes < RESULT_BYTES_MAX)
+                else {
+                    break;
+                };
+                bytes += 2 * topic.len() + record.payload_bytes().len();
+                answer.items.extend(item(&snapshot, &topic, &record));
+            }
+            Ok(answer)
+        })
+        .await
     }
-    let permit = pages.take_soon(access).await?;
-    blocking::run_in_background(move || {
-        let (_permit, mut bytes) = (permit, 0);
-        for (_, topic) in oldest.into_sorted_vec() {
-            let Some(record) = snapshot
-                .get(&topic)
-                .map_err(ListError::from)?
-                .filter(|_| bytes < RESULT_BYTES_MAX)
-            else {
-                break;
-            };
-            bytes += 2 * topic.len() + record.payload_bytes().len();
-            answer.items.extend(item(&snapshot, &topic, &record));
-        }
-        Ok(answer)
-    })
-    .await
 }
 
 fn item(snapshot: &StateSnapshot, topic: &TopicName, record: &TopicRecord) -> Option<RaisedAlert> {

@@ -4,6 +4,7 @@
 //! or never will, so the next turn sees their result.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -18,13 +19,14 @@ use banyan_runtime::blocking;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::AlertKind;
 use super::kind::AlertReport;
 use super::member::Turn;
 use super::monitor::{Assigned, Monitor};
-use crate::Service;
-use crate::jobs::local_node::LocalNode;
+use super::{AlertKind, Alerts};
 use crate::jobs::{JobKind, encode};
+use crate::layers::Layers;
+use crate::read::reader::{Consistency, Reader};
+use crate::write::writer::Writer;
 
 /// The time between two turns, unless work is left. The changes within it cost each object one judgement.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -35,8 +37,10 @@ const COMMAND_MAX: (usize, usize) = (512, 128 * 1024);
 /// A clock that has gone back by less than this stands still, microseconds.
 const CLOCK_SLACK_US: u64 = 1_000_000;
 
-struct Runner {
-    service: Service,
+struct Runner<'a> {
+    layers: &'a Layers,
+    reader: &'a Reader,
+    writer: &'a Writer,
     monitor: Monitor,
     /// The log time of the last turn, microseconds.
     now_us: u64,
@@ -49,36 +53,40 @@ struct Runner {
     reported_at: Instant,
 }
 
-/// Never returns.
-pub(crate) async fn keep_running(service: Service) {
-    let mut runner = Runner {
-        service,
-        monitor: Monitor::default(),
-        now_us: 0,
-        refuses_since: None,
-        refused_until_us: 0,
-        error: None,
-        reported_at: Instant::now(),
-    };
-    loop {
-        let next_at = Instant::now() + INTERVAL;
-        let has_work_left = runner.take_turn().await;
-        (runner.service.queries().alert_bytes).store(runner.monitor.bytes() as u64, Ordering::Relaxed);
-        runner.report().await;
-        if !has_work_left {
-            sleep_until(next_at).await;
+impl Alerts {
+    /// Never returns.
+    pub(crate) async fn keep_running(self: Arc<Self>) {
+        let mut runner = Runner {
+            layers: &self.layers,
+            reader: &self.reader,
+            writer: &self.writer,
+            monitor: Monitor::default(),
+            now_us: 0,
+            refuses_since: None,
+            refused_until_us: 0,
+            error: None,
+            reported_at: Instant::now(),
+        };
+        loop {
+            let next_at = Instant::now() + INTERVAL;
+            let has_work_left = runner.take_turn().await;
+            self.bytes.store(runner.monitor.bytes() as u64, Ordering::Relaxed);
+            runner.report().await;
+            if !has_work_left {
+                sleep_until(next_at).await;
+            }
         }
     }
 }
 
-impl Runner {
+impl Runner<'_> {
     /// Returns whether the next turn should follow at once.
     async fn take_turn(&mut self) -> bool {
-        self.advance_clock(self.service.log_time_us());
+        self.advance_clock(self.layers.replica.log_time_us());
         let may_judge = self.follow_refusal();
         let (assigned, revision) = (
-            self.assigned(&self.service.definitions()),
-            self.service.0.layers.replica.applied().revision,
+            self.assigned(&self.layers.replica.definitions()),
+            self.layers.replica.applied().revision,
         );
         if assigned.is_empty() {
             (self.monitor, self.error) = (Monitor::default(), None);
@@ -89,13 +97,13 @@ impl Runner {
             return false;
         }
         // Until then, a command of this node's former process can still take effect.
-        if !*self.service.0.layers.origin.is_open().borrow() {
+        if !*self.layers.origin.is_open().borrow() {
             return false;
         }
-        let Ok(snapshot) = self.service.read().await else {
+        let Ok(snapshot) = self.reader.read(Consistency::Linearizable).await else {
             return false;
         };
-        if snapshot.log_time_us > self.now_us || self.service.log_time_us() + CLOCK_SLACK_US < self.now_us {
+        if snapshot.log_time_us > self.now_us || self.layers.replica.log_time_us() + CLOCK_SLACK_US < self.now_us {
             self.advance_clock(snapshot.log_time_us);
         }
         let (assigned, revision) = (self.assigned(snapshot.definitions()), snapshot.revision);
@@ -137,7 +145,7 @@ impl Runner {
 
     /// Returns whether the cluster accepts writes.
     fn follow_refusal(&mut self) -> bool {
-        if self.service.alarms().refusal().is_some() {
+        if self.layers.alarms.refusal().is_some() {
             self.refuses_since.get_or_insert_with(Instant::now);
             return false;
         }
@@ -148,7 +156,7 @@ impl Runner {
     }
 
     fn assigned(&self, definitions: &Definitions) -> Assigned {
-        let own = (definitions.alerts.iter()).filter(|(_, alert)| alert.node_id == self.service.node_id());
+        let own = (definitions.alerts.iter()).filter(|(_, alert)| alert.node_id == self.layers.replica.node_id());
         let mut assigned = Assigned::from_iter(own.map(|(name, alert)| (name.clone(), alert.clone())));
         for AlertJob { input, .. } in assigned.values_mut() {
             input.ages_from_us = input.ages_from_us.max(self.refused_until_us);
@@ -166,14 +174,15 @@ impl Runner {
         if !transitions.is_empty() && !self.is_time_logged() {
             self.pass_barrier(assigned).await;
         }
-        let (service, is_timely, mut writes) = (&self.service, self.is_time_logged(), Vec::new());
+        let is_timely = self.is_time_logged();
+        let mut writes = Vec::new();
         let (mut is_complete, mut is_unknown) = (true, false);
         for (name, objects) in transitions {
             let Some(alert) = assigned.get(&name) else { continue };
             for objects in commands_of(objects.into_values()) {
                 let roots = Vec::from_iter(objects.iter().map(|object| object.root.clone()));
                 if is_timely {
-                    let write = service.write(self.command(&name, alert, objects).into());
+                    let write = self.writer.write_as_node(self.command(&name, alert, objects).into());
                     writes.push(async move { (alert, roots, write.await) });
                 } else {
                     self.monitor.retry(alert, &roots, self.now_us);
@@ -200,7 +209,7 @@ impl Runner {
 
     /// Whether the log has about reached the time of the last turn.
     fn is_time_logged(&self) -> bool {
-        self.service.0.layers.replica.applied().log_time_us + CLOCK_SLACK_US >= self.now_us
+        self.layers.replica.applied().log_time_us + CLOCK_SLACK_US >= self.now_us
     }
 
     /// Proposes a command without effect. Returns whether it was applied, which happens after the earlier commands of this node.
@@ -213,14 +222,14 @@ impl Runner {
             revision: 0,
             ..self.command(name, alert, Vec::new())
         };
-        self.service.write(barrier.into()).await.is_ok()
+        self.writer.write_as_node(barrier.into()).await.is_ok()
     }
 
     fn command(&self, name: &str, alert: &AlertJob, objects: Vec<Transition>) -> Transitions {
         Transitions {
             name: name.to_owned(),
             revision: alert.revision,
-            node_id: self.service.node_id(),
+            node_id: self.layers.replica.node_id(),
             ages_from_us: alert.input.ages_from_us,
             objects,
         }
@@ -230,11 +239,11 @@ impl Runner {
     /// restarted node does not know.
     async fn report(&mut self) {
         let (is_due, mut writes) = (self.reported_at.elapsed() >= REPORT_INTERVAL, Vec::new());
-        let definitions = self.service.definitions();
+        let definitions = self.layers.replica.definitions();
         let assigned = self.assigned(&definitions);
         for (name, alert) in assigned.iter().filter(|(_, alert)| !alert.input.is_deleted) {
             if (definitions.alerts.get(name)).is_some_and(|stored| stored.input.ages_from_us < self.refused_until_us) {
-                writes.push(self.service.write(self.command(name, alert, Vec::new()).into()));
+                writes.push(self.writer.write_as_node(self.command(name, alert, Vec::new()).into()));
             }
             let stored = AlertKind::shown(alert).1;
             let progress = match &self.error {
@@ -246,8 +255,14 @@ impl Runner {
                 None => self.monitor.progress(name, alert, &stored.progress, self.now_us),
             };
             if progress != stored.progress && (is_due || progress.starting != stored.progress.starting) {
-                let report = JobChange::Report(self.service.node_id(), encode(&AlertReport { progress, ..stored }));
-                writes.push(self.service.write(AlertKind::command(name, alert, report).into()));
+                let report = JobChange::Report(
+                    self.layers.replica.node_id(),
+                    encode(&AlertReport { progress, ..stored }),
+                );
+                writes.push(
+                    self.writer
+                        .write_as_node(AlertKind::command(name, alert, report).into()),
+                );
             }
         }
         if !join_all(writes).await.is_empty() {

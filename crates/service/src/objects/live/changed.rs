@@ -15,8 +15,9 @@ use banyan_document::{Folded, Members};
 use banyan_security::Readable;
 
 use super::snapshots::TimedSnapshot;
+use crate::objects::{Needs, ObjectRows, QueryError, Roots};
 use crate::read::feeds::ChangeWatch;
-use crate::read::lists::{ListError, Needs, ObjectRows, QueryError, Roots};
+use crate::read::lists::ListError;
 use crate::read::record::weight;
 
 /// Changes that are read at a time, and the approximate size of those, bytes.
@@ -203,10 +204,11 @@ impl ChangedReader {
 
     /// Opening a range is most of the cost of a small object. So its later rows are the earlier ones with the `writes`.
     fn read_both(&mut self, root: &str, writes: NewRecords) -> Result<Option<(ObjectRows, ObjectRows)>, QueryError> {
-        let mut read = |at: usize| self.scope.read(&self.snapshots[at].state, root, &mut self.row_count);
-        let Some(before) = read(0)? else { return Ok(None) };
+        let [from, to] = &self.snapshots;
+        let mut read = |snapshot: &TimedSnapshot| self.scope.read(&snapshot.state, root, &mut self.row_count);
+        let Some(before) = read(from)? else { return Ok(None) };
         let Some(writes) = writes.filter(|_| before.read_bytes <= SHARED_BYTES_MAX) else {
-            return Ok(read(1)?.map(|after| (before, after)));
+            return Ok(read(to)?.map(|after| (before, after)));
         };
         let earlier = before
             .rows()

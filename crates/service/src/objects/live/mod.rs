@@ -19,7 +19,6 @@ mod changed;
 mod refresh;
 mod snapshots;
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -28,7 +27,7 @@ use banyan_budget::PoolPermit;
 use banyan_document::Condition;
 use banyan_document::query::{ClientCopy, Evaluation, Query};
 use banyan_runtime::blocking;
-use banyan_runtime::metrics::sample::{counter, gauge, histogram};
+use banyan_runtime::metrics::sample::{gauge, histogram};
 use banyan_runtime::metrics::{Counted, Families, Gauge, Histogram};
 use banyan_security::{Access, Permissions, Readable};
 use parking_lot::Mutex;
@@ -37,8 +36,9 @@ use tokio::time::Instant;
 use self::changed::Scope;
 use self::refresh::Current;
 use self::snapshots::RecentSnapshots;
-use crate::Service;
-use crate::read::lists::{Attempt, ListError, Lists, QueryError, Roots, Tries};
+use super::query::{Attempt, Tries};
+use super::{Objects, QueryError, Roots};
+use crate::read::lists::ListError;
 
 /// Interval at which a result without changes follows the clock, and releases its snapshot.
 const TICK: Duration = Duration::from_secs(1);
@@ -53,18 +53,15 @@ const BASE_BYTES: usize = 16 * 1024;
 /// The most memory for one byte of a parameter or a rule: a path such as `$.a.a.a` has a name for every two.
 const PARSED_FACTOR: usize = 32;
 
-/// The part of all queries of a node that they have in common.
+/// The state that all live queries of a node share.
 #[derive(Default)]
-pub struct Queries {
+pub(super) struct LiveQueries {
     snapshots: Mutex<Weak<RecentSnapshots>>,
-    live: Gauge,
+    count: Gauge,
     lag: Histogram,
-    /// The memory of the alerts that this node runs.
-    pub(crate) alert_bytes: AtomicU64,
 }
 
-#[rustfmt::skip] // one line a row
-impl Queries {
+impl LiveQueries {
     fn snapshots(&self) -> Arc<RecentSnapshots> {
         let mut shared = self.snapshots.lock();
         let snapshots = shared.upgrade().unwrap_or_default();
@@ -72,12 +69,10 @@ impl Queries {
         snapshots
     }
 
-    pub(crate) fn gather(&self, lists: &Lists, families: &mut Families) {
+    #[rustfmt::skip] // one line a row
+    pub(super) fn gather(&self, families: &mut Families) {
         families.add([
-            counter("banyan_query_scans", lists.query_scans.load(Ordering::Relaxed), "Passes over the stored topics of objects, for a query or for columns."),
-            gauge("banyan_query_columns", lists.columns.count() as u64, "Paths whose values this node keeps for queries."),
-            counter("banyan_query_rows", lists.query_rows.load(Ordering::Relaxed), "Topics that queries of objects have read."),
-            gauge("banyan_live_queries", self.live.read(), "Queries of objects whose results this node keeps current."),
+            gauge("banyan_live_queries", self.count.read(), "Queries of objects whose results this node keeps current."),
             histogram("banyan_live_query_lag", self.lag.read(), "Age of the state from which a live query has computed its next result."),
         ]);
     }
@@ -85,7 +80,7 @@ impl Queries {
 
 /// See the module.
 pub struct LiveQuery {
-    service: Service,
+    objects: Arc<Objects>,
     access: Arc<Access>,
     roots: Roots,
     query: Arc<Query>,
@@ -107,19 +102,19 @@ impl LiveQuery {
     /// # Errors
     /// [`QueryError::Full`].
     pub fn new(
-        service: &Service,
+        objects: &Arc<Objects>,
         access: &Arc<Access>,
         roots: Roots,
         (query, parameter_bytes): (Arc<Query>, usize),
         revision_min: u64,
     ) -> Result<Self, QueryError> {
-        let memory = service.budgets().results.try_take(access).ok_or(QueryError::Full)?;
+        let memory = objects.budgets.results.try_take(access).ok_or(QueryError::Full)?;
         let readable = access.readable(Some(&roots.subtrees));
         let filters = readable.filters().unwrap_or_default().iter();
         let text_bytes = parameter_bytes + filters.map(|filter| filter.as_str().len()).sum::<usize>();
         let mut live = Self {
             question_bytes: BASE_BYTES + PARSED_FACTOR * text_bytes + query.condition().map_or(0, Condition::bytes),
-            service: service.clone(),
+            objects: Arc::clone(objects),
             access: Arc::clone(access),
             roots,
             query,
@@ -128,7 +123,7 @@ impl LiveQuery {
             copy: ClientCopy::default(),
             scan_at: Instant::now(),
             memory,
-            _counted: service.queries().live.enter(),
+            _counted: objects.live.count.enter(),
         };
         live.count_memory(0, 0)?;
         Ok(live)
@@ -148,7 +143,7 @@ impl LiveQuery {
                 continue;
             };
             if self.copy.has_result() {
-                self.service.queries().lag.record(current.snapshot.age());
+                self.objects.live.lag.record(current.snapshot.age());
             }
             current.evaluation.check_rows()?;
             self.count_memory(current.evaluation.bytes(), 0)?;
@@ -202,7 +197,7 @@ impl LiveQuery {
                     tries.permit = None;
                     while tries.permit.is_none() {
                         tokio::time::sleep(PERMIT_INTERVAL).await;
-                        tries.permit = self.service.budgets().queries.try_take(&self.access);
+                        tries.permit = self.objects.budgets.queries.try_take(&self.access);
                     }
                 }
                 Err(error) => return Err(error),
@@ -216,12 +211,15 @@ impl LiveQuery {
             return Err(QueryError::Refused(ended.into()));
         }
         self.access.require_some(Some(&self.roots.subtrees))?;
-        let (lists, readable) = (self.service.lists(), self.readable());
-        let watch = self.service.feeds().watch_changes(&readable);
+        let readable = self.readable();
+        let watch = self.objects.feeds.watch_changes(&readable);
         let revision_min = self.revision_min.max(self.access.revision());
-        let snapshots = self.service.queries().snapshots();
-        let snapshot = snapshots.present(&self.service, revision_min).await;
-        let mut list = lists.start(&self.access, snapshot.state.clone(), self.roots.listing());
+        let snapshots = self.objects.live.snapshots();
+        let snapshot = snapshots.present(&self.objects, revision_min).await;
+        let mut list = self
+            .objects
+            .lists
+            .start(&self.access, snapshot.state.clone(), self.roots.listing());
         if *list.readable() != readable {
             return Err(ListError::RulesChanged.into());
         }
@@ -229,7 +227,11 @@ impl LiveQuery {
             Evaluation::live(Arc::clone(&self.query), snapshot.now_us),
             Instant::now(),
         );
-        let (evaluation, _) = match list.evaluate(&self.roots, &evaluation, tries).await? {
+        let (evaluation, _) = match self
+            .objects
+            .evaluate(&mut list, &self.roots, &evaluation, tries)
+            .await?
+        {
             Attempt::Done(evaluated) => *evaluated,
             Attempt::Waits(wanted) => {
                 drop((list, snapshot, watch));
@@ -248,22 +250,22 @@ impl LiveQuery {
 
     /// Waits for a change or a tick, and returns the result after it; `None` if only a scan finds that.
     async fn follow(&mut self, current: Current) -> Result<Option<Current>, QueryError> {
-        let (service, position) = (&self.service.clone(), current.position());
-        let change = service
-            .feeds()
-            .wait_for_change(&self.access, &current.scope.watch, position);
+        let objects = Arc::clone(&self.objects);
+        let change = objects
+            .feeds
+            .wait_for_change(&self.access, &current.scope.watch, current.position());
         let _ = tokio::time::timeout(TICK, change).await;
-        let Some(mut refresh) = current.leave(service).await else {
+        let Some(mut refresh) = current.leave(&objects).await else {
             return Ok(None);
         };
         while refresh.has_work() {
-            let permit = service.budgets().refresh.take(&self.access).await;
-            let memory = service.budgets().steps.try_take(&self.access);
+            let permit = objects.budgets.refresh.take(&self.access).await;
+            let memory = objects.budgets.steps.try_take(&self.access);
             let row_count;
             // The thread holds the permit, because it continues if the client disconnects.
             (row_count, refresh, ()) =
                 blocking::run_in_background(move || (refresh.work(memory), refresh, drop(permit))).await;
-            service.lists().query_rows.fetch_add(row_count?, Ordering::Relaxed);
+            objects.counts.add_rows(row_count?);
             let (result_bytes, changed_bytes) = refresh.bytes();
             // Within a refresh the result is not yet that of a revision. A scan shows whether the true one fits.
             if refresh.needs_scan() || self.count_memory(result_bytes, changed_bytes).is_err() {

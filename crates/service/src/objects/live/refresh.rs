@@ -9,8 +9,7 @@ use banyan_document::query::Evaluation;
 
 use super::changed::{ChangedReader, Scope};
 use super::snapshots::{RecentSnapshots, SharedStep, TimedSnapshot};
-use crate::Service;
-use crate::read::lists::QueryError;
+use crate::objects::{Objects, QueryError};
 
 /// A clock that has gone back by less than this stands still, microseconds.
 const CLOCK_SLACK_US: u64 = 1_000_000;
@@ -38,7 +37,7 @@ impl Current {
     }
 
     /// Waits for the next snapshot. `None` if the result cannot get there by changes.
-    pub async fn leave(mut self, service: &Service) -> Option<Refresh> {
+    pub async fn leave(mut self, objects: &Objects) -> Option<Refresh> {
         let position = self.position();
         let unchanged = self
             .scope
@@ -50,7 +49,7 @@ impl Current {
             unchanged.revision - u64::from(unchanged != MessagePosition::end_of(unchanged.revision));
         let (target, shared) = self
             .snapshots
-            .after(service, (&self.snapshot, unchanged_through), &self.scope.step_key)
+            .after(objects, (&self.snapshot, unchanged_through), &self.scope.step_key)
             .await;
         let has_age = self.evaluation.query().condition().is_some_and(Condition::has_age);
         if has_age && target.now_us + CLOCK_SLACK_US < self.evaluation.now_us() {

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::changed::{Changed, StepKey};
-use crate::Service;
+use crate::objects::Objects;
 
 /// Shortest time between two snapshots. The changes within it cost each object one evaluation.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -44,9 +44,9 @@ pub(super) struct SharedStep {
 
 impl RecentSnapshots {
     /// Returns a current snapshot that has at least `revision_min`.
-    pub async fn present(&self, service: &Service, revision_min: u64) -> Arc<TimedSnapshot> {
+    pub async fn present(&self, objects: &Objects, revision_min: u64) -> Arc<TimedSnapshot> {
         loop {
-            let latest = self.latest(service);
+            let latest = self.latest(objects);
             if latest.state.revision >= revision_min {
                 return latest;
             }
@@ -58,7 +58,7 @@ impl RecentSnapshots {
     /// topics are the same through the revision `unchanged_through`.
     pub async fn after(
         &self,
-        service: &Service,
+        objects: &Objects,
         (former, unchanged_through): (&TimedSnapshot, u64),
         step_key: &Arc<StepKey>,
     ) -> (Arc<TimedSnapshot>, Option<Arc<SharedStep>>) {
@@ -72,10 +72,10 @@ impl RecentSnapshots {
             .rfind(|snapshot| is_equivalent(snapshot))
             .cloned()
         else {
-            return (self.present(service, former.state.revision).await, None);
+            return (self.present(objects, former.state.revision).await, None);
         };
         tokio::time::sleep_until(from.taken_at + INTERVAL).await;
-        let latest = self.latest(service);
+        let latest = self.latest(objects);
         let recent = self.recent.lock();
         let mut later = recent.iter().skip_while(|snapshot| !Arc::ptr_eq(snapshot, &from));
         let Some(next) = later.nth(1) else {
@@ -88,18 +88,18 @@ impl RecentSnapshots {
         (Arc::clone(next), step)
     }
 
-    fn latest(&self, service: &Service) -> Arc<TimedSnapshot> {
+    fn latest(&self, objects: &Objects) -> Arc<TimedSnapshot> {
         let mut recent = self.recent.lock();
         if let Some(latest) = recent.back().filter(|latest| latest.age() < INTERVAL) {
             return Arc::clone(latest);
         }
         let is_old = |oldest: &mut Arc<TimedSnapshot>| {
             let is_passed = Arc::strong_count(oldest) == 1;
-            let is_recalled = service
-                .budgets()
+            let is_recalled = objects
+                .budgets
                 .memory
                 .recalls(oldest.state.outdated_bytes(), oldest.age());
-            is_passed || is_recalled || oldest.age() > KEPT_TIME || service.budgets().steps.taken_count() > KEPT_BYTES
+            is_passed || is_recalled || oldest.age() > KEPT_TIME || objects.budgets.steps.taken_count() > KEPT_BYTES
         };
         while recent.len() > 1
             && let Some(oldest) = recent.pop_front_if(is_old)
@@ -107,8 +107,8 @@ impl RecentSnapshots {
             *oldest.steps.lock() = None;
         }
         let snapshot = Arc::new(TimedSnapshot {
-            state: service.reader().local(),
-            now_us: service.log_time_us(),
+            state: objects.replica.snapshot(),
+            now_us: objects.replica.log_time_us(),
             taken_at: Instant::now(),
             steps: Mutex::new(Some(BTreeMap::new())),
         });

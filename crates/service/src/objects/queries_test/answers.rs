@@ -37,7 +37,12 @@ async fn all_pages(node: &Node, access: &Arc<Access>, condition: &str, limit: us
     while let Some(text) = page.next {
         let cursor = lists.decode_cursor(&text, access).await.unwrap().unwrap();
         let mut list = lists.resume(access, cursor, None).unwrap();
-        page = list.query(&roots_of("d/+"), node.evaluation(question())).await.unwrap();
+        page = node
+            .service
+            .objects()
+            .query(&mut list, &roots_of("d/+"), node.evaluation(question()))
+            .await
+            .unwrap();
         items.append(&mut page.items);
     }
     json!(items)

@@ -204,8 +204,12 @@ async fn each_answer_equals_a_plain_fold_while_columns_come_and_go() {
             node.propose(delete_filter("f/a/#")).await;
         }
         tokio::time::sleep(Duration::from_millis(random.random_range(0..2_000))).await;
-        lists.columns.is_eager.store(random.random_bool(0.9), Ordering::Relaxed);
-        lists.columns.trim(if random.random_bool(0.95) {
+        node.service
+            .objects()
+            .columns
+            .is_eager
+            .store(random.random_bool(0.9), Ordering::Relaxed);
+        node.service.objects().columns.trim(if random.random_bool(0.95) {
             1 << 30
         } else {
             random.random_range(0..200_000)
@@ -235,7 +239,12 @@ async fn each_answer_equals_a_plain_fold_while_columns_come_and_go() {
         let evaluation = node.evaluation(query(condition, selected, goal));
         let (roots, scan_count) = (roots_of(filter), node.scan_count());
         let mut list = lists.start(access, snapshot.clone(), roots.listing());
-        let mut page = list.query(&roots, evaluation.emptied()).await.expect(&context);
+        let mut page = node
+            .service
+            .objects()
+            .query(&mut list, &roots, evaluation.emptied())
+            .await
+            .expect(&context);
         page.next = page.next.map(|_| String::new());
         served_count += u32::from(node.scan_count() == scan_count);
         // A query that has waited for columns answers at a later revision.
@@ -256,7 +265,7 @@ async fn each_answer_equals_a_plain_fold_while_columns_come_and_go() {
 #[tokio::test(start_paused = true)]
 async fn queries_that_begin_together_share_one_pass_and_later_ones_read_only_what_has_changed() {
     let (node, all) = (Node::with_fleet(6_000).await, Access::free());
-    assert_eq!(node.service.lists().columns.bytes(), 0, "nobody has asked");
+    assert_eq!(node.service.objects().columns.bytes(), 0, "nobody has asked");
     let conditions = ["$.state.n < 10", "$.state.serial == 's7'", "$.state.model == 1"];
     let counts = join_all(conditions.map(|condition| node.count(&all, "d/+/+", condition))).await;
     assert_eq!((counts, node.scan_count()), (vec![600, 1, 2_000], 1));
@@ -281,7 +290,7 @@ async fn queries_that_begin_together_share_one_pass_and_later_ones_read_only_wha
 async fn a_user_with_many_paths_pushes_out_only_its_own_columns() {
     const BYTES_MAX: usize = 400_000;
     let node = Node::with_fleet(3_000).await;
-    let (columns, mut users) = (&node.service.lists().columns, Vec::new());
+    let (columns, mut users) = (&node.service.objects().columns, Vec::new());
     for name in ["modest", "greedy"] {
         users.push(node.add_reader(name, &["allow read #"]).await);
     }
@@ -313,7 +322,7 @@ async fn lack_of_time_is_temporary_and_small_queries_go_on_meanwhile() {
     let page = node.ask(&all, "d/+/+", query("$.state.model == 1", &[], PAGE)).await;
     assert_eq!(page.unwrap().items.len(), 100);
     drop(passes);
-    banyan_testing::replica::until("the pass", || node.service.lists().columns.count() == 1).await;
+    banyan_testing::replica::until("the pass", || node.service.objects().columns.count() == 1).await;
     let scan_count = node.scan_count();
     assert_eq!(
         (node.count(&all, "d/+/+", "$.state.n < 1").await, node.scan_count()),

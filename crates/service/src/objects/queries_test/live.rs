@@ -38,7 +38,7 @@ impl Node {
     fn try_follow(&self, access: &Arc<Access>, filter: &str, query: Query) -> Result<Follower, QueryError> {
         Ok(Follower {
             live: LiveQuery::new(
-                &self.service,
+                self.service.objects(),
                 access,
                 roots_of(filter),
                 (query.into(), 0),

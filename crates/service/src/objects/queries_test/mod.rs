@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use crate::clients::disconnects::Recorder;
 use crate::cluster::readiness::WhileCopying;
 use crate::components::Components;
-use crate::read::lists::{QueryError, Roots};
+use crate::objects::{QueryError, Roots};
 use crate::write::events::Events;
 use crate::{Layers, Service, ServiceSettings};
 
@@ -108,7 +108,10 @@ impl Node {
             .service
             .lists()
             .start(access, self.replica.snapshot(), roots.listing());
-        list.query(&roots, self.evaluation(query)).await
+        self.service
+            .objects()
+            .query(&mut list, &roots, self.evaluation(query))
+            .await
     }
 
     fn evaluation(&self, query: Query) -> Evaluation {
@@ -116,12 +119,12 @@ impl Node {
     }
 
     fn scan_count(&self) -> u64 {
-        self.service.lists().query_scans.load(Ordering::Relaxed)
+        self.service.objects().counts.scans.load(Ordering::Relaxed)
     }
 
     /// The number of topics that queries have read.
     fn row_count(&self) -> u64 {
-        self.service.lists().query_rows.load(Ordering::Relaxed)
+        self.service.objects().counts.rows.load(Ordering::Relaxed)
     }
 }
 

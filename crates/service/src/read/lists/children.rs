@@ -61,7 +61,7 @@ impl Child {
 }
 
 /// The first `levels` levels of `topic`.
-pub(super) fn branch(topic: &TopicName, levels: u16) -> &str {
+pub(crate) fn branch(topic: &TopicName, levels: u16) -> &str {
     let text = topic.as_str();
     let mut separators = text.match_indices('/').map(|(at, _)| at);
     let end = separators.nth(usize::from(levels).saturating_sub(1));

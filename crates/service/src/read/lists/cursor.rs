@@ -128,7 +128,7 @@ impl Cursor {
     }
 
     /// Whether it continues after a whole branch of so many levels.
-    pub(super) fn is_after_branch(&self, levels: u16) -> bool {
+    pub(crate) fn is_after_branch(&self, levels: u16) -> bool {
         self.position.branch_levels == levels
     }
 

@@ -11,8 +11,6 @@
 //! | `remote` | pages requested by and from other nodes |
 //! | `search` | topics whose name or value contains a text, or that meet a condition |
 //! | `children` | the next level below a topic |
-//! | `objects`, `folder`, `object_rows` | queries of subtrees; the subtrees of a list; the rows of one subtree |
-//! | `columns` | the paths that queries use, in memory |
 //! | `node_topics` | topics beneath `$SYS`, which are not part of the state |
 //! | this one | [`List`] |
 //!
@@ -23,18 +21,13 @@
 )]
 
 mod children;
-mod columns;
 mod cursor;
-mod folder;
 mod node_topics;
-mod object_rows;
-mod objects;
 mod page;
 mod remote;
 mod search;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use banyan_broker::Broker;
@@ -49,13 +42,10 @@ use banyan_runtime::clock::Clock;
 use banyan_security::{Access, Readable};
 use xxhash_rust::xxh3::xxh3_64;
 
+pub(crate) use self::children::branch;
 pub use self::children::{Child, Children};
-pub use self::columns::Columns;
 use self::cursor::{ANY_NODE, ListPosition};
 pub use self::cursor::{Cursor, Listing};
-pub(crate) use self::object_rows::{Needs, ObjectRows};
-pub(crate) use self::objects::{Attempt, Tries};
-pub use self::objects::{QueryError, Roots};
 use self::page::LocalPages;
 pub use self::page::{PAGE_BYTES_MAX, Page, Row, row_bytes};
 pub(crate) use self::remote::PAGE;
@@ -143,11 +133,6 @@ pub struct Lists {
     /// Time limit for a page from another node.
     read_timeout: Duration,
     leases: ListSnapshots,
-    /// The paths that queries use.
-    pub columns: Columns,
-    /// The passes of queries over the store, and the topics that they have read.
-    pub(crate) query_scans: AtomicU64,
-    pub(crate) query_rows: AtomicU64,
 }
 
 impl Lists {
@@ -159,9 +144,6 @@ impl Lists {
             clock: Arc::clone(&layers.components.clock),
             read_timeout,
             leases: ListSnapshots::new(lease, LIST_SNAPSHOTS_MAX, StateSnapshot::outdated_bytes),
-            columns: Columns::default(),
-            query_scans: AtomicU64::new(0),
-            query_rows: AtomicU64::new(0),
         }
     }
 
@@ -310,6 +292,21 @@ impl List {
         &self.readable
     }
 
+    /// The rights of the client.
+    pub(crate) const fn access(&self) -> &Arc<Access> {
+        &self.access
+    }
+
+    /// The listed state, if this node has it.
+    pub(crate) const fn snapshot(&self) -> Option<&StateSnapshot> {
+        self.snapshot.as_ref()
+    }
+
+    /// The last topic that the client has; `None` on the first page.
+    pub(crate) fn last_confirmed(&self) -> Option<&TopicName> {
+        self.confirmed.as_ref().map(|position| &position.after)
+    }
+
     /// The revision of the listed state.
     #[must_use]
     pub fn revision(&self) -> u64 {
@@ -356,7 +353,7 @@ impl List {
     }
 
     /// The same, with all topics whose first `branch_levels` levels are those of `last`.
-    fn confirm_branch(&mut self, last: TopicName, branch_levels: u16) {
+    pub(crate) fn confirm_branch(&mut self, last: TopicName, branch_levels: u16) {
         self.confirmed = Some(ListPosition {
             revision: self.revision,
             listing: self.listing.clone(),
@@ -392,7 +389,8 @@ impl List {
         Ok(())
     }
 
-    fn is_still_readable(&mut self) -> bool {
+    /// Whether the client may read the same topics as at the start of the list.
+    pub(crate) fn is_still_readable(&mut self) -> bool {
         let rules = self.access.revision();
         // While no rules apply, the revision is 0, but credentials can end at a node that requires them.
         if std::mem::replace(&mut self.rules, rules) == rules && rules > 0 {
@@ -440,7 +438,8 @@ impl List {
         self.cursor(&last.0, 0)
     }
 
-    fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
+    /// Returns a cursor after all topics whose first `branch_levels` levels are those of `after`, and keeps the snapshot for it.
+    pub(crate) fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
         let is_earlier = self.snapshot.as_ref().is_some_and(StateSnapshot::is_earlier);
         if let Some(snapshot) = self.snapshot.as_ref().filter(|_| !is_earlier) {
             // The same first page usually ends at the same topic.

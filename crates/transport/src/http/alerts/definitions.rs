@@ -18,7 +18,8 @@ use banyan_service::definitions::warnings::{self, Defined};
 use banyan_service::jobs::alerts::{AlertKind, conflicts, describe};
 use banyan_service::jobs::local_node::LocalNode;
 use banyan_service::jobs::{JobKind, encode};
-use banyan_service::read::lists::{ListError, Roots};
+use banyan_service::objects::Roots;
+use banyan_service::read::lists::ListError;
 
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;

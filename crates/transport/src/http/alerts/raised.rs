@@ -2,7 +2,7 @@
 
 use banyan_api::list::{LIMIT_DEFAULT, LIMIT_MAX};
 use banyan_core::security::ClusterRight;
-use banyan_service::jobs::alerts::{AlertKind, raised};
+use banyan_service::jobs::alerts::AlertKind;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -23,7 +23,11 @@ pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
     {
         find::<AlertKind>(&snapshot, name)?;
     }
-    let answer = raised::list(&http.service, &http.access, snapshot, query.get("alert"), limit).await;
+    let answer = http
+        .service
+        .alerts()
+        .raised(&http.access, snapshot, query.get("alert"), limit)
+        .await;
     let answer = answer.map_err(|error| Failure::of_query(&http.access, error))?;
     let texts = answer
         .items

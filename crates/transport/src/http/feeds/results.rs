@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use axum::http::HeaderMap;
 use banyan_budget::Busy;
+use banyan_service::objects::QueryError;
 use banyan_service::objects::live::LiveQuery;
-use banyan_service::read::lists::QueryError;
 use tokio::time::Instant;
 
 use super::changes;

@@ -10,7 +10,8 @@ use banyan_api::problem::ProblemKind;
 use banyan_core::topic::TopicFilter;
 use banyan_document::Condition;
 use banyan_document::query::{self, Evaluation, TooLarge};
-use banyan_service::read::lists::{List, Roots};
+use banyan_service::objects::Roots;
+use banyan_service::read::lists::List;
 use banyan_service::read::past::{Coverage, Moment};
 
 use super::ndjson::{self, Broken};
@@ -146,7 +147,11 @@ impl Pages {
 
     async fn next(&mut self, http: &Caller) -> Result<ObjectPage, Failure> {
         let evaluation = Evaluation::new(Arc::clone(&self.question), self.now_us);
-        let page = self.list.query(&self.roots, evaluation).await;
+        let page = http
+            .service
+            .objects()
+            .query(&mut self.list, &self.roots, evaluation)
+            .await;
         let mut page = page.map_err(|error| Failure::of_query(&http.access, error))?;
         if let Some(next) = &mut page.next {
             *next = self.carried.cursor(next);

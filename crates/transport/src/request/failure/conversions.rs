@@ -8,8 +8,9 @@ use banyan_core::topic::{TopicFilterError, TopicNameError};
 use banyan_outbound::spool::SpoolError;
 use banyan_security::Access;
 use banyan_service::ReadError;
+use banyan_service::objects::QueryError;
 use banyan_service::read::documents::ReviseError;
-use banyan_service::read::lists::{ListError, QueryError};
+use banyan_service::read::lists::ListError;
 use banyan_service::read::past::{PageError, horizon};
 
 use super::{Failure, sentence};

@@ -1,16 +1,13 @@
 //! Groups the rows of a list into objects. The topics of an object are adjacent there, so one object is held at a time.
 
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-
 use banyan_budget::Permit;
 use banyan_core::topic::TopicName;
 use banyan_document::Object;
 use banyan_document::query::Evaluation;
 use banyan_runtime::blocking;
 
-use super::children::branch;
-use super::{List, Needs, ObjectRows, Page, QueryError};
+use super::{Needs, ObjectRows, Objects, QueryError};
+use crate::read::lists::{List, Page, branch};
 
 /// Topics that are read at a time, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (2_048, 256 * 1024);
@@ -69,33 +66,34 @@ impl Folder {
     }
 }
 
-impl List {
-    /// Passes the rest of the list to `folder`, until that is full. Each chunk takes a permit for pages.
-    pub(super) async fn fold_rest(&mut self, mut folder: Folder) -> Result<Folder, QueryError> {
-        let budgets = Arc::clone(self.lists.broker.budgets());
-        let mut next = Some(self.next_chunk(None).await?);
-        while let Some(chunk) = next.filter(|_| folder.continues_after.is_none()) {
-            let (permit, has_more) = (budgets.pages.take(&self.access).await, chunk.more);
+impl Objects {
+    /// Passes the rest of `list` to `folder`, until that is full. Each chunk takes a permit for pages.
+    pub(super) async fn fold_rest(&self, list: &mut List, mut folder: Folder) -> Result<Folder, QueryError> {
+        let mut next = Some(self.next_chunk(list, None).await?);
+        while folder.continues_after.is_none()
+            && let Some(chunk) = next
+        {
+            let permit = self.budgets.pages.take(list.access()).await;
+            let has_more = chunk.more;
             let folding = blocking::run_in_background(move || {
                 let _permit = permit;
                 folder.take(chunk).map(|()| folder)
             });
             // Reading takes about as long as folding, so they overlap.
             let reading = async {
-                Ok(if has_more {
-                    Some(self.next_chunk(None).await?)
-                } else {
-                    None
-                })
+                if !has_more {
+                    return Ok(None);
+                }
+                self.next_chunk(list, None).await.map(Some)
             };
             (folder, next) = tokio::try_join!(biased; folding, reading)?;
         }
         Ok(folder)
     }
 
-    pub(super) async fn next_chunk(&mut self, permit: Option<&mut Permit>) -> Result<Page, QueryError> {
-        let chunk = self.next(CHUNK.0, CHUNK.1, permit).await?;
-        (self.lists.query_rows).fetch_add(chunk.rows.len() as u64, Ordering::Relaxed);
+    pub(super) async fn next_chunk(&self, list: &mut List, permit: Option<&mut Permit>) -> Result<Page, QueryError> {
+        let chunk = list.next(CHUNK.0, CHUNK.1, permit).await?;
+        self.counts.add_rows(chunk.rows.len() as u64);
         Ok(chunk)
     }
 }

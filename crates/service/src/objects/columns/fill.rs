@@ -1,7 +1,6 @@
 //! The pass over the store that fills the missing columns of a set. It does not end with the queries that wait for it.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_core::party::Party;
@@ -12,10 +11,11 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
+use super::Columns;
 use super::advance::{Effort, advance};
 use super::range::{Parts, RangeReader};
 use super::sets::{SetId, Version};
-use crate::read::lists::{ListError, Lists};
+use crate::read::lists::ListError;
 
 /// How often a filler begins again because further columns are wanted soon after the start of its pass.
 const RESTARTS_MAX: usize = 3;
@@ -27,19 +27,19 @@ const RANGES_PER_READER: usize = 8;
 const QUIET_TIME: Duration = Duration::from_millis(10);
 const GATHER_TIME_MAX: Duration = Duration::from_millis(200);
 
-impl Lists {
+impl Columns {
     /// Fills the columns of a set until none is missing. Its passes count for `party`.
     pub(super) async fn keep_filling(self: Arc<Self>, id: SetId, party: Party) {
         for pass_count in 0.. {
             let latest = Instant::now() + GATHER_TIME_MAX;
-            let quiet_at = || Some(latest.min(self.columns.sets.lock().wanted_at(id)? + QUIET_TIME));
+            let quiet_at = || Some(latest.min(self.sets.lock().wanted_at(id)? + QUIET_TIME));
             while let Some(at) = quiet_at().filter(|at| *at > Instant::now()) {
                 sleep_until(at).await;
             }
-            let _permit = self.broker.budgets().passes.take(&party).await;
+            let _permit = self.budgets.passes.take(&party).await;
             // The queries then read the store, and report its error.
             let has_failed = self.fill(id, party, pass_count < RESTARTS_MAX).await.is_err();
-            if !self.columns.change(|sets| sets.end_pass(id, has_failed)) {
+            if !self.change(|sets| sets.end_pass(id, has_failed)) {
                 return;
             }
         }
@@ -47,12 +47,13 @@ impl Lists {
 
     async fn fill(self: &Arc<Self>, id: SetId, party: Party, may_restart: bool) -> Result<(), ListError> {
         // If the present columns are too old for that, the pass fills them too.
-        let advance = move |lists: &Self, snapshot| lists.advance_set(id, &snapshot, Effort::LessThanPass).map(drop);
+        let advance =
+            move |columns: &Self, snapshot| columns.advance_set(id, &snapshot, Effort::LessThanPass).map(drop);
         self.in_turn(id, advance).await?;
-        let Some((scope, table)) = self.columns.sets.lock().begin_pass(id) else {
+        let Some((scope, table)) = self.sets.lock().begin_pass(id) else {
             return Ok(());
         };
-        self.query_scans.fetch_add(1, Ordering::Relaxed);
+        self.counts.add_scan();
         let (snapshot, reader_count) = (self.replica.snapshot(), processors::count().min(READERS_MAX));
         let (revision, levels) = (snapshot.revision, scope.roots.levels);
         let scans = blocking::run_in_background(move || {
@@ -64,7 +65,7 @@ impl Lists {
         })
         .await?;
         let parts = Arc::new(Parts {
-            lists: Arc::clone(self),
+            columns: Arc::clone(self),
             id,
             tables: Mutex::new(Some(vec![table; scans.len()])),
             may_restart: may_restart.into(),
@@ -85,15 +86,15 @@ impl Lists {
             return Ok(());
         };
         let table = Arc::new(table);
-        self.in_turn(id, move |lists, snapshot| {
-            lists.extend(id, Version { table, revision }, &snapshot)
+        self.in_turn(id, move |columns, snapshot| {
+            columns.extend(id, Version { table, revision }, &snapshot)
         })
         .await
     }
 
     /// Adds the `filled` columns to the table of a set.
     fn extend(&self, id: SetId, mut filled: Version, snapshot: &StateSnapshot) -> Result<(), ListError> {
-        let Some((scope, present)) = self.columns.sets.lock().get(id) else {
+        let Some((scope, present)) = self.sets.lock().get(id) else {
             return Ok(());
         };
         if let Some(present) = present
@@ -104,7 +105,7 @@ impl Lists {
             table.join(&new);
             (filled.table, filled.revision) = (Arc::new(table), snapshot.revision);
         }
-        self.columns.change(|sets| {
+        self.change(|sets| {
             sets.count_pass(id, &mut []);
             sets.install(id, Some(filled));
         });
@@ -117,11 +118,11 @@ impl Lists {
         id: SetId,
         work: impl FnOnce(&Self, StateSnapshot) -> Result<(), ListError> + Send + 'static,
     ) -> Result<(), ListError> {
-        let Some(turn) = self.columns.sets.lock().turn(id) else {
+        let Some(turn) = self.sets.lock().turn(id) else {
             return Ok(());
         };
         let _turn = turn.lock().await;
-        let (lists, snapshot) = (Arc::clone(self), self.replica.snapshot());
-        blocking::run_in_background(move || work(&lists, snapshot)).await
+        let (columns, snapshot) = (Arc::clone(self), self.replica.snapshot());
+        blocking::run_in_background(move || work(&columns, snapshot)).await
     }
 }

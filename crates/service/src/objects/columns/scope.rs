@@ -9,14 +9,14 @@ use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_security::Readable;
 
-use crate::read::lists::Roots;
+use crate::objects::Roots;
 
 /// The first name of some objects, and the first one after them.
 pub(super) type Range = [Option<TopicName>; 2];
 
 /// See the module. Cheap to clone.
 #[derive(Clone)]
-pub(in crate::read::lists) struct Scope {
+pub(in crate::objects) struct Scope {
     pub roots: Roots,
     /// The topics of the objects: each is a filter of roots, followed by `/#`.
     pub subtrees: Arc<[TopicFilter]>,

@@ -10,16 +10,17 @@ use banyan_document::columns::{Rows, Table};
 use banyan_runtime::blocking;
 use parking_lot::Mutex;
 
+use super::Columns;
 use super::sets::SetId;
-use crate::read::lists::children::branch;
-use crate::read::lists::{ListError, Lists, Needs, ObjectRows};
+use crate::objects::{Needs, ObjectRows};
+use crate::read::lists::{ListError, branch};
 
 /// The topics of one turn, and their approximate size in bytes.
 const TURN: (usize, usize) = (8_192, 2 * 1024 * 1024);
 
 /// The result of a pass so far.
 pub(super) struct Parts {
-    pub lists: Arc<Lists>,
+    pub columns: Arc<Columns>,
     pub id: SetId,
     /// One for each range; `None` once the pass is given up.
     pub tables: Mutex<Option<Vec<Table>>>,
@@ -45,7 +46,7 @@ pub(super) struct RangeReader {
 impl Parts {
     /// Adds `rows` to the table at `place`. Returns empty rows of the columns that are still wanted.
     fn append(&self, place: usize, rows: Option<Rows>) -> Option<Rows> {
-        let (mut guard, columns) = (self.tables.lock(), &self.lists.columns);
+        let (mut guard, columns) = (self.tables.lock(), &self.columns);
         let tables = guard.as_mut()?;
         let table = tables.get_mut(place)?;
         let count = table.inputs().count();
@@ -77,7 +78,7 @@ impl RangeReader {
         let Some(rows) = parts.append(place, None) else {
             return Ok(());
         };
-        let budgets = Arc::clone(parts.lists.broker.budgets());
+        let budgets = Arc::clone(&parts.columns.budgets);
         let mut reader = Self {
             needs: Needs::only(rows.members()),
             rows: Some(rows),
@@ -103,7 +104,7 @@ impl RangeReader {
             row_count += 1;
             self.take(row)
         })?;
-        self.parts.lists.query_rows.fetch_add(row_count, Ordering::Relaxed);
+        self.parts.columns.counts.add_rows(row_count);
         if !has_more {
             self.close();
             self.parts.may_restart.store(false, Ordering::Relaxed);

@@ -24,6 +24,8 @@ mod sets;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use banyan_budget::Budgets;
+use banyan_consensus::Replica;
 use banyan_core::party::Party;
 use banyan_core::state::StateSnapshot;
 use banyan_document::Input;
@@ -35,19 +37,23 @@ use tokio::sync::Notify;
 use self::advance::{Effort, advance};
 pub(super) use self::scope::Scope;
 use self::sets::{SetId, Sets, Version};
-use super::{ListError, Lists, QueryError};
+use super::{QueryError, ScanCounts};
+use crate::layers::Layers;
+use crate::read::lists::ListError;
 
 /// With fewer objects, reading them is about as fast as advancing a table.
 const ROWS_MIN: usize = 256;
 
 /// The columns of one node.
-#[derive(Default)]
-pub struct Columns {
+pub(crate) struct Columns {
+    replica: Arc<Replica>,
+    budgets: Arc<Budgets>,
+    counts: Arc<ScanCounts>,
     sets: Mutex<Sets>,
     /// Notified when columns have been filled or dropped.
     changed: Notify,
     /// Whether queries of few objects use columns too. For tests.
-    pub(crate) is_eager: AtomicBool,
+    pub(super) is_eager: AtomicBool,
 }
 
 /// What a query needs of the columns.
@@ -58,21 +64,30 @@ pub(super) struct Demand {
 }
 
 /// Columns that a pass will fill.
-pub(crate) struct Wanted {
-    lists: Arc<Lists>,
+pub(super) struct Wanted {
+    columns: Arc<Columns>,
     id: SetId,
     inputs: Vec<Input>,
 }
 
 impl Columns {
-    /// Their memory.
-    #[must_use]
+    pub(super) fn new(layers: &Layers, counts: &Arc<ScanCounts>) -> Self {
+        Self {
+            replica: Arc::clone(&layers.replica),
+            budgets: Arc::clone(layers.broker.budgets()),
+            counts: Arc::clone(counts),
+            sets: Mutex::default(),
+            changed: Notify::new(),
+            is_eager: AtomicBool::new(false),
+        }
+    }
+
+    /// The memory of all columns, in bytes.
     pub fn bytes(&self) -> usize {
         self.sets.lock().bytes()
     }
 
-    /// Their number, without those of the roots.
-    #[must_use]
+    /// The number of columns, without those of the roots.
     pub fn count(&self) -> usize {
         self.sets.lock().column_count()
     }
@@ -107,9 +122,7 @@ impl Columns {
         self.changed.notify_waiters();
         result
     }
-}
 
-impl Lists {
     /// A table for `demand` at the revision of `snapshot`, if the node has one. Unless `is_patient`, it must be much cheaper to advance
     /// than to fill again.
     pub(super) async fn table_at(
@@ -118,7 +131,7 @@ impl Lists {
         snapshot: &StateSnapshot,
         is_patient: bool,
     ) -> Result<Option<Arc<Table>>, QueryError> {
-        let Some((id, version, turn)) = self.columns.sets.lock().use_for(demand) else {
+        let Some((id, version, turn)) = self.sets.lock().use_for(demand) else {
             return Ok(None);
         };
         if version.revision == snapshot.revision {
@@ -126,12 +139,13 @@ impl Lists {
         }
         drop(version);
         let turn = turn.lock_owned().await;
-        let permit = self.broker.budgets().pages.take_soon(&demand.party).await?;
-        let (lists, snapshot) = (Arc::clone(self), snapshot.clone());
+        let permit = self.budgets.pages.take_soon(&demand.party).await?;
+        let columns = Arc::clone(self);
+        let snapshot = snapshot.clone();
         let effort = if is_patient { Effort::Any } else { Effort::LessThanPass };
         // The thread holds both, because it continues if the client disconnects.
         let advanced =
-            blocking::run_in_background(move || (lists.advance_set(id, &snapshot, effort), drop((turn, permit))));
+            blocking::run_in_background(move || (columns.advance_set(id, &snapshot, effort), drop((turn, permit))));
         let table = advanced.await.0?;
         Ok(table.filter(|table| demand.inputs.iter().all(|input| table.bytes_of(Some(input)).is_some())))
     }
@@ -143,26 +157,26 @@ impl Lists {
         snapshot: &StateSnapshot,
         effort: Effort,
     ) -> Result<Option<Arc<Table>>, ListError> {
-        let Some((scope, Some(version))) = self.columns.sets.lock().get(id) else {
+        let Some((scope, Some(version))) = self.sets.lock().get(id) else {
             return Ok(None);
         };
         let advanced = advance(self, &scope, &version, snapshot, effort)?;
         if version.revision < snapshot.revision {
             let revision = snapshot.revision;
             let version = advanced.clone().map(|table| Version { table, revision });
-            self.columns.change(|sets| sets.install(id, version));
+            self.change(|sets| sets.install(id, version));
         }
         Ok(advanced)
     }
 
     /// Asks for the columns of `demand`; `None` if its party has no room.
     pub(super) fn want(self: &Arc<Self>, demand: &Demand) -> Option<Wanted> {
-        let (id, needs_filler) = self.columns.change(|sets| sets.want(demand))?;
+        let (id, needs_filler) = self.change(|sets| sets.want(demand))?;
         if needs_filler {
             tasks::spawn(Arc::clone(self).keep_filling(id, demand.party));
         }
         Some(Wanted {
-            lists: Arc::clone(self),
+            columns: Arc::clone(self),
             id,
             inputs: demand.inputs.clone(),
         })
@@ -172,7 +186,7 @@ impl Lists {
 impl Wanted {
     /// Waits until the columns are filled, or given up.
     pub async fn settled(self) {
-        let columns = &self.lists.columns;
+        let columns = &self.columns;
         loop {
             // Before the check, so that no notification is missed.
             let changed = columns.changed.notified();

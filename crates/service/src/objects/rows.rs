@@ -12,7 +12,7 @@ use banyan_document::columns::Rows;
 use banyan_document::query::Query;
 use banyan_document::{Fit, Members, Object, Part};
 
-use super::{Row, row_bytes};
+use crate::read::lists::{Row, row_bytes};
 
 /// Columns assume that each row may have grown to this size, so that they need not follow the topics that they do not read. Bytes.
 pub(super) const SMALL_ROW_BYTES: usize = 1024;

@@ -4,17 +4,17 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeRow, ChangeScan, StateSnapshot};
 use banyan_document::Members;
 use banyan_document::columns::{Rows, Table, compare_roots};
 
-use super::Scope;
 use super::sets::Version;
-use crate::read::lists::object_rows::SMALL_ROW_BYTES;
-use crate::read::lists::{ListError, Lists, Needs, ObjectRows};
+use super::{Columns, Scope};
+use crate::objects::rows::SMALL_ROW_BYTES;
+use crate::objects::{Needs, ObjectRows};
+use crate::read::lists::ListError;
 
 /// Changes that are read at a time, and their approximate size in bytes.
 const CHUNK: (usize, usize) = (256, 256 * 1024);
@@ -34,7 +34,7 @@ pub(super) enum Effort {
 
 /// The table of `version` at `target`; `None` if the changes are too many, or no longer known. Blocks.
 pub(super) fn advance(
-    lists: &Lists,
+    columns: &Columns,
     scope: &Scope,
     version: &Version,
     target: &StateSnapshot,
@@ -47,7 +47,7 @@ pub(super) fn advance(
     let latest = if is_forward {
         target.clone()
     } else {
-        lists.replica.snapshot()
+        columns.replica.snapshot()
     };
     let since = MessagePosition::end_of(version.revision.min(target.revision));
     if latest.revision < version.revision || !latest.has_deletions_after(since) {
@@ -76,7 +76,7 @@ pub(super) fn advance(
             return Ok(None);
         }
         if are_many || position.is_none() {
-            read_again(lists, &mut table, std::mem::take(&mut roots), target)?;
+            read_again(columns, &mut table, std::mem::take(&mut roots), target)?;
         }
     }
     Ok(Some(Arc::new(table)))
@@ -90,7 +90,7 @@ fn is_small_overwrite(change: &ChangeRow, revision: u64) -> bool {
 }
 
 fn read_again(
-    lists: &Lists,
+    columns: &Columns,
     table: &mut Table,
     roots: BTreeSet<String>,
     target: &StateSnapshot,
@@ -101,7 +101,7 @@ fn read_again(
     let needs = Needs::only(rows.members());
     for root in &roots {
         let object = ObjectRows::read(ObjectRows::scan(target, root), root, &needs, usize::MAX)?;
-        lists.query_rows.fetch_add(object.read_count, Ordering::Relaxed);
+        columns.counts.add_rows(object.read_count);
         object.add_to(&mut rows, root);
         if rows.is_full() {
             table.update(&rows);

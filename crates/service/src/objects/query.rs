@@ -1,0 +1,268 @@
+//! Answers a query of objects: from its list if that is short, and otherwise from [columns](super::columns) if it can get them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use banyan_api::object::ObjectPage;
+use banyan_budget::{Busy, PoolPermit};
+use banyan_core::party::PartyMember;
+use banyan_core::state::StateSnapshot;
+use banyan_core::topic::TopicName;
+use banyan_document::Object;
+use banyan_document::columns::Table;
+use banyan_document::query::{Evaluation, Pass};
+use banyan_runtime::blocking;
+use tokio::time::{Instant, timeout};
+
+use super::columns::{Demand, Scope, Wanted};
+use super::scan::Folder;
+use super::{Needs, ObjectRows, Objects, QueryError, Roots, TIME_MAX};
+use crate::read::lists::{List, ListError, row_bytes};
+
+/// Chunks that a query reads with the permit of one page. A longer query needs a permit for queries, and one for pages for each further chunk.
+const SHORT_CHUNKS: usize = 8;
+/// The same for a pass over columns, which works in turns of about this time.
+const SHORT_TURNS: usize = 32;
+const TURN_TIME: Duration = Duration::from_millis(10);
+/// A page that is likely to be full within so many chunks does not ask for columns.
+const PAGE_CHUNKS_MAX: usize = 32;
+/// A list of at most this size is evaluated in the task of its request, bytes.
+const INLINE_BYTES_MAX: usize = 4 * 1024;
+
+/// A result, and a topic of its last object if it is a page that is full before the end of the list.
+pub(super) type Evaluated = (Evaluation, Option<TopicName>);
+
+/// The end of one attempt of a query.
+pub(super) enum Attempt {
+    Done(Box<Evaluated>),
+    /// It should begin again at a new snapshot once these columns are there, [as one that has waited](Tries::has_waited).
+    Waits(Wanted),
+}
+
+/// What a query brings from its earlier attempts.
+#[derive(Default)]
+pub(super) struct Tries {
+    /// Whether it has waited for columns. It then takes what there is, and does not wait again.
+    pub has_waited: bool,
+    /// That of a long query.
+    pub permit: Option<PoolPermit>,
+}
+
+impl Tries {
+    /// Waits for the `wanted` columns.
+    pub async fn wait_for(&mut self, wanted: Wanted) -> Result<(), QueryError> {
+        *self = Self {
+            has_waited: true,
+            permit: None,
+        };
+        timeout(TIME_MAX, wanted.settled()).await.map_err(|_| QueryError::Time)
+    }
+}
+
+impl Objects {
+    /// Completes `evaluation` from the rest of `list`, which is the [listing](Roots::listing) of `roots`. After a
+    /// [`rewind`](List::rewind), the list continues with the next page. A first page may move the list to a later revision.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    pub async fn query(
+        &self,
+        list: &mut List,
+        roots: &Roots,
+        evaluation: Evaluation,
+    ) -> Result<ObjectPage, QueryError> {
+        let mut tries = Tries::default();
+        let (evaluation, continues_after) = loop {
+            match self.evaluate(list, roots, &evaluation, &mut tries).await? {
+                Attempt::Done(evaluated) => break *evaluated,
+                Attempt::Waits(wanted) => tries.wait_for(wanted).await?,
+            }
+            // The new columns are newer than the snapshot of the list.
+            let later = self
+                .lists
+                .start(list.access(), self.replica.snapshot(), roots.listing());
+            let former = std::mem::replace(list, later);
+            if former.readable() != list.readable() {
+                return Err(ListError::RulesChanged.into());
+            }
+        };
+        let next = continues_after.as_ref().map(|last| list.cursor(last, roots.levels));
+        if let Some(last) = continues_after {
+            list.confirm_branch(last, roots.levels);
+        }
+        Ok(ObjectPage {
+            revision: list.revision(),
+            next,
+            ..evaluation.finish()?
+        })
+    }
+
+    /// Adds the objects of `list` to an evaluation like `empty`.
+    pub(super) async fn evaluate(
+        &self,
+        list: &mut List,
+        roots: &Roots,
+        empty: &Evaluation,
+        tries: &mut Tries,
+    ) -> Result<Attempt, QueryError> {
+        let mut demand = demand_of(list, roots, empty);
+        let is_long = |demand: &mut Demand| {
+            tries.has_waited || self.columns.is_eager() || self.columns.is_long(demand, empty.is_paged())
+        };
+        if let Some(demand) = demand.take_if(is_long)
+            && let Some(attempt) = self.ask_columns(list, &demand, empty, tries).await?
+        {
+            return Ok(attempt);
+        }
+        let mut folder = Folder::new(empty.emptied(), roots.levels);
+        let (mut held, mut has_more) = (None, true);
+        for chunk_count in 1..=SHORT_CHUNKS {
+            let mut permit = match held.take() {
+                Some(permit) => permit,
+                None => self.budgets.pages.take_soon(list.access()).await?,
+            };
+            let chunk = self.next_chunk(list, (chunk_count == 1).then_some(&mut permit)).await?;
+            has_more = chunk.more;
+            if chunk_count == 1 && !has_more && chunk.rows.iter().map(row_bytes).sum::<usize>() <= INLINE_BYTES_MAX {
+                folder.take(chunk)?;
+            } else {
+                // The thread holds the permit, because it continues if the client disconnects.
+                (folder, held) =
+                    blocking::run_in_background(move || folder.take(chunk).map(|()| (folder, Some(permit)))).await?;
+            }
+            has_more &= folder.continues_after.is_none();
+            if !has_more {
+                break;
+            }
+            if !folder.evaluation.fills_within(PAGE_CHUNKS_MAX / chunk_count)
+                && let Some(demand) = demand.take()
+            {
+                // The pass over the columns takes a permit of its own.
+                held = None;
+                if let Some(attempt) = self.ask_columns(list, &demand, empty, tries).await? {
+                    return Ok(attempt);
+                }
+            }
+        }
+        drop(held);
+        self.counts.add_scan();
+        if has_more {
+            let _permit = self.long_permit(list, tries)?;
+            let _pass = timeout(TIME_MAX, self.budgets.passes.take(list.access()))
+                .await
+                .map_err(|_| Busy)?;
+            folder = timeout(TIME_MAX, self.fold_rest(list, folder))
+                .await
+                .map_err(|_| QueryError::Time)??;
+        }
+        Ok(Attempt::Done(Box::new((folder.evaluation, folder.continues_after))))
+    }
+
+    fn long_permit(&self, list: &List, tries: &mut Tries) -> Result<PoolPermit, Busy> {
+        let free = || self.budgets.queries.try_take(list.access());
+        tries.permit.take().or_else(free).ok_or(Busy)
+    }
+
+    /// `None` if the query must read the store.
+    async fn ask_columns(
+        &self,
+        list: &mut List,
+        demand: &Demand,
+        empty: &Evaluation,
+        tries: &mut Tries,
+    ) -> Result<Option<Attempt>, QueryError> {
+        let Some(snapshot) = list.snapshot().cloned() else {
+            return Ok(None);
+        };
+        let Some(table) = self.columns.table_at(demand, &snapshot, tries.has_waited).await? else {
+            // A further page cannot move to the revision of new columns.
+            if tries.has_waited || list.last_confirmed().is_some() {
+                return Ok(None);
+            }
+            return Ok(self.columns.want(demand).map(Attempt::Waits));
+        };
+        let passing = self.pass_over(list, table, &demand.scope, snapshot, empty.emptied(), tries);
+        let evaluated = timeout(TIME_MAX, passing).await.map_err(|_| QueryError::Time)??;
+        if !list.is_still_readable() {
+            return Err(ListError::RulesChanged.into());
+        }
+        Ok(Some(Attempt::Done(Box::new(evaluated))))
+    }
+
+    async fn pass_over(
+        &self,
+        list: &List,
+        table: Arc<Table>,
+        scope: &Scope,
+        snapshot: StateSnapshot,
+        evaluation: Evaluation,
+        tries: &mut Tries,
+    ) -> Result<Evaluated, QueryError> {
+        let after = list.last_confirmed().map(|last| scope.roots.root_of(last));
+        let mut reading = Reading {
+            needs: Needs::of(evaluation.query()),
+            pass: Pass::new(evaluation, table, &scope.root_filters(), after),
+            snapshot,
+            last: None,
+        };
+        let pages = &self.budgets.pages;
+        let mut permit = pages.take_soon(list.access()).await?;
+        let mut _long_permit = None;
+        for turn_count in 1.. {
+            let worked;
+            (worked, reading, permit) = blocking::run_in_background(move || (reading.work(), reading, permit)).await;
+            let (has_ended, row_count) = worked?;
+            self.counts.add_rows(row_count);
+            if has_ended {
+                break;
+            }
+            if turn_count == SHORT_TURNS {
+                _long_permit = Some(self.long_permit(list, tries)?);
+            }
+            if turn_count >= SHORT_TURNS {
+                drop(permit);
+                permit = pages.take(list.access()).await;
+            }
+        }
+        let (evaluation, has_further) = reading.pass.finish();
+        Ok((evaluation, reading.last.filter(|_| has_further)))
+    }
+}
+
+/// The columns that would answer a query of `list`; `None` if only the store does.
+fn demand_of(list: &List, roots: &Roots, empty: &Evaluation) -> Option<Demand> {
+    // The lists of another node, of `$SYS` and of histories are not in this node's state.
+    if list.snapshot()?.is_earlier() || empty.takes_all() {
+        return None;
+    }
+    Some(Demand {
+        scope: Scope::of(roots, list.readable())?,
+        inputs: empty.query().inputs().to_vec(),
+        party: list.access().party(),
+    })
+}
+
+/// A pass over columns, with the state from which it reads single objects.
+struct Reading {
+    pass: Pass,
+    snapshot: StateSnapshot,
+    needs: Needs,
+    /// A topic of the last one.
+    last: Option<TopicName>,
+}
+
+impl Reading {
+    /// Does the work of one turn, and blocks. Returns whether the pass has ended, and the number of topics that it has read.
+    fn work(&mut self) -> Result<(bool, u64), QueryError> {
+        let (due_at, mut row_count) = (Instant::now() + TURN_TIME, 0);
+        let read = |root: &str, take: &mut dyn FnMut(Object<'_>)| {
+            let rows = ObjectRows::read(ObjectRows::scan(&self.snapshot, root), root, &self.needs, usize::MAX);
+            let rows = rows.map_err(ListError::from)?;
+            rows.with_object(root, |object| object.into_iter().for_each(take));
+            (self.last, row_count) = (rows.topic().cloned(), row_count + rows.read_count);
+            Ok::<_, QueryError>(())
+        };
+        let has_ended = self.pass.work(read, || Instant::now() >= due_at)?;
+        Ok((has_ended, row_count))
+    }
+}
