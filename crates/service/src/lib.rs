@@ -36,10 +36,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::Alarms;
+use banyan_broker::Broker;
 use banyan_budget::Budgets;
 pub use banyan_consensus::members::plan::MemberPlan;
+use banyan_core::command::{ChangeSink, Operation};
 use banyan_core::control::ControlNames;
-use banyan_core::state::Retention;
+use banyan_core::feature::FeatureLevel;
+use banyan_core::keyspace::job::Sink;
+use banyan_core::state::{Definitions, Retention, StateSnapshot};
 use banyan_core::topic::OrdinaryRoots;
 pub use banyan_origin::{Answers, Completion, News, ProposeError, Reply, RequestId};
 use banyan_runtime::net::Net;
@@ -48,13 +52,14 @@ use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::Telemetry;
 use banyan_security::{Authenticator, AuthenticatorSettings, Rules};
 use banyan_views::{ViewParts, Views};
+use futures_util::future::BoxFuture;
 
 use self::clients::Clients;
 pub use self::clients::Connecting;
 use self::clients::connections::Connections;
 use self::clients::disconnects::{Disconnects, Recorder};
 use self::clients::enforcer::Enforcer;
-use self::clients::groups::Groups;
+use self::clients::groups::{Ages, Groups};
 use self::clients::issuer_keys::IssuerKeys;
 use self::clients::logins::Logins;
 use self::clients::sessions::Inspector;
@@ -71,6 +76,8 @@ use self::cluster::status::Status;
 pub use self::cluster::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
 use self::health::metrics::ConnectionGauges;
 use self::jobs::alerts::Alerts;
+use self::jobs::local_node::{LocalNode, NodeHandle, WithDefinitions};
+use self::jobs::scheduler::Scheduler;
 use self::jobs::sinks::Sinks;
 pub use self::layers::Layers;
 use self::objects::Objects;
@@ -128,6 +135,7 @@ struct Inner {
     settings: ServiceSettings,
     layers: Layers,
     parts: Parts,
+    scheduler: Arc<Scheduler>,
 }
 
 /// Defines the parts of the service, with a method that returns each.
@@ -270,10 +278,12 @@ impl Service {
             levels,
             drain,
         };
+        let scheduler = Arc::new(Scheduler::new(layers, &parts.readiness, &parts.drain, &parts.sinks));
         Self(Arc::new(Inner {
             settings,
             layers: layers.clone(),
             parts,
+            scheduler,
         }))
     }
 
@@ -283,6 +293,7 @@ impl Service {
             settings,
             layers,
             parts,
+            scheduler,
         } = &*self.0;
         let enforcer = Arc::new(Enforcer::new(layers, &parts.authenticator, settings.drain_rate));
         tasks.spawn("rules", enforcer.follow_rules());
@@ -305,10 +316,10 @@ impl Service {
         );
         tasks.spawn("load statistics", Arc::clone(&parts.load_statistics).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
-        tasks.spawn("job placement", jobs::scheduler::keep_spreading(self.clone()));
+        tasks.spawn("job placement", Arc::clone(scheduler).keep_spreading());
         tasks.spawn("alerts", Arc::clone(&parts.alerts).keep_running());
         tasks.spawn("alarms of drops", health::accounting::keep_watching(layers.clone()));
-        tasks.spawn("alarms of jobs", jobs::scheduler::keep_watching(self.clone()));
+        tasks.spawn("alarms of jobs", Arc::clone(scheduler).keep_watching());
         tasks.spawn(
             "counts of sinks",
             Arc::clone(&parts.sinks).keep_counting(Arc::clone(&parts.groups)),
@@ -426,6 +437,94 @@ impl Service {
     #[must_use]
     pub(crate) fn alarms(&self) -> &Alarms {
         &self.0.layers.alarms
+    }
+}
+
+impl Service {
+    /// This node, for its outbound connections.
+    #[must_use]
+    pub fn handle(&self) -> NodeHandle {
+        Arc::new(self.clone())
+    }
+
+    /// As [`handle`](Self::handle), for checking a job against the definitions in `state`.
+    #[must_use]
+    pub fn handle_at(&self, state: &StateSnapshot) -> NodeHandle {
+        Arc::new(WithDefinitions(self.handle(), state.definitions().clone()))
+    }
+}
+
+impl LocalNode for Service {
+    fn id(&self) -> u64 {
+        self.node_id()
+    }
+
+    fn cluster_id(&self) -> u64 {
+        self.cluster_id()
+    }
+
+    fn is_ready(&self) -> bool {
+        self.readiness().check().is_ok()
+    }
+
+    fn log_time_us(&self) -> u64 {
+        self.log_time_us()
+    }
+
+    fn now_us(&self) -> u64 {
+        self.now_us()
+    }
+
+    fn random(&self) -> u64 {
+        self.random()
+    }
+
+    fn net(&self) -> &dyn Net {
+        self.net()
+    }
+
+    fn control_names(&self) -> ControlNames {
+        self.control_names()
+    }
+
+    fn ordinary_roots(&self) -> &OrdinaryRoots {
+        self.ordinary_roots()
+    }
+
+    fn data_dir_and_floor(&self) -> (&Path, u64) {
+        (self.data_dir(), self.disk_floor_bytes())
+    }
+
+    fn broker(&self) -> &Broker {
+        &self.0.layers.broker
+    }
+
+    fn ages(&self) -> Ages {
+        self.groups().ages()
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        self.levels().current()
+    }
+
+    fn definitions(&self) -> Definitions {
+        self.0.layers.replica.definitions()
+    }
+
+    fn snapshot(&self) -> StateSnapshot {
+        self.reader().local()
+    }
+
+    fn read(&self) -> BoxFuture<'_, Result<StateSnapshot, ReadError>> {
+        Box::pin(self.reader().read(Consistency::Linearizable))
+    }
+
+    fn write(&self, operation: Operation) -> BoxFuture<'_, Reply> {
+        Box::pin(self.writer().write_as_node(operation))
+    }
+
+    fn postpone_report(&self, sink: &Sink, report: ChangeSink) -> bool {
+        self.sinks().postpone(sink, report)
     }
 }
 

@@ -52,7 +52,7 @@ impl Service {
         crate::health::accounting::gather(&self.0.layers, families);
         self.expiry().gather(families);
         self.views().gather(families);
-        crate::jobs::scheduler::gather(self, families);
+        self.0.scheduler.gather(families);
         self.keeps().gather(families);
         self.objects().gather(families);
         families.add([

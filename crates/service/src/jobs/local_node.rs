@@ -12,12 +12,10 @@ use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_core::topic::OrdinaryRoots;
 use banyan_origin::Reply;
 use banyan_runtime::net::Net;
-use banyan_security::Access;
 use futures_util::future::BoxFuture;
 
-use crate::Service;
 use crate::clients::groups::Ages;
-use crate::read::reader::{Consistency, ReadError};
+use crate::read::reader::ReadError;
 
 /// A shared [`LocalNode`].
 pub type NodeHandle = Arc<dyn LocalNode>;
@@ -30,9 +28,9 @@ pub trait LocalNode: Send + Sync {
     fn cluster_id(&self) -> u64;
     /// Whether the node serves clients. Until then, its state may be outdated.
     fn is_ready(&self) -> bool;
-    /// See [`Service::log_time_us`].
+    /// The estimated log time, microseconds since the epoch. It also advances while nothing is written.
     fn log_time_us(&self) -> u64;
-    /// See [`Service::now_us`].
+    /// The time on which the machines of the voters agree, or else that of this one, microseconds since the epoch.
     fn now_us(&self) -> u64;
     /// Random bits, not for secrets.
     fn random(&self) -> u64;
@@ -64,101 +62,8 @@ pub trait LocalNode: Send + Sync {
     }
 }
 
-impl Service {
-    /// This node, for its outbound connections.
-    #[must_use]
-    pub fn handle(&self) -> NodeHandle {
-        Arc::new(self.clone())
-    }
-
-    /// As [`handle`](Self::handle), for checking a job against the definitions in `state`.
-    #[must_use]
-    pub fn handle_at(&self, state: &StateSnapshot) -> NodeHandle {
-        Arc::new(WithDefinitions(self.handle(), state.definitions().clone()))
-    }
-}
-
-impl LocalNode for Service {
-    fn id(&self) -> u64 {
-        self.node_id()
-    }
-
-    fn cluster_id(&self) -> u64 {
-        self.cluster_id()
-    }
-
-    fn is_ready(&self) -> bool {
-        self.readiness().check().is_ok()
-    }
-
-    fn log_time_us(&self) -> u64 {
-        self.log_time_us()
-    }
-
-    fn now_us(&self) -> u64 {
-        self.now_us()
-    }
-
-    fn random(&self) -> u64 {
-        self.random()
-    }
-
-    fn net(&self) -> &dyn Net {
-        self.net()
-    }
-
-    fn control_names(&self) -> ControlNames {
-        self.control_names()
-    }
-
-    fn ordinary_roots(&self) -> &OrdinaryRoots {
-        self.ordinary_roots()
-    }
-
-    fn data_dir_and_floor(&self) -> (&Path, u64) {
-        (self.data_dir(), self.disk_floor_bytes())
-    }
-
-    fn broker(&self) -> &Broker {
-        &self.0.layers.broker
-    }
-
-    fn ages(&self) -> Ages {
-        self.groups().ages()
-    }
-
-    fn feature_level(&self) -> FeatureLevel {
-        self.levels().current()
-    }
-
-    fn definitions(&self) -> Definitions {
-        self.0.layers.replica.definitions()
-    }
-
-    fn snapshot(&self) -> StateSnapshot {
-        self.reader().local()
-    }
-
-    fn read(&self) -> BoxFuture<'_, Result<StateSnapshot, ReadError>> {
-        Box::pin(self.reader().read(Consistency::Linearizable))
-    }
-
-    fn write(&self, operation: Operation) -> BoxFuture<'_, Reply> {
-        Box::pin(async move {
-            match operation {
-                Operation::Sync(change) => self.writer().change_sync(&Access::free(), *change).await,
-                other => self.writer().write(&Access::free(), other).await,
-            }
-        })
-    }
-
-    fn postpone_report(&self, sink: &Sink, report: ChangeSink) -> bool {
-        self.sinks().postpone(sink, report)
-    }
-}
-
 /// A node with fixed definitions. Its state stays current: a link finds its own session there if its broker is this cluster.
-struct WithDefinitions(NodeHandle, Definitions);
+pub(crate) struct WithDefinitions(pub NodeHandle, pub Definitions);
 
 impl LocalNode for WithDefinitions {
     fn id(&self) -> u64 {

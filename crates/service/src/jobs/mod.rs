@@ -36,9 +36,9 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::Service;
 use crate::jobs::link_name::LinkName;
 use crate::jobs::local_node::NodeHandle;
+use crate::jobs::sinks::Sinks;
 use crate::read::reader::ReadError;
 
 /// A kind of job.
@@ -96,7 +96,7 @@ pub trait JobKind: Sync + 'static {
     }
 
     /// Adds the samples of this kind, which are the same on all nodes.
-    fn gather(service: &Service, families: &mut Families);
+    fn gather(scrape: &Scrape<'_>, families: &mut Families);
 
     /// The jobs of this kind, or `only` the one with that name.
     fn select<'a>(
@@ -159,6 +159,14 @@ pub trait JobKind: Sync + 'static {
         }
         (definition, report)
     }
+}
+
+/// The sources of the metrics of jobs.
+pub struct Scrape<'a> {
+    definitions: &'a Definitions,
+    /// The log time, microseconds.
+    now_us: u64,
+    sinks: &'a Sinks,
 }
 
 /// The fields that the reports of all kinds have.

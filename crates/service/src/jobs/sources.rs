@@ -9,10 +9,8 @@ use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::{counter, gauge};
 use serde::{Deserialize, Serialize};
 
-use crate::Service;
 use crate::jobs::link_name::LinkName;
-use crate::jobs::local_node::LocalNode;
-use crate::jobs::{JobKind, JobStatus, node_of};
+use crate::jobs::{JobKind, JobStatus, Scrape, node_of};
 
 /// The time of failures that raises the alarm, microseconds.
 const FAILING_US: u64 = 60_000_000;
@@ -151,8 +149,8 @@ impl JobKind for SourceKind {
     }
 
     #[rustfmt::skip] // one line a row
-    fn gather(service: &Service, families: &mut Families) {
-        for (name, source) in &service.definitions().sources {
+    fn gather(scrape: &Scrape<'_>, families: &mut Families) {
+        for (name, source) in &scrape.definitions.sources {
             let api::Source { received, progress, .. } = describe(name, source);
             families.add([
                 gauge("banyan_source_connected", progress.connected.is_some(), "1 while a source is subscribed at its broker."),

@@ -10,9 +10,7 @@ use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::{counter, gauge};
 use serde::{Deserialize, Serialize};
 
-use crate::Service;
-use crate::jobs::local_node::LocalNode;
-use crate::jobs::{JobKind, JobStatus, node_of};
+use crate::jobs::{JobKind, JobStatus, Scrape, node_of};
 
 /// [`Job::report`] of a sync job.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -95,14 +93,14 @@ impl JobKind for SyncKind {
     }
 
     #[rustfmt::skip] // one line a row
-    fn gather(service: &Service, families: &mut Families) {
-        let definitions = service.definitions();
+    fn gather(scrape: &Scrape<'_>, families: &mut Families) {
+        let definitions = scrape.definitions;
         families.add(definitions.databases.iter().map(|database| {
             gauge("banyan_sync_conflicts", database.conflict_count, "Documents in conflict.").label("database", database.name.as_str())
         }));
         for (name, job) in definitions.jobs.iter().filter(|(_, job)| !job.is_paused) {
             let progress = describe(name, job).progress;
-            let lag_s = progress.lag_s(service.log_time_us());
+            let lag_s = progress.lag_s(scrape.now_us);
             // Prometheus itself uses the label `job`.
             families.add([
                 gauge("banyan_sync_waiting", progress.state == JobState::Waiting, "1 while a job waits after an error."),

@@ -9,9 +9,7 @@ use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::gauge;
 use serde::{Deserialize, Serialize};
 
-use crate::Service;
-use crate::jobs::local_node::LocalNode;
-use crate::jobs::{JobKind, JobStatus, node_of};
+use crate::jobs::{JobKind, JobStatus, Scrape, node_of};
 
 /// The lag that raises the alarm, seconds.
 const BEHIND_S: u64 = 30;
@@ -99,8 +97,8 @@ impl JobKind for AlertKind {
     }
 
     #[rustfmt::skip] // one line a row
-    fn gather(service: &Service, families: &mut Families) {
-        for (name, alert) in Self::select(&service.definitions(), None) {
+    fn gather(scrape: &Scrape<'_>, families: &mut Families) {
+        for (name, alert) in Self::select(scrape.definitions, None) {
             let api::Alert { pending, raised, progress, .. } = describe(name, alert);
             families.add([
                 gauge("banyan_alert_raised", raised, "Objects for which an alert is raised."),

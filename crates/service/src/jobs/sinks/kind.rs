@@ -9,9 +9,8 @@ use banyan_runtime::metrics::Families;
 use super::observe::describe_in;
 use super::stored::is_since_0_5;
 use super::{SinkDefinition, SinkReport};
-use crate::Service;
 use crate::jobs::link_name::LinkName;
-use crate::jobs::{JobKind, JobStatus};
+use crate::jobs::{JobKind, JobStatus, Scrape};
 
 /// The wait of an item that raises the alarm, seconds.
 const BEHIND_S: u64 = 300;
@@ -113,7 +112,7 @@ impl JobKind for SinkKind {
         sink.is_paused && Self::definition(sink).is_ok_and(|stored| !stored.settings.paused)
     }
 
-    fn gather(service: &Service, families: &mut Families) {
-        service.sinks().gather(families);
+    fn gather(scrape: &Scrape<'_>, families: &mut Families) {
+        scrape.sinks.gather(families);
     }
 }
