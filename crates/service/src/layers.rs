@@ -29,3 +29,12 @@ pub struct Layers {
     /// Connections as the cluster has registered them.
     pub registry: Registry,
 }
+
+impl Layers {
+    /// The time on which the machines of the voters agree, or else that of this one, microseconds since the epoch.
+    pub(crate) fn now_us(&self) -> u64 {
+        self.replica
+            .agreed_time_us()
+            .unwrap_or_else(|| self.components.clock.now_us())
+    }
+}

@@ -1,7 +1,7 @@
 //! The API that MQTT and HTTP use: propose, read, watch.
 //!
 //! Transports do not access consensus or storage. They use the parts of the [`Service`]. Each part has its own state, and holds only
-//! the [`Layers`] and the other parts that it needs.
+//! the [`Layers`] and the other parts that it needs. The modules from `cluster` to `health` use only those above them in this table.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -35,7 +35,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_alarms::Alarms;
 use banyan_broker::Broker;
 use banyan_budget::Budgets;
 pub use banyan_consensus::members::plan::MemberPlan;
@@ -46,6 +45,7 @@ use banyan_core::keyspace::job::Sink;
 use banyan_core::state::{Definitions, Retention, StateSnapshot};
 use banyan_core::topic::OrdinaryRoots;
 pub use banyan_origin::{Answers, Completion, News, ProposeError, Reply, RequestId};
+use banyan_runtime::metrics::{Families, process};
 use banyan_runtime::net::Net;
 use banyan_runtime::random::Random;
 use banyan_runtime::tasks::Tasks;
@@ -74,7 +74,9 @@ use self::cluster::members::Members;
 use self::cluster::readiness::{Readiness, WhileCopying};
 use self::cluster::status::Status;
 pub use self::cluster::status::{ClusterStatus, Identity, MemberRole, MemberStatus, NodeStatus};
-use self::health::metrics::ConnectionGauges;
+use self::health::memory::{MemoryLimiter, MemorySettings};
+use self::health::metrics::{ConnectionGauges, NodeMetrics};
+use self::health::sys_topics::SysTopics;
 use self::jobs::alerts::Alerts;
 use self::jobs::local_node::{LocalNode, NodeHandle, WithDefinitions};
 use self::jobs::scheduler::Scheduler;
@@ -102,7 +104,7 @@ pub struct ServiceSettings {
     /// How long the snapshot of a list's cursor is kept after its last use.
     pub snapshot_lease: Duration,
     /// The limit of the memory, and how it is measured.
-    pub memory: health::memory::MemorySettings,
+    pub memory: MemorySettings,
     /// Clients per second that a drain disconnects by default; 0: all at once.
     pub drain_rate: u32,
     /// Addresses of this node.
@@ -210,6 +212,10 @@ parts! {
     drain: Arc<Drain>,
     /// Orders to drain a node.
     drainer: Arc<Drainer>,
+    /// The memory of this node.
+    memory: Arc<MemoryLimiter>,
+    /// The topics beneath `$SYS`.
+    sys_topics: SysTopics,
 }
 
 impl Service {
@@ -230,7 +236,7 @@ impl Service {
             settings.while_copying,
             freshness.clone(),
         ));
-        let expiry = Arc::default();
+        let expiry = Arc::new(Expiry::new(layers, &authenticator));
         let last_backup = Arc::new(LastBackup::open(
             Arc::clone(&layers.components.disk),
             &settings.data_dir,
@@ -247,12 +253,16 @@ impl Service {
         let feeds = Arc::new(Feeds::new(layers, &reader));
         let objects = Arc::new(Objects::new(layers, &lists, &feeds));
         let alerts = Arc::new(Alerts::new(layers, &reader));
+        let memory = MemoryLimiter::new(
+            layers,
+            settings.memory.clone(),
+            &lists,
+            &views,
+            objects.columns(),
+            &alerts,
+        );
         let parts = Parts {
             writer: Writer::new(layers),
-            objects,
-            lists,
-            feeds,
-            alerts,
             documents: Arc::new(Documents::new(layers)),
             sinks: Arc::new(Sinks::new(layers, settings.retention)),
             keeps: Keeps::new(layers),
@@ -261,10 +271,21 @@ impl Service {
             disconnects: Disconnects::new(layers, &settings.disconnects),
             groups: Arc::new(Groups::new(layers)),
             inspector: Inspector::new(),
-            logins: Arc::new(Logins::new(layers, &authenticator, &settings)),
+            logins: Arc::new(Logins::new(
+                layers,
+                &authenticator,
+                &settings.data_dir,
+                settings.password_cache_key_file.as_deref(),
+            )),
             load_statistics: Arc::new(LoadStatistics::new(layers, &status)),
             members: Members::new(layers),
             drainer: Arc::new(Drainer::new(layers, &status, &drain, settings.drain_rate)),
+            memory: Arc::new(memory),
+            sys_topics: SysTopics::new(layers, &status, &views),
+            objects,
+            lists,
+            feeds,
+            alerts,
             reader,
             events,
             views,
@@ -329,9 +350,40 @@ impl Service {
             "notice of histories",
             read::past::shortfall::keep_watching(layers.clone()),
         );
-        tasks.spawn("memory", health::memory::keep_bounding(self.clone()));
+        tasks.spawn("memory", Arc::clone(&parts.memory).keep_bounding());
         tasks.spawn("views", Arc::clone(&parts.views).run());
         tasks.spawn_finite(Arc::clone(&parts.readiness).await_indexes());
+    }
+
+    /// Adds all metrics of this node except those of its transports. Briefly takes the locks of log, state and index, and reads files.
+    pub fn gather(&self, families: &mut Families) {
+        let Inner {
+            settings,
+            layers,
+            parts,
+            scheduler,
+        } = &*self.0;
+        let node = NodeMetrics {
+            layers,
+            reader: &parts.reader,
+            readiness: &parts.readiness,
+            freshness: &parts.freshness,
+            last_backup: &parts.last_backup,
+            authenticator: &parts.authenticator,
+            issuer_keys: &parts.issuer_keys,
+            connections: &settings.connections,
+        };
+        node.gather(families);
+        parts.disconnects.recorder().gather(families);
+        parts.groups.gather(families);
+        health::accounting::gather(layers, families);
+        parts.expiry.gather(families);
+        parts.views.gather(families);
+        scheduler.gather(families);
+        parts.keeps.gather(families);
+        parts.objects.gather(families);
+        parts.memory.gather(families);
+        process::gather(families, &settings.data_dir);
     }
 
     /// The budgets that all clients of this node share.
@@ -371,18 +423,14 @@ impl Service {
         let disks = members
             .iter()
             .filter(|member| member.voter)
-            .filter_map(|member| self.alarms().vitals_of(member.node_id)?.disk);
+            .filter_map(|member| self.0.layers.alarms.vitals_of(member.node_id)?.disk);
         disks.map(|disk| disk.free_bytes).min()
     }
 
     /// The time on which the machines of the voters agree, or else that of this one, microseconds since the epoch.
     #[must_use]
     pub fn now_us(&self) -> u64 {
-        self.0
-            .layers
-            .replica
-            .agreed_time_us()
-            .unwrap_or_else(|| self.machine_time_us())
+        self.0.layers.now_us()
     }
 
     /// The time of this machine, microseconds since the epoch.
@@ -433,14 +481,6 @@ impl Service {
         &self.0.settings.ordinary_roots
     }
 
-    /// Alarms of this node and the others.
-    #[must_use]
-    pub(crate) fn alarms(&self) -> &Alarms {
-        &self.0.layers.alarms
-    }
-}
-
-impl Service {
     /// This node, for its outbound connections.
     #[must_use]
     pub fn handle(&self) -> NodeHandle {

@@ -10,7 +10,6 @@ use banyan_runtime::tasks::Tasks;
 use banyan_security::OwnNames;
 use banyan_service::Service;
 use banyan_service::cluster::drain::ClientTransport;
-use banyan_service::health::sys_topics;
 use banyan_settings::Settings;
 use banyan_storage::disk::Disk;
 use banyan_storage::fatal::Fatal;
@@ -64,7 +63,7 @@ pub(super) fn serve_clients(
     chores.spawn("administrator recovery", recovery);
     if settings.sys_interval_s > 0 {
         let interval = Duration::from_secs(settings.sys_interval_s);
-        chores.spawn("$SYS", sys_topics::run(service.clone(), interval));
+        chores.spawn("$SYS", service.sys_topics().clone().run(interval));
     }
     let mqtt_settings = mqtt::MqttSettings::new(settings);
     let memory = &service.budgets().memory;

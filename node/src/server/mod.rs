@@ -55,7 +55,6 @@ use banyan_peer::{ClusterIdentity, Peers};
 use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::Telemetry;
 use banyan_runtime::{blocking, simulation};
-use banyan_service::cluster::expiry;
 use banyan_service::components::Components;
 use banyan_service::peer_requests::ServiceRequests;
 use banyan_service::write::events::Events;
@@ -341,7 +340,7 @@ impl Connected {
             let of_jobs = blocking::read(sync_ca.is_some(), || sync_validities(sync_ca.as_deref()));
             [certificates.validities(), of_jobs].concat()
         };
-        tasks.spawn("expiry", expiry::watch(service.clone(), of_files));
+        tasks.spawn("expiry", Arc::clone(service.expiry()).watch(of_files));
         if settings.scrub_s > 0 {
             let (replica, views) = (Arc::clone(&layers.replica), Arc::clone(service.views()));
             let founder = Arc::clone(&requests.founder);

@@ -37,7 +37,7 @@ fn shortages(percent: u64, service: &Service, files: &ClientFiles) -> Vec<String
     let connections = Some(files.usage()).filter(|(used, max)| *used >= max.saturating_mul(percent) / 100);
     let inodes = process::free_inodes(service.data_dir()).filter(|free| *free < FREE_INODES_MIN);
     let texts = [
-        banyan_service::health::memory::shortage(service, percent),
+        service.memory().shortage(percent),
         connections.map(|(used, max)| format!("it has {used} connections, and its limit of open files allows {max}")),
         inodes.map(|free| format!("its file system has {free} free inodes")),
     ];

@@ -2,6 +2,7 @@
 //! and successful checks.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,6 @@ use futures_util::future::{join, join_all};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::ServiceSettings;
 use crate::cluster::survey::survey;
 use crate::layers::Layers;
 use crate::write::writer::Writer;
@@ -65,8 +65,13 @@ pub struct Logins {
 }
 
 impl Logins {
-    pub(crate) fn new(layers: &Layers, authenticator: &Arc<Authenticator>, settings: &ServiceSettings) -> Self {
-        let key = settings.password_cache_key_file.as_ref().and_then(|path| {
+    pub(crate) fn new(
+        layers: &Layers,
+        authenticator: &Arc<Authenticator>,
+        data_dir: &Path,
+        key_file: Option<&Path>,
+    ) -> Self {
+        let key = key_file.and_then(|path| {
             let warn = |error: &std::io::Error| {
                 tracing::warn!(
                     file = %path.display(), %error,
@@ -76,7 +81,7 @@ impl Logins {
             PasswordKey::read(path).inspect_err(warn).ok()
         });
         let (disk, cache) = (Arc::clone(&layers.components.disk), authenticator.passwords().cache());
-        let password_file = key.map(|key| PasswordFile::load(disk, &settings.data_dir, key, cache));
+        let password_file = key.map(|key| PasswordFile::load(disk, data_dir, key, cache));
         Self {
             replica: Arc::clone(&layers.replica),
             peers: layers.peers.clone(),

@@ -29,7 +29,6 @@ pub use banyan_broker::{ClientInfo, Closing, Outbox, Traffic, TrafficCounts};
 use banyan_consensus::Replica;
 use banyan_core::command::Disconnect;
 use banyan_core::store::StoreError;
-use banyan_core::topic::TopicName;
 use banyan_delivery::session::Registry;
 pub use banyan_delivery::session::{Connecting, LOST};
 pub use banyan_delivery::{DeliverySettings, Driver, replay_from};
@@ -112,22 +111,5 @@ impl Clients {
     #[must_use]
     pub fn traffic(&self) -> &Traffic {
         self.broker.traffic()
-    }
-
-    /// Number of connected MQTT clients, and of their subscriptions.
-    #[must_use]
-    pub fn counts(&self) -> (usize, usize) {
-        (self.broker.client_count(), self.broker.subscription_count())
-    }
-
-    /// Events of QoS 0 that clients of this node have missed because they read too slowly.
-    #[must_use]
-    pub fn dropped_count(&self) -> u64 {
-        self.broker.dropped_count()
-    }
-
-    /// Sets the value of a status topic of this node, and notifies its subscribers if it has changed.
-    pub fn publish_status(&self, topic: &TopicName, payload: Bytes) {
-        self.broker.publish_status(topic, payload);
     }
 }

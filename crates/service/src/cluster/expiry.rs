@@ -1,6 +1,7 @@
 //! Announces the certificates and tokens that will expire, by the alarm `expiring` and a gauge.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::AlarmKind;
@@ -11,21 +12,50 @@ use banyan_runtime::metrics::sample::gauge;
 use banyan_runtime::net::tls::validity::{
     CLIENT_CERTIFICATE, ISSUER_CA, KINDS, PEER_CA, PEER_CERTIFICATE, TOKEN, Validity,
 };
+use banyan_security::Authenticator;
 use parking_lot::Mutex;
 
-use crate::Service;
+use crate::layers::Layers;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// What expires at this node.
-#[derive(Debug, Default)]
+/// The certificates and tokens that expire at this node.
 pub struct Expiry {
+    layers: Layers,
+    authenticator: Arc<Authenticator>,
     /// The most urgent of each kind.
     next: Mutex<BTreeMap<&'static str, Validity>>,
     of_peers: Mutex<Option<String>>,
 }
 
 impl Expiry {
+    pub(crate) fn new(layers: &Layers, authenticator: &Arc<Authenticator>) -> Self {
+        Self {
+            layers: layers.clone(),
+            authenticator: Arc::clone(authenticator),
+            next: Mutex::default(),
+            of_peers: Mutex::default(),
+        }
+    }
+
+    /// Checks all kinds as long as the node runs. `of_files` returns the certificates that its listeners use.
+    pub async fn watch(self: Arc<Self>, of_files: impl Fn() -> Vec<Validity>) {
+        loop {
+            let now_us = self.layers.now_us();
+            let directory = self.authenticator.rules().directory();
+            let authorities = directory.issuers().values().filter_map(|issuer| issuer.ca.as_ref());
+            let mut all = of_files();
+            all.extend(authorities.flat_map(|ca| Validity::of_file(ISSUER_CA, ca.as_bytes())));
+            all.extend(self.authenticator.client_validities(now_us));
+            all.extend(next_token(&directory, now_us));
+            let detail = self.update(all, now_us);
+            self.layers
+                .alarms
+                .set(AlarmKind::Expiring, self.layers.replica.node_id(), detail);
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
     /// Describes an expired certificate that may keep this node from connecting to others.
     pub(crate) fn of_peers(&self) -> Option<String> {
         self.of_peers.lock().clone()
@@ -79,25 +109,6 @@ impl Expiry {
             tracing::info!("next client certificate to expire: {}", client.describe(now_us));
         }
         (!details.is_empty()).then(|| details.join("; "))
-    }
-}
-
-/// Checks all kinds as long as the node runs. `of_files` returns the certificates that its listeners use.
-pub async fn watch(service: Service, of_files: impl Fn() -> Vec<Validity>) {
-    loop {
-        let (authenticator, now_us) = (service.authenticator(), service.now_us());
-        let directory = authenticator.rules().directory();
-        let authorities = directory.issuers().values().filter_map(|issuer| issuer.ca.as_ref());
-        let mut all = of_files();
-        all.extend(authorities.flat_map(|ca| Validity::of_file(ISSUER_CA, ca.as_bytes())));
-        all.extend(authenticator.client_validities(now_us));
-        all.extend(next_token(&directory, now_us));
-        service.alarms().set(
-            AlarmKind::Expiring,
-            service.node_id(),
-            service.expiry().update(all, now_us),
-        );
-        tokio::time::sleep(INTERVAL).await;
     }
 }
 

@@ -1,4 +1,4 @@
-//! All metrics below the transports, collected at each scrape.
+//! The metrics of the layers and of the node as a whole, collected at each scrape.
 //!
 //! A metric is one row of a table here. Parts with private counters, such as sinks and views, add their own.
 
@@ -9,11 +9,16 @@ use banyan_consensus::observe::Observation;
 use banyan_origin::measure::{CommandResult, CommandSource};
 use banyan_runtime::log_queue;
 use banyan_runtime::metrics::sample::{counter, gauge, histogram, info};
-use banyan_runtime::metrics::{Families, Gauge, process};
+use banyan_runtime::metrics::{Families, Gauge};
+use banyan_security::Authenticator;
 use banyan_storage::repairs::RepairKind;
 
-use crate::Service;
-use crate::read::reader::READS;
+use crate::clients::issuer_keys::IssuerKeys;
+use crate::cluster::freshness::FreshnessMonitor;
+use crate::cluster::last_backup::LastBackup;
+use crate::cluster::readiness::Readiness;
+use crate::layers::Layers;
+use crate::read::reader::{READS, Reader};
 
 /// Open client connections by transport.
 #[derive(Debug, Clone, Default)]
@@ -30,13 +35,23 @@ pub struct ConnectionGauges {
     pub websocket: Gauge,
 }
 
+/// The parts whose numbers this module shows.
+pub(crate) struct NodeMetrics<'a> {
+    pub layers: &'a Layers,
+    pub reader: &'a Reader,
+    pub readiness: &'a Readiness,
+    pub freshness: &'a FreshnessMonitor,
+    pub last_backup: &'a LastBackup,
+    pub authenticator: &'a Authenticator,
+    pub issuer_keys: &'a IssuerKeys,
+    pub connections: &'a ConnectionGauges,
+}
+
 #[rustfmt::skip] // one line a row
-impl Service {
-    /// Adds all metrics of this node except those of its transports. Briefly takes the locks of log, state and index,
-    /// and reads files.
-    pub fn gather(&self, families: &mut Families) {
+impl NodeMetrics<'_> {
+    pub(crate) fn gather(&self, families: &mut Families) {
         self.gather_node(families);
-        let seen = self.0.layers.replica.observe();
+        let seen = self.layers.replica.observe();
         self.gather_raft(&seen, families);
         self.gather_replica(&seen, families);
         self.gather_writes(families);
@@ -47,25 +62,15 @@ impl Service {
         self.gather_sessions(families);
         self.gather_connections(families);
         self.gather_mqtt(families);
-        self.disconnects().recorder().gather(families);
-        self.groups().gather(families);
-        crate::health::accounting::gather(&self.0.layers, families);
-        self.expiry().gather(families);
-        self.views().gather(families);
-        self.0.scheduler.gather(families);
-        self.keeps().gather(families);
-        self.objects().gather(families);
         families.add([
             gauge("banyan_state_layer", seen.layer_bytes, "Changes in memory that are not in a checkpoint yet.").bytes(),
             gauge("banyan_change_ring", seen.ring_bytes, "Recent changes kept in memory until they are dispatched to subscribers.").bytes(),
             counter("banyan_log_lines_dropped", log_queue::dropped_count(), "Log lines that were dropped because standard error was closed, full or not read."),
         ]);
-        crate::health::memory::gather(self, families);
-        process::gather(families, &self.0.settings.data_dir);
     }
 
     fn gather_quotas(&self, families: &mut Families) {
-        let quotas = self.0.layers.replica.definitions().quotas;
+        let quotas = self.layers.replica.definitions().quotas;
         let parts = quotas.values().flat_map(|row| [(row.bytes, row.quota.bytes), (row.topics, row.quota.topics)]);
         let fullest = parts.filter_map(|(used, limit)| Some(used as f64 / limit?.get() as f64)).fold(0.0, f64::max);
         families.add([
@@ -75,10 +80,12 @@ impl Service {
     }
 
     fn gather_node(&self, families: &mut Families) {
-        let (node, cluster) = (self.node_id().to_string(), format!("{:016x}", self.cluster_id()));
-        let is_ready = self.readiness().check().is_ok();
-        let lead_s = (self.log_time_us() as f64 - self.machine_time_us() as f64) / 1e6;
-        let backup_s = self.last_backup().time_us().unwrap_or(0) / 1_000_000;
+        let Layers { replica, peers, components, .. } = self.layers;
+        let node = replica.node_id().to_string();
+        let cluster = format!("{:016x}", peers.identity().cluster_id());
+        let is_ready = self.readiness.check().is_ok();
+        let lead_s = (replica.log_time_us() as f64 - components.clock.now_us() as f64) / 1e6;
+        let backup_s = self.last_backup.time_us().unwrap_or(0) / 1_000_000;
         families.add([
             info("banyan_build", "Version of the program.").label("version", env!("CARGO_PKG_VERSION")),
             info("banyan_node", "Identity of this node and its cluster.").label("node", node).label("cluster", cluster),
@@ -86,25 +93,26 @@ impl Service {
             gauge("banyan_time_offset", lead_s, "Lead of the cluster's time over the clock of this machine; negative if it is behind.").seconds(),
             gauge("banyan_backup_timestamp", backup_s, "Unix time at which this node last sent a complete backup; 0 if it never has.").seconds(),
         ]);
-        let raised = self.alarms().own();
+        let raised = self.layers.alarms.own();
         families.add(AlarmKind::ALL.into_iter().filter(|kind| !kind.is_notice()).map(|kind| {
             let is_raised = raised.iter().any(|alarm| alarm.kind == kind);
             gauge("banyan_alarm", is_raised, "1 while this node has raised an alarm of this kind, about itself or another member.").label("alarm", kind.name())
         }));
-        let repairs = self.alarms().repairs();
+        let repairs = self.layers.alarms.repairs();
         families.add(RepairKind::ALL.map(|kind| {
             counter("banyan_repairs", repairs.count(kind), "Damage that this node has repaired by itself. The count is stored, and survives a new id.").label("kind", kind.name())
         }));
         families.add([
-            gauge("banyan_staleness", self.freshness().staleness(), "Upper bound of the age of this node's state.").seconds(),
+            gauge("banyan_staleness", self.freshness.staleness(), "Upper bound of the age of this node's state.").seconds(),
         ]);
     }
 
     fn gather_raft(&self, seen: &Observation, families: &mut Families) {
-        let (leader, progress) = (seen.leadership.leader, &seen.progress);
+        let leader = seen.leadership.leader;
+        let progress = &seen.progress;
         families.add([
             gauge("banyan_raft_term", seen.leadership.term, "Term of this node."),
-            gauge("banyan_raft_is_leader", leader == Some(self.node_id()), "1 if this node leads."),
+            gauge("banyan_raft_is_leader", leader == Some(self.layers.replica.node_id()), "1 if this node leads."),
             gauge("banyan_raft_has_leader", leader.is_some(), "1 if this node has a leader."),
         ]);
         families.add([("voter", seen.voters), ("learner", seen.learners)].map(|(role, count)| {
@@ -133,7 +141,7 @@ impl Service {
     }
 
     fn gather_replica(&self, seen: &Observation, families: &mut Families) {
-        let counts = self.0.layers.replica.counts();
+        let counts = self.layers.replica.counts();
         let pause_s = counts.write_pause_us.load(Ordering::Relaxed) as f64 / 1e6;
         families.add([
             counter("banyan_raft_elections", &counts.elections, "Elections, including failed ones: the increase of the term."),
@@ -156,7 +164,7 @@ impl Service {
     }
 
     fn gather_writes(&self, families: &mut Families) {
-        let counts = self.0.layers.origin.counts();
+        let counts = self.layers.origin.counts();
         families.add(CommandSource::ALL.map(|source| {
             let times = counts.times(source).read();
             histogram("banyan_write", times, "Time from the receipt of a command to its answer, for commands of clients and of their sessions.").label("service", source.name())
@@ -174,7 +182,7 @@ impl Service {
     }
 
     fn gather_reads(&self, families: &mut Families) {
-        let reads = &self.reader().counts;
+        let reads = &self.reader.counts;
         families.add(READS.into_iter().zip(&reads.times).map(|(name, times)| {
             histogram("banyan_read", times.read(), "Time until the state was as fresh as a reader requested.").label("consistency", name)
         }));
@@ -184,8 +192,8 @@ impl Service {
     }
 
     fn gather_state(&self, families: &mut Families) {
-        let state = self.reader().local();
-        let dispatch_lag = state.revision.saturating_sub(self.0.layers.broker.dispatched_revision());
+        let state = self.reader.local();
+        let dispatch_lag = state.revision.saturating_sub(self.layers.broker.dispatched_revision());
         families.add([
             gauge("banyan_revision", state.revision, "Revision of the keyspace."),
             gauge("banyan_topics", state.topic_count, "Topics that hold a value."),
@@ -202,7 +210,7 @@ impl Service {
     }
 
     fn gather_histories(&self, families: &mut Families) {
-        for history in self.reader().local().histories().iter() {
+        for history in self.reader.local().histories().iter() {
             let name = &*history.name;
             families.add([
                 gauge("banyan_history_changes", history.changes, "Changes in a history."),
@@ -217,7 +225,7 @@ impl Service {
     }
 
     fn gather_sessions(&self, families: &mut Families) {
-        let broker = &self.0.layers.broker;
+        let broker = &self.layers.broker;
         let connections = broker.connections();
         let persistent = connections.iter().filter(|outbox| outbox.is_persistent()).count();
         let behind = connections.iter().filter(|outbox| outbox.is_behind()).count();
@@ -235,7 +243,7 @@ impl Service {
     }
 
     fn gather_connections(&self, families: &mut Families) {
-        let (open, authenticator) = (&self.0.settings.connections, self.authenticator());
+        let Self { connections: open, authenticator, .. } = self;
         let listeners = [
             ("mqtt", &open.mqtt),
             ("mqtts", &open.mqtts),
@@ -252,12 +260,12 @@ impl Service {
             counter("banyan_login_failures", authenticator.failure_count(), "Logins with wrong credentials that were refused."),
             counter("banyan_password_hashes", authenticator.passwords().slow_check_count(), "Logins whose password had to be hashed: wrong guesses, and chosen passwords without a cached check."),
             counter("banyan_issuer_unknown_keys", authenticator.unknown_key_count(), "JSON Web Tokens that were refused because their issuer has no such key."),
-            counter("banyan_issuer_fetch_failures", self.issuer_keys().failure_count(), "Failed attempts to fetch the keys of an issuer."),
+            counter("banyan_issuer_fetch_failures", self.issuer_keys.failure_count(), "Failed attempts to fetch the keys of an issuer."),
         ]);
     }
 
     fn gather_mqtt(&self, families: &mut Families) {
-        let traffic = self.0.layers.broker.traffic();
+        let traffic = self.layers.broker.traffic();
         let counts = traffic.counts();
         families.add([counter("banyan_mqtt_connects", counts.connections, "CONNECTs accepted.")]);
         for (direction, packets, publishes, bytes) in [

@@ -5,7 +5,7 @@
 //! | snapshots keep a sixteenth of the limit alive | first pages that their client has requested again |
 //! | half of the limit is used | the freed memory that the allocator keeps for its speed |
 //! | snapshots exceed their allowance | all cursors that were never continued; then [`Pressure::PausedReaders`] |
-//! | 70 % is used | three quarters of the room for columns; half of the topic cache; the budgets of clients shrink; [`Pressure::PausedReaders`] |
+//! | 70 % is used | three quarters of the room for columns; half of the topic cache at each measurement, down to a 32nd of the limit; the budgets of clients shrink; [`Pressure::PausedReaders`] |
 //! | 80 %, or snapshots exceed their allowance by half | [`Pressure::Writes`] |
 //! | 90 % | [`Pressure::AllReaders`] |
 //! | 95 % | [`Pressure::Connections`] |
@@ -14,6 +14,7 @@
 
 mod parts;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_budget::{Claim, FULL_PERCENT, MemoryUsage, ORDINARY_PAUSE, Part, Pressure};
@@ -22,10 +23,14 @@ use banyan_runtime::memory::{ControlGroup, Resident};
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::gauge;
 use banyan_runtime::{blocking, simulation};
+use banyan_views::Views;
 use tokio::time::{Instant, sleep};
 
 pub use self::parts::{CONNECTION_BYTES, subscription_bytes};
-use crate::Service;
+use crate::jobs::alerts::Alerts;
+use crate::layers::Layers;
+use crate::objects::Columns;
+use crate::read::lists::Lists;
 
 /// The time between two measurements while the state changes near a threshold, and otherwise.
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
@@ -112,71 +117,173 @@ impl Lasting {
     }
 }
 
-/// Never returns.
-pub(crate) async fn keep_bounding(service: Service) {
-    let (layers, settings) = (&service.0.layers, &service.0.settings.memory);
-    let (replica, memory, lines) = (&layers.replica, &service.budgets().memory, LogLimit::default());
-    let [mut thrift, mut small_layers, mut shortage] = <[Lasting; 3]>::default();
-    let (mut applied, mut of_snapshots) = (0, Pressure::None);
-    let mut ask_allocator_at = Instant::now();
-    loop {
-        let is_recent = Instant::now() < ask_allocator_at && memory.pressure() == Pressure::None;
-        if !is_recent {
-            ask_allocator_at = Instant::now() + ALLOCATOR_INTERVAL;
+/// Measures the memory of the node, and makes its parts give way.
+pub struct MemoryLimiter {
+    settings: MemorySettings,
+    layers: Layers,
+    lists: Arc<Lists>,
+    views: Arc<Views>,
+    columns: Arc<Columns>,
+    alerts: Arc<Alerts>,
+}
+
+impl MemoryLimiter {
+    pub(crate) fn new(
+        layers: &Layers,
+        settings: MemorySettings,
+        lists: &Arc<Lists>,
+        views: &Arc<Views>,
+        columns: &Arc<Columns>,
+        alerts: &Arc<Alerts>,
+    ) -> Self {
+        Self {
+            settings,
+            layers: layers.clone(),
+            lists: Arc::clone(lists),
+            views: Arc::clone(views),
+            columns: Arc::clone(columns),
+            alerts: Arc::clone(alerts),
         }
-        let usage = parts::measure(&service, is_recent.then(|| memory.usage().of(Part::Allocator)));
-        let percent = settings.percent_of(&usage);
-        if let Some(allocator) = layers.components.allocator.clone()
-            && let Some(is_thrifty) = thrift.update(percent >= THRIFTY_PERCENT)
-        {
-            blocking::run(move || allocator.return_freed_memory(is_thrifty)).await;
-            continue;
+    }
+
+    /// Never returns.
+    pub(crate) async fn keep_bounding(self: Arc<Self>) {
+        let Self { layers, settings, .. } = &*self;
+        let replica = &layers.replica;
+        let memory = &layers.broker.budgets().memory;
+        let lines = LogLimit::default();
+        let [mut thrift, mut small_layers, mut shortage] = <[Lasting; 3]>::default();
+        let mut applied = 0;
+        let mut of_snapshots = Pressure::None;
+        let mut ask_allocator_at = Instant::now();
+        loop {
+            let is_recent = Instant::now() < ask_allocator_at && memory.pressure() == Pressure::None;
+            if !is_recent {
+                ask_allocator_at = Instant::now() + ALLOCATOR_INTERVAL;
+            }
+            let usage = self.measure(is_recent.then(|| memory.usage().of(Part::Allocator)));
+            let percent = settings.percent_of(&usage);
+            if let Some(allocator) = layers.components.allocator.clone()
+                && let Some(is_thrifty) = thrift.update(percent >= THRIFTY_PERCENT)
+            {
+                blocking::run(move || allocator.return_freed_memory(is_thrifty)).await;
+                continue;
+            }
+            let step = STEPS.into_iter().find(|(from, _)| percent >= *from);
+            let pressure = of_snapshots.max(step.map_or(Pressure::None, |(_, pressure)| pressure));
+            if pressure >= Pressure::Writes
+                && memory.pressure() < Pressure::Writes
+                && let Some(suppressed) = lines.pass()
+            {
+                let parts = largest_parts(&usage);
+                tracing::warn!(percent, parts, suppressed, "memory is short: slowing down writes");
+            }
+            memory.update(usage, pressure, step.is_some());
+            replica.set_slowdown(fill_time_s(percent, of_snapshots));
+            if layers.components.allocator.is_some() {
+                blocking::set_background_urgent(pressure > Pressure::None);
+            }
+            if let Some(are_small) = small_layers.update(pressure > Pressure::None) {
+                replica.set_small_layers(are_small);
+            }
+            let cached_bytes = usage.of(Part::TopicCache);
+            if shortage.update(step.is_some()) == Some(false) {
+                replica.resize_topic_cache(settings.topic_cache_bytes).await;
+            } else if step.is_some() && cached_bytes > usage.limit_bytes / 32 {
+                replica.resize_topic_cache(cached_bytes as usize / 2).await;
+            }
+            let share = if shortage.0.is_some() {
+                SHORT_COLUMNS_SHARE
+            } else {
+                COLUMNS_SHARE
+            };
+            self.columns
+                .trim(usize::try_from(usage.limit_bytes / share).unwrap_or(usize::MAX));
+            // Afterwards, since it can take long on a busy processor.
+            of_snapshots = self.end_first_pages(&usage).await;
+            if pressure >= Pressure::PausedReaders {
+                let this = Arc::clone(&self);
+                blocking::run(move || {
+                    let memory = &this.layers.broker.budgets().memory;
+                    this.lists.leases().end_recalled(memory);
+                    this.views.leases().end_recalled(memory);
+                })
+                .await;
+            }
+            let has_changed = std::mem::replace(&mut applied, replica.applied().index) != applied;
+            let is_busy = has_changed && is_near_a_threshold(&usage, percent) || pressure > Pressure::None;
+            sleep(if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL }).await;
         }
-        let step = STEPS.into_iter().find(|(from, _)| percent >= *from);
-        let pressure = of_snapshots.max(step.map_or(Pressure::None, |(_, pressure)| pressure));
-        if pressure >= Pressure::Writes
-            && memory.pressure() < Pressure::Writes
-            && let Some(suppressed) = lines.pass()
-        {
-            let parts = largest_parts(&usage);
-            tracing::warn!(percent, parts, suppressed, "memory is short: slowing down writes");
+    }
+
+    /// Ends cursors that were never continued, as far as needed. Returns the pressure that the remaining snapshots cause.
+    async fn end_first_pages(self: &Arc<Self>, usage: &MemoryUsage) -> Pressure {
+        let allowance = snapshot_allowance(usage);
+        let fills_disk = self.fills_disk();
+        let of_repeated = REPEATED_BYTES_MAX.min(usage.limit_bytes / 16);
+        if usage.of(Part::Snapshots) <= of_repeated && !fills_disk {
+            return Pressure::None;
         }
-        memory.update(usage, pressure, step.is_some());
-        replica.set_slowdown(fill_time_s(percent, of_snapshots));
-        if layers.components.allocator.is_some() {
-            blocking::set_background_urgent(pressure > Pressure::None);
+        let this = Arc::clone(self);
+        // Freeing a layer takes milliseconds.
+        blocking::run(move || {
+            for (claim, grace, bytes_max) in [
+                (Claim::Repeated, ORDINARY_PAUSE, of_repeated),
+                (Claim::Repeated, Duration::ZERO, allowance),
+                (Claim::First, ORDINARY_PAUSE, allowance),
+            ] {
+                // Each round ends a cursor of both kinds.
+                while this.snapshot_bytes() > bytes_max
+                    && this.lists.leases().end_oldest(claim, grace) | this.views.leases().end_oldest(claim, grace)
+                {
+                }
+            }
+            match this.snapshot_bytes() {
+                bytes if bytes > allowance / 2 * 3 => Pressure::Writes,
+                bytes if bytes > allowance || fills_disk => Pressure::PausedReaders,
+                _ => Pressure::None,
+            }
+        })
+        .await
+    }
+
+    /// Whether the files that only snapshots keep are larger than the free space above the floor.
+    fn fills_disk(&self) -> bool {
+        let layers = &self.layers;
+        let stores = [layers.replica.store().memory(), layers.components.indexes.memory()];
+        let kept_bytes: u64 = stores.iter().map(|store| store.snapshot_disk_bytes).sum();
+        let spare_bytes =
+            || Some(layers.alarms.vitals().disk?).map(|disk| disk.free_bytes.saturating_sub(disk.floor_bytes));
+        kept_bytes > 0 && spare_bytes().is_some_and(|spare_bytes| kept_bytes > spare_bytes)
+    }
+
+    /// The text for the alarm `running-out`, if the node uses `percent` of its memory, or if the parts that it cannot give up take two
+    /// thirds of that.
+    #[must_use]
+    pub fn shortage(&self, percent: u64) -> Option<String> {
+        let usage = self.layers.broker.budgets().memory.usage();
+        let fixed_bytes: u64 = FIXED_PARTS.into_iter().map(|part| usage.of(part)).sum();
+        let is_short = |bytes: u64| bytes >= usage.limit_bytes / 100 * percent;
+        let own = format!(
+            "it uses {} of {} MiB of memory ({})",
+            usage.used_bytes >> 20,
+            usage.limit_bytes >> 20,
+            largest_parts(&usage)
+        );
+        match is_short(usage.used_bytes) || is_short(fixed_bytes / 2 * 3) {
+            true => Some(own),
+            false => (self.settings.percent_of(&usage) >= percent)
+                .then(|| format!("{own}, and other processes or sockets fill its container or service")),
         }
-        if let Some(are_small) = small_layers.update(pressure > Pressure::None) {
-            replica.set_small_layers(are_small);
-        }
-        let cached_bytes = usage.of(Part::TopicCache);
-        if shortage.update(step.is_some()) == Some(false) {
-            replica.resize_topic_cache(settings.topic_cache_bytes).await;
-        } else if step.is_some() && cached_bytes > usage.limit_bytes / 32 {
-            replica.resize_topic_cache(cached_bytes as usize / 2).await;
-        }
-        let share = if shortage.0.is_some() {
-            SHORT_COLUMNS_SHARE
-        } else {
-            COLUMNS_SHARE
-        };
-        service
-            .objects()
-            .columns()
-            .trim(usize::try_from(usage.limit_bytes / share).unwrap_or(usize::MAX));
-        // Afterwards, since it can take long on a busy processor.
-        of_snapshots = end_first_pages(&service, &usage).await;
-        if pressure >= Pressure::PausedReaders {
-            let service = service.clone();
-            blocking::run(move || {
-                service.lists().leases().end_recalled(&service.budgets().memory);
-                service.views().leases().end_recalled(&service.budgets().memory);
-            })
-            .await;
-        }
-        let has_changed = std::mem::replace(&mut applied, replica.applied().index) != applied;
-        let is_busy = has_changed && is_near_a_threshold(&usage, percent) || pressure > Pressure::None;
-        sleep(if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL }).await;
+    }
+
+    #[rustfmt::skip] // one line a row
+    pub(crate) fn gather(&self, families: &mut Families) {
+        let usage = self.measure(None);
+        families.add(usage.parts().map(|(part, bytes)| {
+            gauge("banyan_memory", bytes, "Memory by its use.").bytes().label("part", part.name())
+        }));
+        families.add([gauge("banyan_memory_limit", usage.limit_bytes, "The most memory that the node uses.").bytes()]);
     }
 }
 
@@ -184,65 +291,6 @@ pub(crate) async fn keep_bounding(service: Service) {
 fn is_near_a_threshold(usage: &MemoryUsage, percent: u64) -> bool {
     let spare_bytes = usage.limit_bytes / 100 * THRIFTY_PERCENT.saturating_sub(percent);
     spare_bytes < AMPLE_BYTES || usage.of(Part::Snapshots) > REPEATED_BYTES_MAX / 2
-}
-
-/// Ends cursors that were never continued, as far as needed. Returns the pressure that the remaining snapshots cause.
-async fn end_first_pages(service: &Service, usage: &MemoryUsage) -> Pressure {
-    let (allowance, fills_disk) = (snapshot_allowance(usage), fills_disk(service));
-    let of_repeated = REPEATED_BYTES_MAX.min(usage.limit_bytes / 16);
-    if usage.of(Part::Snapshots) <= of_repeated && !fills_disk {
-        return Pressure::None;
-    }
-    let service = service.clone();
-    // Freeing a layer takes milliseconds.
-    blocking::run(move || {
-        for (claim, grace, bytes_max) in [
-            (Claim::Repeated, ORDINARY_PAUSE, of_repeated),
-            (Claim::Repeated, Duration::ZERO, allowance),
-            (Claim::First, ORDINARY_PAUSE, allowance),
-        ] {
-            let (lists, views) = (service.lists().leases(), service.views().leases());
-            while parts::snapshot_bytes(&service) > bytes_max
-                && lists.end_oldest(claim, grace) | views.end_oldest(claim, grace)
-            {}
-        }
-        match parts::snapshot_bytes(&service) {
-            bytes if bytes > allowance / 2 * 3 => Pressure::Writes,
-            bytes if bytes > allowance || fills_disk => Pressure::PausedReaders,
-            _ => Pressure::None,
-        }
-    })
-    .await
-}
-
-/// Whether the files that only snapshots keep are larger than the free space above the floor.
-fn fills_disk(service: &Service) -> bool {
-    let layers = &service.0.layers;
-    let stores = [layers.replica.store().memory(), layers.components.indexes.memory()];
-    let kept_bytes: u64 = stores.iter().map(|store| store.snapshot_disk_bytes).sum();
-    let spare_bytes =
-        || Some(layers.alarms.vitals().disk?).map(|disk| disk.free_bytes.saturating_sub(disk.floor_bytes));
-    kept_bytes > 0 && spare_bytes().is_some_and(|spare_bytes| kept_bytes > spare_bytes)
-}
-
-/// The text for the alarm `running-out`, if the node uses `percent` of its memory, or if the parts that it cannot give up take two
-/// thirds of that.
-#[must_use]
-pub fn shortage(service: &Service, percent: u64) -> Option<String> {
-    let (usage, settings) = (service.budgets().memory.usage(), &service.0.settings.memory);
-    let fixed_bytes: u64 = FIXED_PARTS.into_iter().map(|part| usage.of(part)).sum();
-    let is_short = |bytes: u64| bytes >= usage.limit_bytes / 100 * percent;
-    let own = format!(
-        "it uses {} of {} MiB of memory ({})",
-        usage.used_bytes >> 20,
-        usage.limit_bytes >> 20,
-        largest_parts(&usage)
-    );
-    match is_short(usage.used_bytes) || is_short(fixed_bytes / 2 * 3) {
-        true => Some(own),
-        false => (settings.percent_of(&usage) >= percent)
-            .then(|| format!("{own}, and other processes or sockets fill its container or service")),
-    }
 }
 
 /// Names the three largest parts, with their sizes.
@@ -253,13 +301,4 @@ fn largest_parts(usage: &MemoryUsage) -> String {
         .iter()
         .map(|(part, bytes)| format!("{} {} MiB", part.name(), bytes >> 20));
     Vec::from_iter(texts.take(3)).join(", ")
-}
-
-#[rustfmt::skip] // one line a row
-pub(crate) fn gather(service: &Service, families: &mut Families) {
-    let usage = parts::measure(service, None);
-    families.add(usage.parts().map(|(part, bytes)| {
-        gauge("banyan_memory", bytes, "Memory by its use.").bytes().label("part", part.name())
-    }));
-    families.add([gauge("banyan_memory_limit", usage.limit_bytes, "The most memory that the node uses.").bytes()]);
 }

@@ -8,20 +8,20 @@ use std::time::Duration;
 use banyan_alarms::AlarmKind;
 
 use super::publish;
-use crate::Service;
+use crate::layers::Layers;
 
 /// Interval for checking the alarms of other nodes.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Updates the topics.
-pub(super) async fn run(service: &Service) {
-    let mut changes = service.alarms().changes();
+pub(super) async fn run(layers: &Layers) {
+    let mut changes = layers.alarms.changes();
     let mut published = BTreeMap::new();
     loop {
-        let now = values(service);
+        let now = values(layers);
         for (name, value) in &now {
             if published.get(name) != Some(value) {
-                publish(service, &format!("alarms/{name}"), value.clone());
+                publish(layers, &format!("alarms/{name}"), value.clone());
             }
         }
         published = now;
@@ -34,8 +34,8 @@ pub(super) async fn run(service: &Service) {
     }
 }
 
-fn values(service: &Service) -> BTreeMap<&'static str, String> {
-    let mut alarms = service.alarms().all();
+fn values(layers: &Layers) -> BTreeMap<&'static str, String> {
+    let mut alarms = layers.alarms.all();
     alarms.retain(|raised| !raised.alarm.kind.is_notice());
     let kinds = AlarmKind::ALL.iter().filter(|kind| !kind.is_notice());
     let mut values: BTreeMap<_, _> = kinds.map(|kind| (kind.name(), String::new())).collect();

@@ -7,16 +7,16 @@ use banyan_core::counter;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::publish;
-use crate::Service;
 use crate::clients::TrafficCounts;
 use crate::cluster::status::memory_bytes;
+use crate::layers::Layers;
 
 /// Periods over which loads are averaged, minutes.
 const LOAD_MINUTES: [u8; 3] = [1, 5, 15];
 
 /// Updates the topics every `interval`.
-pub(super) async fn run(service: &Service, interval: Duration) {
-    let mut status = Status::new(service, interval);
+pub(super) async fn run(layers: &Layers, interval: Duration) {
+    let mut status = Status::new(layers, interval);
     let mut tick = tokio::time::interval(interval);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -26,7 +26,7 @@ pub(super) async fn run(service: &Service, interval: Duration) {
 }
 
 struct Status<'a> {
-    service: &'a Service,
+    layers: &'a Layers,
     interval: Duration,
     start: Instant,
     clients_maximum: usize,
@@ -52,9 +52,9 @@ const LOADS: [Load; 8] = [
 ];
 
 impl<'a> Status<'a> {
-    fn new(service: &'a Service, interval: Duration) -> Self {
+    fn new(layers: &'a Layers, interval: Duration) -> Self {
         Self {
-            service,
+            layers,
             interval,
             start: Instant::now(),
             clients_maximum: 0,
@@ -66,23 +66,24 @@ impl<'a> Status<'a> {
     }
 
     fn publish_all(&mut self) {
-        let counts = self.service.clients().traffic().counts();
-        let dropped = self.service.clients().dropped_count();
-        let snapshot = self.service.reader().local();
-        let (connected, subscriptions) = self.service.clients().counts();
+        let counts = self.layers.broker.traffic().counts();
+        let dropped = self.layers.broker.dropped_count();
+        let snapshot = self.layers.replica.snapshot();
+        let connected = self.layers.broker.client_count();
+        let subscriptions = self.layers.broker.subscription_count();
         self.clients_maximum = self.clients_maximum.max(connected);
         let memory = memory_bytes().unwrap_or_default();
         self.memory_maximum = self.memory_maximum.max(memory);
         let disconnected = counter::subtract(snapshot.session_count(), snapshot.connection_count);
         if self.is_first {
             publish(
-                self.service,
+                self.layers,
                 "version",
                 concat!("banyan version ", env!("CARGO_PKG_VERSION")),
             );
         }
         publish(
-            self.service,
+            self.layers,
             "uptime",
             format!("{} seconds", self.start.elapsed().as_secs()),
         );
@@ -108,7 +109,7 @@ impl<'a> Status<'a> {
             ("bytes/received", counts.bytes_received),
             ("bytes/sent", counts.bytes_sent),
         ] {
-            publish(self.service, name, count.to_string());
+            publish(self.layers, name, count.to_string());
         }
         self.publish_loads(&counts, dropped);
         self.is_first = false;
@@ -124,7 +125,7 @@ impl<'a> Status<'a> {
                 let keep = (-of_a_minute / f64::from(minutes)).exp();
                 *average = in_a_minute + (*average - in_a_minute) * keep;
                 let name = format!("load/{name}/{minutes}min");
-                publish(self.service, &name, format!("{average:.2}"));
+                publish(self.layers, &name, format!("{average:.2}"));
             }
         }
     }

@@ -6,22 +6,23 @@ use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 
 use super::publish;
-use crate::Service;
+use crate::cluster::status::Status;
+use crate::layers::Layers;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Updates the topics.
-pub(super) async fn run(service: &Service) {
+pub(super) async fn run(layers: &Layers, status: &Status) {
     let mut tick = tokio::time::interval(INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        publish_all(service);
+        publish_all(layers, status);
     }
 }
 
-fn publish_all(service: &Service) {
-    let summary = service.status().summary();
+fn publish_all(layers: &Layers, status: &Status) {
+    let summary = status.summary();
     let node = |id: Option<u64>| id.map_or_else(|| "none".to_owned(), |id| id.to_string());
     let quorum = match &summary.not_ready {
         None => "yes".to_owned(),
@@ -29,7 +30,7 @@ fn publish_all(service: &Service) {
     };
     for (name, value) in [
         ("id", format!("{:016x}", summary.cluster_id)),
-        ("node", service.node_id().to_string()),
+        ("node", layers.replica.node_id().to_string()),
         ("quorum", quorum),
         ("leader", node(summary.leader)),
         ("term", summary.term.to_string()),
@@ -46,6 +47,6 @@ fn publish_all(service: &Service) {
                 .to_string(),
         ),
     ] {
-        publish(service, &format!("cluster/{name}"), value);
+        publish(layers, &format!("cluster/{name}"), value);
     }
 }

@@ -16,27 +16,47 @@ mod cluster;
 mod sync;
 mod views;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::topic::TopicName;
+use banyan_views::Views;
 use bytes::Bytes;
 
-use crate::Service;
+use crate::cluster::status::Status;
+use crate::layers::Layers;
 
-/// Updates the topics: those about clients and messages every `interval`, the others at least
-/// every second.
-pub async fn run(service: Service, interval: Duration) {
-    tokio::join!(
-        alarms::run(&service),
-        broker::run(&service, interval),
-        cluster::run(&service),
-        sync::run(&service),
-        views::run(&service)
-    );
+/// Publishes the topics beneath `$SYS`.
+#[derive(Clone)]
+pub struct SysTopics {
+    layers: Layers,
+    status: Arc<Status>,
+    views: Arc<Views>,
 }
 
-fn publish(service: &Service, name: &str, value: impl Into<Bytes>) {
+impl SysTopics {
+    pub(crate) fn new(layers: &Layers, status: &Arc<Status>, views: &Arc<Views>) -> Self {
+        Self {
+            layers: layers.clone(),
+            status: Arc::clone(status),
+            views: Arc::clone(views),
+        }
+    }
+
+    /// Updates the topics: those about clients and messages every `interval`, the others at least every second.
+    pub async fn run(self, interval: Duration) {
+        tokio::join!(
+            alarms::run(&self.layers),
+            broker::run(&self.layers, interval),
+            cluster::run(&self.layers, &self.status),
+            sync::run(&self.layers),
+            views::run(&self.layers, &self.views)
+        );
+    }
+}
+
+fn publish(layers: &Layers, name: &str, value: impl Into<Bytes>) {
     if let Ok(topic) = TopicName::parse(&format!("$SYS/broker/{name}")) {
-        service.clients().publish_status(&topic, value.into());
+        layers.broker.publish_status(&topic, value.into());
     }
 }

@@ -6,31 +6,28 @@ use std::time::Duration;
 use banyan_core::state::{Databases, Jobs};
 use banyan_core::topic::TopicName;
 
-use crate::Service;
-use crate::jobs::local_node::LocalNode;
 use crate::jobs::sync_jobs::describe;
+use crate::layers::Layers;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Updates the topics.
-pub(super) async fn run(service: &Service) {
+pub(super) async fn run(layers: &Layers) {
     let (mut databases, mut jobs) = (Databases::default(), Jobs::default());
     let publish = |rest: String, value: Option<String>| {
         if let Ok(topic) = TopicName::parse(&format!("$SYS/sync/{rest}")) {
-            service
-                .clients()
-                .publish_status(&topic, value.unwrap_or_default().into());
+            layers.broker.publish_status(&topic, value.unwrap_or_default().into());
         }
     };
     loop {
-        let former = std::mem::replace(&mut databases, service.documents().databases());
+        let former = std::mem::replace(&mut databases, layers.replica.definitions().databases);
         for name in former.differing(&databases) {
             publish(
                 format!("conflicts/{name}"),
                 databases.get(name).map(|database| database.conflict_count.to_string()),
             );
         }
-        let former = std::mem::replace(&mut jobs, service.definitions().jobs);
+        let former = std::mem::replace(&mut jobs, layers.replica.definitions().jobs);
         for name in former
             .keys()
             .chain(jobs.keys())

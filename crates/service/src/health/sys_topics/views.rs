@@ -3,27 +3,29 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use banyan_views::Views;
+
 use super::publish;
-use crate::Service;
+use crate::layers::Layers;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Updates the topics.
-pub(super) async fn run(service: &Service) {
+pub(super) async fn run(layers: &Layers, views: &Views) {
     let mut published = BTreeMap::new();
     loop {
-        let indexes = service.views().own_indexes();
+        let indexes = views.own_indexes();
         for (name, index) in &indexes {
             if published.remove(name).as_ref() != Some(index) {
                 publish(
-                    service,
+                    layers,
                     &format!("views/{name}"),
                     serde_json::to_vec(index).unwrap_or_default(),
                 );
             }
         }
         for deleted in std::mem::replace(&mut published, indexes).keys() {
-            publish(service, &format!("views/{deleted}"), Vec::new());
+            publish(layers, &format!("views/{deleted}"), Vec::new());
         }
         tokio::time::sleep(INTERVAL).await;
     }
