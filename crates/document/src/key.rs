@@ -6,7 +6,7 @@
 //! | number | 0x04 | the double, big-endian, with the sign bit flipped, or all bits if it is negative; -0 as 0 |
 //! | string | 0x05 | each byte of its UTF-8 plus 1, then 0x00 |
 //! | array | 0x06 | the elements, then 0x00 |
-//! | object | 0x07 | for each member its name (as a string, with the tag) and its value, then 0x00 |
+//! | object | 0x07 | for each field its name (as a string, with the tag) and its value, then 0x00 |
 //!
 //! No whole key is a prefix of another. UTF-8 has no byte above 0xF4, so 0xFF occurs only inside numbers: for every `P` that
 //! [`encode`], [`prefix`] or [`group`] returns, the range from `P` to `P` + 0xFF contains exactly the keys that begin with `P`,
@@ -112,9 +112,9 @@ fn write(value: &Value, bytes: &mut Vec<u8>) {
             }
             bytes.push(END);
         }
-        Value::Object(members) => {
+        Value::Object(fields) => {
             bytes.push(OBJECT);
-            for (name, value) in members {
+            for (name, value) in fields {
                 write_string(name, bytes);
                 write(value, bytes);
             }
@@ -168,14 +168,14 @@ fn read(bytes: &mut &[u8], depth: usize) -> Option<Value> {
             Some(Value::Array(elements))
         }
         OBJECT => {
-            let mut members = Vec::new();
+            let mut fields = Vec::new();
             while !read_end(bytes) {
                 let Value::String(name) = read(bytes, depth + 1)? else {
                     return None;
                 };
-                members.push((name, read(bytes, depth + 1)?));
+                fields.push((name, read(bytes, depth + 1)?));
             }
-            Some(Value::Object(members))
+            Some(Value::Object(fields))
         }
         _ => None,
     }

@@ -38,7 +38,7 @@ mod value;
 pub use condition::{Condition, Parameters};
 pub use document::{Document, Fields, Unreadable};
 pub use input::Input;
-pub use object::{Fit, Folded, Members, Object, Part};
+pub use object::{Children, Fit, Folded, Object, Part};
 pub use path::Path;
 pub use scanner::SyntaxError;
 pub use value::{Value, number};

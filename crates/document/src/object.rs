@@ -1,7 +1,7 @@
 //! Objects: a subtree as one JSON value, nested by the levels of its topics.
 //!
 //! A topic without children is its payload. One with children is a JSON object of those, with its own payload in `.value`.
-//! A path that finds no child looks there. The topics of alerts are members, but change neither the times nor the value of `$` itself.
+//! A path that finds no child looks there. The topics of alerts are children, but change neither the times nor the value of `$` itself.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ use crate::scanner::BLANKS;
 use crate::{Document, Fields, Value};
 
 pub(crate) const OWN_VALUE: &str = ".value";
-/// The only member of the object that stands for a binary payload.
+/// The only field of the object that stands for a binary payload.
 const BINARY: &str = ".base64";
 
 /// One topic of an object.
@@ -52,7 +52,7 @@ pub enum Fit {
     Nothing,
 }
 
-/// Some [`Members`] of an object, parsed. It serves every query that reads the same ones.
+/// Some [`Children`] of an object, parsed. It serves every query that reads the same ones.
 #[derive(Debug)]
 pub struct Folded {
     /// The root, the publisher of the newest topic, and the JSON of `value`, in one buffer.
@@ -73,9 +73,9 @@ pub(crate) struct Times {
     children: Vec<(String, Self)>,
 }
 
-/// The members of an object's first level that some paths read.
+/// The children of an object that some paths read. A child is a topic one level below the root, or a field of the root's own value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Members {
+pub struct Children {
     is_all: bool,
     names: BTreeSet<String>,
     /// Whether the timestamps within them are read too.
@@ -86,7 +86,7 @@ pub struct Members {
     has_whole: bool,
 }
 
-impl Members {
+impl Children {
     pub(crate) const ALL: Self = Self {
         is_all: true,
         names: BTreeSet::new(),
@@ -97,9 +97,9 @@ impl Members {
 
     /// Those that `inputs` read.
     pub fn of<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
-        let mut members = Self::default();
-        inputs.into_iter().for_each(|input| members.add(input));
-        members
+        let mut children = Self::default();
+        inputs.into_iter().for_each(|input| children.add(input));
+        children
     }
 
     pub(crate) fn add(&mut self, input: &Input) {
@@ -118,7 +118,7 @@ impl Members {
         }
     }
 
-    /// The members whose new values can change what these or the `other` ones give.
+    /// The children whose new values can change what these or the `other` ones give.
     pub fn influencing(&self, other: &Self) -> Self {
         match [self, other].iter().any(|one| one.is_all || one.has_newest) {
             true => Self::ALL,
@@ -160,7 +160,7 @@ impl Folded {
         &self.texts[..self.publisher_at]
     }
 
-    /// Its approximate memory. Each of these characters begins a value, or a member with its name.
+    /// Its approximate memory. Each of these characters begins a value, or a field with its name.
     pub fn bytes(&self) -> usize {
         let value_count = self.texts.bytes().filter(|byte| b"[,:".contains(byte)).count();
         let own_bytes =
@@ -187,7 +187,7 @@ impl Folded {
         Document::with_text(fields, Cow::Borrowed(&self.value), self.json())
     }
 
-    /// Its parsed members as text, where numbers keep their digits.
+    /// Its parsed children as text, where numbers keep their digits.
     pub(crate) fn json(&self) -> &str {
         &self.texts[self.json_at..]
     }
@@ -244,13 +244,13 @@ impl<'a> Object<'a> {
         self.parts.iter().map(|part| part.payload.len()).sum()
     }
 
-    /// Parses the `wanted` members.
-    pub fn parse(self, wanted: &Members) -> Folded {
+    /// Parses the `wanted` children.
+    pub fn parse(self, wanted: &Children) -> Folded {
         self.parse_pruned(wanted, &WHOLE)
     }
 
     /// The same for inputs that read only `paths`.
-    pub(crate) fn parse_pruned(self, wanted: &Members, paths: &Paths) -> Folded {
+    pub(crate) fn parse_pruned(self, wanted: &Children, paths: &Paths) -> Folded {
         let Fields { topic, publisher, .. } = self.newest().fields;
         let mut texts = String::with_capacity(topic.len() + publisher.len() + 256);
         texts.extend([&topic[..self.root_bytes], publisher]);
@@ -271,7 +271,7 @@ impl<'a> Object<'a> {
     }
 
     /// `None` if it has no topics of alerts, or no others.
-    fn parse_without_alerts(self, wanted: &Members) -> Option<Box<Folded>> {
+    fn parse_without_alerts(self, wanted: &Children) -> Option<Box<Folded>> {
         self.parts.iter().find(|part| part.is_alert)?;
         let parts = Vec::from_iter(self.parts.iter().filter(|part| !part.is_alert).copied());
         Some(Box::new(
@@ -280,31 +280,35 @@ impl<'a> Object<'a> {
     }
 
     /// The object with only the `wanted` children. Appends it to `text` too, where numbers keep their digits.
-    fn fold(self, wanted: &Members, paths: &Paths, text: &mut String) -> Value {
+    fn fold(self, wanted: &Children, paths: &Paths, text: &mut String) -> Value {
         if let Some(leaf) = self.leaf() {
             return leaf.fold(paths, text);
         }
-        let mut members = Vec::new();
+        let mut children = Vec::new();
         text.push('{');
-        for (name, child) in self.members().filter(|(name, _)| wanted.contain(name)) {
+        for (name, child) in self.children().filter(|(name, _)| wanted.contain(name)) {
             let Some(within) = paths.within(name) else { continue };
-            text.push_str(if members.is_empty() { "" } else { "," });
+            text.push_str(if children.is_empty() { "" } else { "," });
             push_quoted(name, text);
             text.push(':');
-            members.push((name.to_owned(), child.fold(&Members::ALL, within, text)));
+            children.push((name.to_owned(), child.fold(&Children::ALL, within, text)));
         }
         text.push('}');
-        Value::Object(members)
+        Value::Object(children)
     }
 
-    fn times(self, wanted: Option<&Members>) -> Times {
-        let children = wanted.filter(|_| self.leaf().is_none()).into_iter().flat_map(|wanted| {
-            let members = self.members().filter(|(name, _)| wanted.contain(name));
-            members.map(|(name, child)| (name.to_owned(), child.times(Some(&Members::ALL))))
-        });
+    fn times(self, wanted: Option<&Children>) -> Times {
+        let mut children = Vec::new();
+        if let Some(wanted) = wanted
+            && self.leaf().is_none()
+        {
+            for (name, child) in self.children().filter(|(name, _)| wanted.contain(name)) {
+                children.push((name.to_owned(), child.times(Some(&Children::ALL))));
+            }
+        }
         Times {
             newest_us: self.newest().fields.timestamp_us,
-            children: children.collect(),
+            children,
         }
     }
 
@@ -324,7 +328,7 @@ impl<'a> Object<'a> {
         }
     }
 
-    fn members(self) -> impl Iterator<Item = (&'a str, Self)> {
+    fn children(self) -> impl Iterator<Item = (&'a str, Self)> {
         // `None` for the root itself.
         let level = move |part: &Part<'a>| part.fields.topic.get(self.root_bytes + 1..)?.split('/').next();
         let groups = self.parts.chunk_by(move |one, other| level(one) == level(other));

@@ -84,8 +84,8 @@ impl Path {
         let select = |child| descend(child, selectors).map(Cow::Borrowed);
         match start {
             Some(Cow::Borrowed(Value::Array(elements))) => elements.iter().filter_map(select).collect(),
-            Some(Cow::Borrowed(Value::Object(members))) => {
-                members.iter().filter_map(|(_, value)| select(value)).collect()
+            Some(Cow::Borrowed(Value::Object(fields))) => {
+                fields.iter().filter_map(|(_, value)| select(value)).collect()
             }
             _ => Vec::new(),
         }
@@ -150,20 +150,20 @@ pub(crate) fn descend_in<'a>(is_object: bool, start: &'a Value, selectors: &[Sel
         loop {
             let child = match (value, selector) {
                 (Value::Array(elements), Selector::Index(index)) => nth(elements.iter(), *index),
-                (_, Selector::Name(name)) => member(value, name),
+                (_, Selector::Name(name)) => field(value, name),
                 _ => None,
             };
             if child.is_some() || !is_object {
                 return child;
             }
-            value = member(value, OWN_VALUE)?;
+            value = field(value, OWN_VALUE)?;
         }
     })
 }
 
-fn member<'a>(value: &'a Value, wanted: &str) -> Option<&'a Value> {
-    let Value::Object(members) = value else { return None };
-    members.iter().find(|(name, _)| name == wanted).map(|(_, value)| value)
+fn field<'a>(value: &'a Value, wanted: &str) -> Option<&'a Value> {
+    let Value::Object(fields) = value else { return None };
+    fields.iter().find(|(name, _)| name == wanted).map(|(_, value)| value)
 }
 
 fn nth<T>(mut items: impl DoubleEndedIterator<Item = T>, index: i64) -> Option<T> {

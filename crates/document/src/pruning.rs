@@ -14,16 +14,16 @@ use crate::path::{Selector, SingularPath};
 #[derive(Default)]
 pub(crate) struct Paths {
     is_whole: bool,
-    members: Vec<(String, Self)>,
+    fields: Vec<(String, Self)>,
 }
 
 pub(crate) static WHOLE: Paths = Paths {
     is_whole: true,
-    members: Vec::new(),
+    fields: Vec::new(),
 };
 static NOTHING: Paths = Paths {
     is_whole: false,
-    members: Vec::new(),
+    fields: Vec::new(),
 };
 
 impl Paths {
@@ -43,22 +43,22 @@ impl Paths {
         match selectors {
             [] => self.is_whole |= reads_value,
             [Selector::Name(name), rest @ ..] if name != OWN_VALUE && rest.len() < DEPTH_MAX => {
-                if self.members.iter().all(|(other, _)| other != name) {
-                    self.members.push((name.clone(), Self::default()));
+                if self.fields.iter().all(|(other, _)| other != name) {
+                    self.fields.push((name.clone(), Self::default()));
                 }
-                let named = self.members.iter_mut().filter(|(other, _)| other == name);
+                let named = self.fields.iter_mut().filter(|(other, _)| other == name);
                 named.for_each(|(_, within)| within.add(rest, reads_value));
             }
             _ => self.is_whole = true,
         }
     }
 
-    /// The parts of the member `name`, if any are read.
+    /// The parts of the field `name`, if any are read.
     pub fn within(&self, name: &str) -> Option<&Self> {
         if self.is_whole || name == OWN_VALUE {
             return Some(self);
         }
-        self.members
+        self.fields
             .iter()
             .find(|(other, _)| other == name)
             .map(|(_, within)| within)
@@ -124,19 +124,19 @@ impl<'de> Visitor<'de> for &Paths {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        let mut members: Vec<(String, Value)> = Vec::new();
-        while let Some(member) = access.next_key_seed(Name(self))? {
-            let value = access.next_value_seed(member.as_ref().map_or(&NOTHING, |(_, within)| within))?;
-            if let Some((name, _)) = member {
-                members.retain(|(other, _)| *other != name);
-                members.push((name, value));
+        let mut fields: Vec<(String, Value)> = Vec::new();
+        while let Some(field) = access.next_key_seed(Name(self))? {
+            let value = access.next_value_seed(field.as_ref().map_or(&NOTHING, |(_, within)| within))?;
+            if let Some((name, _)) = field {
+                fields.retain(|(other, _)| *other != name);
+                fields.push((name, value));
             }
         }
-        Ok(Value::Object(members))
+        Ok(Value::Object(fields))
     }
 }
 
-/// Reads the name of a member, and returns it with its parts if any are read.
+/// Reads the name of a field, and returns it with its parts if any are read.
 struct Name<'a>(&'a Paths);
 
 impl<'de, 'a> DeserializeSeed<'de> for Name<'a> {

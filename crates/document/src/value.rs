@@ -1,4 +1,4 @@
-//! JSON values whose numbers are IEEE doubles and whose objects keep the order of their members.
+//! JSON values whose numbers are IEEE doubles and whose objects keep the order of their fields.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A JSON value. `Display` writes compact JSON. `==` is the equality of keys: the order of members matters.
+/// A JSON value. `Display` writes compact JSON. `==` is the equality of keys: the order of fields matters.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     /// `null`.
@@ -19,7 +19,7 @@ pub enum Value {
     String(String),
     /// An array.
     Array(Vec<Value>),
-    /// Members in their original order. A name that a text repeats keeps its first position and its last value.
+    /// Fields in their original order. A name that a text repeats keeps its first position and its last value.
     Object(Vec<(String, Value)>),
 }
 
@@ -56,7 +56,7 @@ impl Serialize for Value {
             Self::Number(value) => number(*value).serialize(serializer),
             Self::String(text) => text.serialize(serializer),
             Self::Array(elements) => elements.serialize(serializer),
-            Self::Object(members) => serializer.collect_map(members.iter().map(|(name, value)| (name, value))),
+            Self::Object(fields) => serializer.collect_map(fields.iter().map(|(name, value)| (name, value))),
         }
     }
 }
@@ -112,26 +112,22 @@ impl<'de> Visitor<'de> for ValueVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        /// The first members are searched linearly, so a typical object needs no hash table.
-        const LINEAR_MEMBERS: usize = 32;
+        /// The first fields are searched linearly, so a typical object needs no hash table.
+        const LINEAR_FIELDS: usize = 32;
 
-        let mut members: Vec<(String, Value)> = Vec::new();
+        let mut fields: Vec<(String, Value)> = Vec::new();
         let mut later_positions = HashMap::new();
         while let Some((name, value)) = access.next_entry::<String, Value>()? {
-            let position = match members
-                .iter()
-                .take(LINEAR_MEMBERS)
-                .position(|(other, _)| *other == name)
-            {
+            let position = match fields.iter().take(LINEAR_FIELDS).position(|(other, _)| *other == name) {
                 Some(position) => position,
-                None if members.len() < LINEAR_MEMBERS => members.len(),
-                None => *later_positions.entry(name.clone()).or_insert(members.len()),
+                None if fields.len() < LINEAR_FIELDS => fields.len(),
+                None => *later_positions.entry(name.clone()).or_insert(fields.len()),
             };
-            match members.get_mut(position) {
+            match fields.get_mut(position) {
                 Some((_, earlier)) => *earlier = value,
-                None => members.push((name, value)),
+                None => fields.push((name, value)),
             }
         }
-        Ok(Value::Object(members))
+        Ok(Value::Object(fields))
     }
 }

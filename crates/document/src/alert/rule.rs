@@ -9,7 +9,7 @@ use crate::document::alone_if_large;
 use crate::input::{Parsed, Reading, Source};
 use crate::pruning::Paths;
 use crate::query::{Goal, Query, Selection};
-use crate::{Condition, Fit, Folded, Input, Members, Object, Parameters};
+use crate::{Children, Condition, Fit, Folded, Input, Object, Parameters};
 
 /// See the module.
 pub struct Rule {
@@ -34,7 +34,7 @@ pub struct Judgement {
 
 /// Parses an object once for several rules.
 pub struct Parser {
-    members: Members,
+    children: Children,
     paths: Paths,
 }
 
@@ -43,32 +43,32 @@ impl Parser {
     pub fn of<'a>(rules: impl Iterator<Item = &'a Rule>) -> Self {
         let inputs = Vec::from_iter(rules.flat_map(|rule| &rule.inputs));
         Self {
-            members: Members::of(inputs.iter().copied()),
+            children: Children::of(inputs.iter().copied()),
             paths: Paths::of(inputs),
         }
     }
 
-    /// The members that it reads.
-    pub const fn members(&self) -> &Members {
-        &self.members
+    /// The children that it reads.
+    pub const fn children(&self) -> &Children {
+        &self.children
     }
 
-    /// Parses those members of `object`.
+    /// Parses those children of `object`.
     pub fn parse(&self, object: Object<'_>) -> Folded {
         let _alone = alone_if_large(object.bytes());
-        object.parse_pruned(&self.members, &self.paths)
+        object.parse_pruned(&self.children, &self.paths)
     }
 }
 
 impl Rule {
     /// # Errors
-    /// The remedy for a parameter, or for a text in `select` that is neither a path nor a function. It begins with the name of the member.
+    /// The remedy for a parameter, or for a text in `select` that is neither a path nor a function. It begins with the name of the setting.
     pub fn new(raises: Condition, clears: Option<Condition>, select: &[String]) -> Result<Self, String> {
         let (mut inputs, mut selection, none) = (Vec::new(), Selection::default(), Parameters::default());
-        let without_parameters = |member| format!("{member}: an alert has no parameters; write the value itself");
-        let mut bind = |condition: Condition, member| match condition.bind(&none, &mut inputs) {
+        let without_parameters = |setting| format!("{setting}: an alert has no parameters; write the value itself");
+        let mut bind = |condition: Condition, setting| match condition.bind(&none, &mut inputs) {
             Ok(binding) => Ok((condition, binding)),
-            Err(_) => Err(without_parameters(member)),
+            Err(_) => Err(without_parameters(setting)),
         };
         let (raises, clears) = (
             bind(raises, "where")?,
@@ -142,8 +142,8 @@ impl Rule {
         &self.copied_paths
     }
 
-    /// The members that [`payload`](Self::payload) needs; `None` if it needs no object.
-    pub fn selected(&self) -> Option<&Members> {
+    /// The children that [`payload`](Self::payload) needs; `None` if it needs no object.
+    pub fn selected(&self) -> Option<&Children> {
         self.values.as_ref().map(Query::returned)
     }
 

@@ -8,14 +8,14 @@ use crate::datum::Datum;
 use crate::document::alone_if_large;
 use crate::input::Source;
 use crate::pruning::Paths;
-use crate::{Input, Members, Object};
+use crate::{Children, Input, Object};
 
 /// The rows of a new chunk. A changed value costs a copy of its chunk, and a query visits each chunk.
 pub(super) const CHUNK_ROWS: usize = 256;
 
 /// See the module. They are added in the [order of their roots](super::compare_roots).
 pub struct Rows {
-    members: Members,
+    children: Children,
     paths: Paths,
     pub(super) roots: Roots,
     pub(super) columns: BTreeMap<Input, Cells>,
@@ -28,7 +28,7 @@ impl Rows {
     pub fn new<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
         let columns = BTreeMap::from_iter(inputs.into_iter().map(|input| (input.clone(), Cells::default())));
         Self {
-            members: Members::of(columns.keys()),
+            children: Children::of(columns.keys()),
             paths: Paths::of(columns.keys()),
             roots: Roots::default(),
             columns,
@@ -36,9 +36,9 @@ impl Rows {
         }
     }
 
-    /// The members that it reads of an object.
-    pub const fn members(&self) -> &Members {
-        &self.members
+    /// The children that it reads of an object.
+    pub const fn children(&self) -> &Children {
+        &self.children
     }
 
     /// Whether they fill a chunk.
@@ -50,7 +50,7 @@ impl Rows {
     pub fn push(&mut self, object: Object<'_>) {
         let _alone = alone_if_large(object.bytes());
         self.roots.push(object.root(), false);
-        object.parse_pruned(&self.members, &self.paths).with_source(|source| {
+        object.parse_pruned(&self.children, &self.paths).with_source(|source| {
             for (input, cells) in &mut self.columns {
                 cells.push(source.get(input, 0), || source.spelled(input, 0));
             }

@@ -206,7 +206,7 @@ fn watch_age<'a>(scope: &Scope<'_, 'a, impl Source<'a>>, operand: &'a Operand, (
     }
 }
 
-/// Unlike the equality of keys, this ignores the order of members.
+/// Unlike the equality of keys, this ignores the order of fields.
 pub(super) fn equal(left: Datum<'_>, right: Datum<'_>) -> bool {
     let are_equal = |left, right| equal(Datum::of(Some(left)), Datum::of(right));
     match (left, right) {

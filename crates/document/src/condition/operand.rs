@@ -163,7 +163,7 @@ impl Call {
         match (self.function, values.next()?) {
             (Function::Length, Datum::String(text)) => Some(text.chars().count() as f64),
             (Function::Length, Datum::Compound(Value::Array(elements))) => Some(elements.len() as f64),
-            (Function::Length, Datum::Compound(Value::Object(members))) => Some(members.len() as f64),
+            (Function::Length, Datum::Compound(Value::Object(fields))) => Some(fields.len() as f64),
             (Function::Length, _) => None,
             (Function::Number, value @ Datum::String(text)) => {
                 let parsed = text.trim().parse().ok().filter(|number: &f64| number.is_finite());
@@ -182,11 +182,11 @@ impl Call {
     }
 }
 
-/// The element of an array, or the value of a member, at `index`.
+/// The element of an array, or the value of a field, at `index`.
 pub(super) fn child(container: &Value, index: usize) -> Option<&Value> {
     match container {
         Value::Array(elements) => elements.get(index),
-        Value::Object(members) => members.get(index).map(|(_, value)| value),
+        Value::Object(fields) => fields.get(index).map(|(_, value)| value),
         _ => None,
     }
 }

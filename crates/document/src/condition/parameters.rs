@@ -38,9 +38,9 @@ impl Parameters {
         if json.len() > TEXT_BYTES_MAX {
             return Err(format!("write at most {TEXT_BYTES_MAX} bytes"));
         }
-        let members: BTreeMap<Box<str>, &RawValue> =
+        let fields: BTreeMap<Box<str>, &RawValue> =
             serde_json::from_str(json).map_err(|_| r#"write a JSON object such as {"limit":20}"#)?;
-        let literals = members
+        let literals = fields
             .into_iter()
             .map(|(name, text)| match simple(text).or_else(|| list(text)) {
                 Some(literal) => Ok((name, Arc::new(literal))),

@@ -27,7 +27,7 @@ use crate::{SyntaxError, Value};
 
 /// Parentheses inside each other; bounds the recursion.
 const DEPTH_MAX: usize = 32;
-/// Each path may search all members of a large object.
+/// Each path may search all fields of a large object.
 const PATH_COUNT_MAX: usize = 64;
 /// Each regular expression is compiled, and may read the whole payload.
 const REGEXP_COUNT_MAX: usize = 4;

@@ -15,7 +15,7 @@ use super::groups::Group;
 use super::share::{Doubt, Place, Share};
 use super::{Goal, Order, Query, TooLarge, raw};
 use crate::document::alone_if_large;
-use crate::{Folded, Members, Object};
+use crate::{Children, Folded, Object};
 
 /// The reserves of a live result: objects after its last one, numbers at each end of a group, doubts, and objects that wait for the clock.
 const SPARE_ROWS: usize = 256;
@@ -136,13 +136,13 @@ impl Evaluation {
         }
     }
 
-    /// Its question. The [`Folded`] of [`replace`](Self::replace) must have the members that [decide](Query::deciding) it.
+    /// Its question. The [`Folded`] of [`replace`](Self::replace) must have the children that [decide](Query::deciding) it.
     pub const fn query(&self) -> &Arc<Query> {
         &self.query
     }
 
-    /// The members on whose values the result depends. Other topics matter only when they are created or deleted.
-    pub fn watched(&self) -> Members {
+    /// The children on whose values the result depends. Other topics matter only when they are created or deleted.
+    pub fn watched(&self) -> Children {
         self.query.deciding().influencing(self.query.returned())
     }
 

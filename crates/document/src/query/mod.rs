@@ -33,7 +33,7 @@ pub use self::pass::Pass;
 pub use self::select::Selection;
 use crate::condition::Binding;
 pub use crate::condition::Field;
-use crate::{Condition, Input, Members, Parameters};
+use crate::{Children, Condition, Input, Parameters};
 
 /// The form of a result.
 #[derive(Debug)]
@@ -73,9 +73,9 @@ pub struct Query {
     of_computed: Vec<Binding>,
     /// What decides whether an object is in the result, and where.
     inputs: Vec<Input>,
-    /// The members of those inputs, and the members that the objects of the result need.
-    deciding: Members,
-    returned: Members,
+    /// The children of those inputs, and the children that the objects of the result need.
+    deciding: Children,
+    returned: Children,
 }
 
 /// A result exceeds a limit.
@@ -127,8 +127,8 @@ impl Query {
             of_condition: of_condition.transpose()?.unwrap_or_default(),
             of_fields: of_fields.collect::<Result<_, _>>()?,
             of_computed: of_computed.collect::<Result<_, _>>()?,
-            deciding: Members::of(&inputs),
-            returned: selection.members(&selected),
+            deciding: Children::of(&inputs),
+            returned: selection.children(&selected),
             inputs,
             condition,
             selection,
@@ -146,13 +146,13 @@ impl Query {
         &self.inputs
     }
 
-    /// The members of the [`inputs`](Self::inputs).
-    pub const fn deciding(&self) -> &Members {
+    /// The children of the [`inputs`](Self::inputs).
+    pub const fn deciding(&self) -> &Children {
         &self.deciding
     }
 
-    /// The members that it needs of an object that it returns.
-    pub const fn returned(&self) -> &Members {
+    /// The children that it needs of an object that it returns.
+    pub const fn returned(&self) -> &Children {
         if self.limit() > 0 {
             &self.returned
         } else {

@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 
 use super::{Field, Query};
 use crate::condition::{Findings, Scope};
-use crate::object::{Members, OWN_VALUE, push_quoted};
+use crate::object::{Children, OWN_VALUE, push_quoted};
 use crate::path::{Selector, SingularPath};
 use crate::{Input, Object, Path, Value};
 
@@ -27,7 +27,7 @@ pub struct Selection {
 struct Names(Vec<(String, Names)>);
 
 impl Query {
-    /// The members `json` and `computed` of `object` in the result.
+    /// The fields `json` and `computed` of `object` in the result.
     pub(crate) fn select(&self, object: Object<'_>) -> (String, Option<String>) {
         let (folded, Selection { names, functions, .. }) = (object.parse(&self.returned), &self.selection);
         let json = match self.selection.is_whole() {
@@ -107,13 +107,13 @@ impl Selection {
     }
 
     /// `inputs` are those of its functions.
-    pub(super) fn members(&self, inputs: &[Input]) -> Members {
-        let mut members = Members::of(inputs);
+    pub(super) fn children(&self, inputs: &[Input]) -> Children {
+        let mut children = Children::of(inputs);
         if self.is_whole() {
-            members.add_all();
+            children.add_all();
         }
-        self.names.0.iter().for_each(|(name, _)| members.add_name(name));
-        members
+        self.names.0.iter().for_each(|(name, _)| children.add_name(name));
+        children
     }
 }
 
@@ -146,22 +146,22 @@ impl Names {
         }
     }
 
-    /// The selected members of `json`; `None` if it has none of them.
+    /// The selected fields of `json`; `None` if it has none of them.
     fn of(&self, json: &str) -> Option<String> {
         if self.0.is_empty() {
             return Some(json.to_owned());
         }
-        let mut members: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-        let mut own = members.get(OWN_VALUE).copied();
-        while self.0.iter().any(|(name, _)| !members.contains_key(name))
+        let mut fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
+        let mut own = fields.get(OWN_VALUE).copied();
+        while self.0.iter().any(|(name, _)| !fields.contains_key(name))
             && let Some(inner) = own.and_then(|own| serde_json::from_str::<BTreeMap<String, &RawValue>>(own.get()).ok())
         {
             own = inner.get(OWN_VALUE).copied();
-            members = inner.into_iter().chain(members).collect();
+            fields = inner.into_iter().chain(fields).collect();
         }
         let mut text = String::new();
         for (name, within) in &self.0 {
-            if let Some(value) = members.get(name).and_then(|member| within.of(member.get())) {
+            if let Some(value) = fields.get(name).and_then(|field| within.of(field.get())) {
                 text.push(if text.is_empty() { '{' } else { ',' });
                 push_quoted(name, &mut text);
                 text.extend([":", &value]);

@@ -97,9 +97,9 @@ impl Followed {
             roots.insert(root);
         }
         for root in &roots {
-            let members = self.query.deciding();
+            let children = self.query.deciding();
             let folded =
-                [&before, &self.objects].map(|all| with_object(root, all.get(root), |object| object.parse(members)));
+                [&before, &self.objects].map(|all| with_object(root, all.get(root), |object| object.parse(children)));
             self.live
                 .replace(folded.each_ref().map(Option::as_ref), now_us, |take| {
                     with_object(root, self.objects.get(root), take);

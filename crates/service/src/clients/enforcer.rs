@@ -19,7 +19,7 @@ use crate::write::writer::Writer;
 
 /// Interval at which connections with expired credentials are looked for, and others are closed at a limited rate.
 const RULES_INTERVAL: Duration = Duration::from_millis(250);
-/// Connections that are examined in each such interval. Until its turn, a client with expired credentials stays connected, but can
+/// Connections that are examined in each such interval. Until it is examined, a client with expired credentials stays connected, but can
 /// do nothing.
 const RULES_CONNECTIONS_MAX: usize = 2_500;
 /// Time after a change of the rules in which the connections that it concerns are examined again: some were being opened at the change.

@@ -86,7 +86,7 @@ pub struct Drain {
     pub(crate) state: watch::Sender<Option<Draining>>,
     pub(crate) streams: Arc<AtomicUsize>,
     /// Rotates the neighbour that is listed first.
-    permit: AtomicUsize,
+    rotation: AtomicUsize,
     /// Cancelled when the node stops.
     pub(crate) stopped: CancellationToken,
 }
@@ -106,7 +106,7 @@ impl Default for Drain {
         Self {
             state: watch::Sender::new(None),
             streams: Arc::default(),
-            permit: AtomicUsize::new(0),
+            rotation: AtomicUsize::new(0),
             stopped: CancellationToken::new(),
         }
     }
@@ -163,7 +163,7 @@ impl Drain {
         let draining = state.as_ref()?;
         let addresses = addresses(&draining.neighbours, transport);
         let server_reference = (!addresses.is_empty()).then(|| {
-            let first = self.permit.fetch_add(1, Ordering::Relaxed) % addresses.len();
+            let first = self.rotation.fetch_add(1, Ordering::Relaxed) % addresses.len();
             let (before, from) = addresses.split_at(first);
             [from, before].concat().join(" ")
         });

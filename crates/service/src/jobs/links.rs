@@ -154,13 +154,13 @@ impl Links {
     pub fn sharing<'a>(&'a self, link: &'a Link) -> Vec<&'a Link> {
         let mut groups = Vec::<Vec<&Link>>::new();
         for next in self.with_identifier_of(link) {
-            let fits = |group: &&mut Vec<&Link>| group.iter().all(|member| member.obstacle(next).is_none());
+            let fits = |group: &&mut Vec<&Link>| group.iter().all(|partner| partner.obstacle(next).is_none());
             match groups.iter_mut().find(fits) {
                 Some(group) => group.push(next),
                 None => groups.push(vec![next]),
             }
         }
-        let is_own = |group: &Vec<&Link>| group.iter().any(|member| member.name == link.name);
+        let is_own = |group: &Vec<&Link>| group.iter().any(|partner| partner.name == link.name);
         groups.into_iter().find(is_own).unwrap_or_default()
     }
 
@@ -199,7 +199,7 @@ impl Links {
         };
         let sharing = self.sharing(link);
         let warning = |other: &Link| {
-            let setting = sharing.iter().find_map(|member| member.obstacle(other))?;
+            let setting = sharing.iter().find_map(|partner| partner.obstacle(other))?;
             Some(format!(
                 "the {} has the same client identifier at this broker, but another {setting}, so the two cannot share a \
                  connection, and may displace each other. Make them agree, or change one identifier.",
@@ -222,18 +222,21 @@ impl Links {
         for link in &self.0 {
             // A paused link follows, so that it resumes on the right node. One that has never run keeps that mark.
             let mut group = Vec::from_iter(self.with_identifier_of(link));
-            if group.len() == 1 || group[0].name != link.name || group.iter().all(|member| member.is_paused) {
+            if group.len() == 1 || group[0].name != link.name || group.iter().all(|partner| partner.is_paused) {
                 continue;
             }
-            group.retain(|member| !member.is_paused || member.node_id != 0);
-            group.sort_by_key(|member| member.is_paused);
-            let current = group.iter().map(|member| member.node_id).find(|id| ready.contains(id));
+            group.retain(|partner| !partner.is_paused || partner.node_id != 0);
+            group.sort_by_key(|partner| partner.is_paused);
+            let current = group
+                .iter()
+                .map(|partner| partner.node_id)
+                .find(|id| ready.contains(id));
             let load = |id: &u64| placed.iter().filter(|other| *other == id).count();
             let Some(node_id) = current.or_else(|| ready.iter().copied().min_by_key(load)) else {
                 break;
             };
-            for member in group.iter().filter(|member| member.node_id != node_id) {
-                changes.extend(member.assignment(definitions, node_id));
+            for partner in group.iter().filter(|partner| partner.node_id != node_id) {
+                changes.extend(partner.assignment(definitions, node_id));
                 placed.push(node_id);
             }
         }

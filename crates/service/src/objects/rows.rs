@@ -10,7 +10,7 @@ use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::columns::Rows;
 use banyan_document::query::Query;
-use banyan_document::{Fit, Members, Object, Part};
+use banyan_document::{Children, Fit, Object, Part};
 
 use crate::read::lists::{Row, row_bytes};
 
@@ -29,9 +29,9 @@ enum Kept {
     Nothing,
 }
 
-/// The members that decide about an object, and those that are returned.
+/// The children that decide about an object, and those that are returned.
 #[derive(Clone)]
-pub(crate) struct Needs(Arc<[Members; 2]>);
+pub(crate) struct Needs(Arc<[Children; 2]>);
 
 /// See the module.
 #[derive(Default)]
@@ -51,11 +51,11 @@ pub(crate) struct ObjectRows {
 
 impl Needs {
     pub fn of(query: &Query) -> Self {
-        Self(Arc::new([query.deciding(), query.returned()].map(Members::clone)))
+        Self(Arc::new([query.deciding(), query.returned()].map(Children::clone)))
     }
 
-    pub fn only(members: &Members) -> Self {
-        Self(Arc::new([members.clone(), Members::default()]))
+    pub fn only(children: &Children) -> Self {
+        Self(Arc::new([children.clone(), Children::default()]))
     }
 }
 
@@ -120,7 +120,7 @@ impl ObjectRows {
 
     fn keep(&mut self, row: Row, root_bytes: usize, needs: &Needs) {
         let [deciding, returned] = &*needs.0;
-        let is_in = |members: &Members| members.need(root_bytes, row.0.as_str());
+        let is_in = |children: &Children| children.need(root_bytes, row.0.as_str());
         let is_kept = match self.kept {
             Kept::All => true,
             Kept::Needed => is_in(deciding) || is_in(returned),

@@ -1,6 +1,6 @@
 //! Prepares deletes by filter, so that they do not hold up other writes.
 //!
-//! The node searches the topics before it proposes the command. Its deletes take turns, and wait while the storage of a member is behind:
+//! The node searches the topics before it proposes the command. Its deletes run one at a time, and wait while the storage of a member is behind:
 //! each is as much work as thousands of other writes.
 
 use std::collections::VecDeque;

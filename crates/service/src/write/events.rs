@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use crate::layers::Layers;
 use crate::write::unstored::Unstored;
 
-/// Interval for removing the turns of ended shared groups.
+/// Interval for removing the last receivers of ended shared groups.
 const GROUPS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The number that an event carries: the revision at which rights were last taken away, or 0 unless the rules apply.
@@ -52,7 +52,7 @@ pub struct Events {
     alarms: Alarms,
     origin: Origin,
     /// The last receiver of each shared subscription.
-    turns: Mutex<BTreeMap<Bytes, Bytes>>,
+    last_receivers: Mutex<BTreeMap<Bytes, Bytes>>,
     unstored: Unstored,
 }
 
@@ -66,7 +66,7 @@ impl Events {
             broker: Arc::clone(&layers.broker),
             alarms: layers.alarms.clone(),
             origin: layers.origin.clone(),
-            turns: Mutex::default(),
+            last_receivers: Mutex::default(),
             unstored: Unstored::default(),
         }
     }
@@ -168,7 +168,7 @@ impl Events {
     /// Sends an event of QoS 0 to one member of each matching shared subscription, best effort.
     fn share(&self, event: &Event, envelope: Envelope) {
         let snapshot = self.replica.snapshot();
-        let receivers = snapshot.shared_receivers(&event.topic, &mut self.turns.lock());
+        let receivers = snapshot.shared_receivers(&event.topic, &mut self.last_receivers.lock());
         for receiver in receivers {
             let Receiver {
                 node_id,
@@ -190,17 +190,17 @@ impl Events {
 
     /// Number of shared groups for which this node stores the last receiver of events of QoS 0.
     #[must_use]
-    pub fn group_turn_count(&self) -> usize {
-        self.turns.lock().len()
+    pub fn last_receiver_count(&self) -> usize {
+        self.last_receivers.lock().len()
     }
 
-    /// Removes the turns of ended shared groups; never returns.
+    /// Removes the last receivers of ended shared groups; never returns.
     pub(crate) async fn remove_ended_groups(self: Arc<Self>) {
         loop {
             tokio::time::sleep(GROUPS_INTERVAL).await;
-            if !self.turns.lock().is_empty() {
+            if !self.last_receivers.lock().is_empty() {
                 let snapshot = self.replica.snapshot();
-                snapshot.remove_ended_groups(&mut self.turns.lock());
+                snapshot.remove_ended_groups(&mut self.last_receivers.lock());
             }
         }
     }

@@ -203,9 +203,9 @@ fn ended_shared_groups_leave_no_state() {
     let publish = message("a", "1", QoS::AtMostOnce, false);
     publisher.publish_unacknowledged(publish).unwrap();
     member.expect("a", "1");
-    assert_eq!(node.service().events().group_turn_count(), 1);
+    assert_eq!(node.service().events().last_receiver_count(), 1);
     member.disconnect();
     until("end of the group", Duration::from_secs(60), || {
-        (node.service().events().group_turn_count() == 0).then_some(())
+        (node.service().events().last_receiver_count() == 0).then_some(())
     });
 }

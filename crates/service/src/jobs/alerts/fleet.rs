@@ -8,9 +8,9 @@ use banyan_core::state::{ChangeRow, StateSnapshot};
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::TopicName;
 use banyan_document::alert::Parser;
-use banyan_document::{Fit, Folded, Members, Object};
+use banyan_document::{Children, Fit, Folded, Object};
 
-use super::member::{Member, Stored, Turn, Written};
+use super::judge::{Judge, Stored, Turn, Written};
 use super::schedule::{NEVER, RANGE_OBJECTS, Range, Schedule, key_of};
 use crate::objects::{Needs, ObjectRows, Roots};
 use crate::read::lists::Row;
@@ -25,14 +25,14 @@ const DOUBT_BYTES: usize = 16;
 /// See the module.
 pub(super) struct Fleet {
     pub roots: Roots,
-    pub members: Vec<Member>,
+    pub judges: Vec<Judge>,
     pub schedule: Schedule,
-    /// The place in `members` by the topic below the root.
+    /// The place in `judges` by the topic below the root.
     by_topic: BTreeMap<String, usize>,
     parser: Parser,
     needs: Needs,
-    /// A new value of another member changes no verdict.
-    watched: Members,
+    /// The children whose new values can change a verdict.
+    watched: Children,
 }
 
 /// One object, with the topics of alerts apart.
@@ -40,7 +40,7 @@ pub(super) struct Fleet {
 pub(super) struct Gathered {
     root: String,
     rows: ObjectRows,
-    /// The members of the fleet whose topics have a value.
+    /// The judges of the fleet whose topics have a value.
     written: Vec<(usize, Written)>,
 }
 
@@ -90,22 +90,22 @@ fn below<'a>(topic: &'a TopicName, root: &str) -> &'a str {
 
 impl Fleet {
     /// All its objects are due at `now_us`.
-    pub fn new(roots: Roots, members: Vec<Member>, now_us: u64) -> Self {
-        let parser = Parser::of(members.iter().map(|member| &member.rule));
+    pub fn new(roots: Roots, judges: Vec<Judge>, now_us: u64) -> Self {
+        let parser = Parser::of(judges.iter().map(|judge| &judge.rule));
         Self {
-            by_topic: (members.iter().map(|member| member.below.clone()).zip(0..)).collect(),
-            needs: Needs::only(parser.members()),
-            watched: parser.members().influencing(&Members::default()),
+            by_topic: (judges.iter().map(|judge| judge.below.clone()).zip(0..)).collect(),
+            needs: Needs::only(parser.children()),
+            watched: parser.children().influencing(&Children::default()),
             schedule: Schedule::new(now_us),
             parser,
             roots,
-            members,
+            judges,
         }
     }
 
     /// Its approximate memory.
     pub fn bytes(&self) -> usize {
-        let doubt_count: usize = self.members.iter().map(|member| member.doubts.len()).sum();
+        let doubt_count: usize = self.judges.iter().map(|judge| judge.doubts.len()).sum();
         self.schedule.bytes() + DOUBT_BYTES * doubt_count
     }
 
@@ -113,9 +113,9 @@ impl Fleet {
     pub fn concerned<'a>(&self, change: &'a ChangeRow, seen_revision: u64) -> Option<&'a str> {
         let root = (self.roots.subtrees.matches(&change.topic)).then(|| self.roots.root_of(&change.topic))?;
         let own = self.by_topic.get(below(&change.topic, root));
-        let matters = match (&change.record, own.and_then(|at| self.members.get(*at))) {
+        let matters = match (&change.record, own.and_then(|at| self.judges.get(*at))) {
             (None, _) => true,
-            (Some(record), Some(member)) => member.written(record) != Written::Alert,
+            (Some(record), Some(judge)) => judge.written(record) != Written::Alert,
             (Some(record), None) if record.alert().is_some() => false,
             (Some(record), None) => {
                 record.created_revision() > seen_revision || self.watched.need(root.len(), change.topic.as_str())
@@ -195,8 +195,8 @@ impl Fleet {
         range: &Range,
     ) -> Result<(BTreeMap<String, String>, Option<String>), StoreError> {
         let (mut roots, bounds) = (BTreeSet::new(), [&range.start, &range.end].map(Option::as_deref));
-        for member in self.members.iter().filter(|member| has_objects(snapshot, member)) {
-            let found = snapshot.alert_roots(&member.name, self.roots.levels.into(), bounds, RANGE_OBJECTS + 1)?;
+        for judge in self.judges.iter().filter(|judge| has_objects(snapshot, judge)) {
+            let found = snapshot.alert_roots(&judge.name, self.roots.levels.into(), bounds, RANGE_OBJECTS + 1)?;
             roots.extend(found.into_iter().map(|root| (key_of(&root), root)));
         }
         let mut roots = roots.into_iter();
@@ -204,26 +204,21 @@ impl Fleet {
         Ok((first, roots.next().map(|(_, root)| root).or_else(|| range.end.clone())))
     }
 
-    /// Whether `row` is the topic of an alert, which conditions do not see. That of a member is added to `written`.
+    /// Whether `row` is the topic of an alert, which conditions do not see. That of a judge is added to `written`.
     fn set_apart(&self, (topic, record): &Row, root: &str, written: &mut Vec<(usize, Written)>) -> bool {
         let own = self.by_topic.get(below(topic, root));
-        written.extend(own.and_then(|at| Some((*at, self.members.get(*at)?.written(record)))));
+        written.extend(own.and_then(|at| Some((*at, self.judges.get(*at)?.written(record)))));
         own.is_some() || record.alert().is_some()
     }
 
-    /// Lets each member decide about `object`. Returns when it must be judged again.
+    /// Lets each judge decide about `object`. Returns when it must be judged again.
     fn judge(&mut self, turn: &mut Turn, object: &mut Gathered, may_have_rows: bool) -> Result<u64, StoreError> {
         let root = &object.root;
         if object.is_cut() {
             object.written.clear();
-            for (at, member) in self.members.iter().enumerate() {
-                let record = alert_topic(root, &member.below).map(|topic| turn.snapshot.get(&topic));
-                (object.written).extend(
-                    record
-                        .transpose()?
-                        .flatten()
-                        .map(|record| (at, member.written(&record))),
-                );
+            for (at, judge) in self.judges.iter().enumerate() {
+                let record = alert_topic(root, &judge.below).map(|topic| turn.snapshot.get(&topic));
+                (object.written).extend(record.transpose()?.flatten().map(|record| (at, judge.written(&record))));
             }
         }
         let read = |snapshot: &StateSnapshot, needs: &Needs| {
@@ -231,36 +226,36 @@ impl Fleet {
                 |(topic, record): &Row| record.alert().is_some() || self.by_topic.contains_key(below(topic, root));
             Gathered::read(snapshot, root, needs, is_apart)
         };
-        let decide = |turn: &mut Turn, (member, at): (&mut Member, usize), parsed: Option<&Folded>| {
+        let decide = |turn: &mut Turn, (judge, at): (&mut Judge, usize), parsed: Option<&Folded>| {
             let written = object.written.iter().find(|(own, _)| *own == at);
             let stored = Stored {
-                may_have_row: may_have_rows && has_objects(&turn.snapshot, member),
+                may_have_row: may_have_rows && has_objects(&turn.snapshot, judge),
                 written: written.map_or(Written::Nobody, |(_, written)| *written),
             };
-            member.decide(turn, (root, parsed), stored, read)
+            judge.decide(turn, (root, parsed), stored, read)
         };
-        let mut members = self.members.iter_mut().zip(0..);
+        let mut judges = self.judges.iter_mut().zip(0..);
         object.with_object(|whole| match whole {
             // The topics that one alert needs may be too large, and those of the others not.
             Some(whole) if whole.fit() != Fit::Needed && !object.is_cut() => {
-                members.try_fold(NEVER, |next_us, member| {
-                    let parser = Parser::of([&member.0.rule].into_iter());
-                    let own = read(&turn.snapshot, &Needs::only(parser.members()))?;
+                judges.try_fold(NEVER, |next_us, judge| {
+                    let parser = Parser::of([&judge.0.rule].into_iter());
+                    let own = read(&turn.snapshot, &Needs::only(parser.children()))?;
                     let parsed = own.with_object(|own| own.map(|own| parser.parse(own)));
-                    Ok(next_us.min(decide(turn, member, parsed.as_ref())?))
+                    Ok(next_us.min(decide(turn, judge, parsed.as_ref())?))
                 })
             }
             whole => {
                 let parsed = whole.map(|whole| self.parser.parse(whole));
-                members.try_fold(NEVER, |next_us, member| {
-                    Ok(next_us.min(decide(turn, member, parsed.as_ref())?))
+                judges.try_fold(NEVER, |next_us, judge| {
+                    Ok(next_us.min(decide(turn, judge, parsed.as_ref())?))
                 })
             }
         })
     }
 }
 
-fn has_objects(snapshot: &StateSnapshot, member: &Member) -> bool {
-    let alert = snapshot.definitions().alerts.get(&member.name);
+fn has_objects(snapshot: &StateSnapshot, judge: &Judge) -> bool {
+    let alert = snapshot.definitions().alerts.get(&judge.name);
     alert.is_some_and(|alert| alert.input.has_objects())
 }

@@ -15,15 +15,15 @@
 //! | `runner` | the task: when to work, the commands, and the reports |
 //! | `monitor` | one turn of work for all alerts of the node |
 //! | `fleet` | the alerts with one filter, and the reading of their objects |
-//! | `member` | the decision of one alert about one object |
+//! | `judge` | the decision of one alert about one object |
 //! | `schedule` | the ranges of objects, and when each must be judged although it has not changed |
 //! | `conflicts` | other writers of alert topics, and readers that would see too much |
 //! | `raised` | the list of raised alerts |
 
 pub mod conflicts;
 mod fleet;
+mod judge;
 mod kind;
-mod member;
 mod monitor;
 mod raised;
 mod runner;

@@ -12,7 +12,7 @@ use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
 
 use super::fleet::Fleet;
-use super::member::{Member, Turn};
+use super::judge::{Judge, Turn};
 use crate::objects::Roots;
 use crate::read::record::weight;
 
@@ -121,13 +121,13 @@ impl Monitor {
         };
         let earliest_us = fleet.schedule.earliest_us();
         let lag_us = now_us.saturating_sub(earliest_us.min(self.caught_up.1));
-        let member = fleet.members.iter().find(|member| member.name == name);
-        let has_judged_all = member.filter(|_| earliest_us > *made_us);
+        let judge = fleet.judges.iter().find(|judge| judge.name == name);
+        let has_judged_all = judge.filter(|_| earliest_us > *made_us);
         AlertProgress {
             state: JobState::Running,
             error: None,
             starting: reported.starting && has_judged_all.is_none(),
-            mismatched: has_judged_all.map_or(reported.mismatched, |member| member.doubts.len() as u64),
+            mismatched: has_judged_all.map_or(reported.mismatched, |judge| judge.doubts.len() as u64),
             lag_s: if lag_us < LAG_MIN_US { 0 } else { lag_us / 1_000_000 },
         }
     }
@@ -143,7 +143,7 @@ impl Monitor {
     fn follow(&mut self, assigned: &Assigned, now_us: u64) {
         let is_same = |name: &String| assigned.get(name).map(version_of) == self.followed.get(name).copied();
         self.fleets
-            .retain(|_, (fleet, _)| fleet.members.iter().all(|member| is_same(&member.name)));
+            .retain(|_, (fleet, _)| fleet.judges.iter().all(|judge| is_same(&judge.name)));
         self.errors.retain(|name, _| is_same(name));
         self.leftovers.retain(|name, _| is_same(name));
         for (name, alert) in assigned.iter().filter(|(name, _)| !is_same(name)) {
@@ -160,14 +160,14 @@ impl Monitor {
         for (name, alert) in assigned {
             let roots = &alert.input.place.roots;
             if !alert.input.is_deleted && !self.fleets.contains_key(roots) && !self.errors.contains_key(name) {
-                match Member::new(name, alert, now_us) {
-                    Ok(member) => missing.entry(roots).or_default().push(member),
+                match Judge::new(name, alert, now_us) {
+                    Ok(judge) => missing.entry(roots).or_default().push(judge),
                     Err(error) => drop(self.errors.insert(name.clone(), error)),
                 }
             }
         }
-        for (filter, members) in missing {
-            let fleet = Roots::of(filter.clone()).map(|roots| Fleet::new(roots, members, now_us));
+        for (filter, judges) in missing {
+            let fleet = Roots::of(filter.clone()).map(|roots| Fleet::new(roots, judges, now_us));
             self.fleets.extend(fleet.map(|fleet| (filter.clone(), (fleet, now_us))));
         }
         self.followed = (assigned.iter().map(|(name, alert)| (name.clone(), version_of(alert)))).collect();

@@ -19,8 +19,8 @@ use banyan_runtime::blocking;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::judge::Turn;
 use super::kind::AlertReport;
-use super::member::Turn;
 use super::monitor::{Assigned, Monitor};
 use super::{AlertKind, Alerts};
 use crate::jobs::{JobKind, encode};

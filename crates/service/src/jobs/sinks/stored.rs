@@ -93,18 +93,18 @@ pub struct SinkReport {
     #[serde(default, skip_serializing_if = "Convergence::is_empty")]
     pub convergence: Convergence,
     /// Whether version 0.5 has run the sink. Below feature level 6 it may also have stored it, with the same bytes as 0.4. The
-    /// reports of both versions lack this member.
+    /// reports of both versions lack this field.
     #[serde(default)]
     pub(super) was_run_by_0_5: Option<bool>,
 }
 
-/// Whether `report` has a member that version 0.4 lacks.
+/// Whether `report` has a field that version 0.4 lacks.
 pub(super) fn is_since_0_5(report: &[u8]) -> bool {
     #[derive(Deserialize)]
-    struct Members {
+    struct Fields {
         passed: Option<IgnoredAny>,
     }
-    serde_json::from_slice(report).is_ok_and(|members: Members| members.passed.is_some())
+    serde_json::from_slice(report).is_ok_and(|fields: Fields| fields.passed.is_some())
 }
 
 /// The facts about a table by which a sink detects that others have emptied or replaced it.

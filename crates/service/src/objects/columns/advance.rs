@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeRow, ChangeScan, StateSnapshot};
-use banyan_document::Members;
+use banyan_document::Children;
 use banyan_document::columns::{Rows, Table, compare_roots};
 
 use super::sets::Version;
@@ -54,7 +54,7 @@ pub(super) fn advance(
         return Ok(None);
     }
     let mut table = Table::clone(&version.table);
-    let watched = Members::of(table.inputs()).influencing(&Members::default());
+    let watched = Children::of(table.inputs()).influencing(&Children::default());
     let reads_max = READS_MIN + table.row_count() / OBJECTS_PER_READ;
     let (mut scan, mut position, mut roots, mut change_count) =
         (ChangeScan::default(), Some(since), BTreeSet::new(), 0);
@@ -98,7 +98,7 @@ fn read_again(
     let mut roots = Vec::from_iter(roots);
     roots.sort_by(|one, other| compare_roots(one, other));
     let mut rows = Rows::new(table.inputs());
-    let needs = Needs::only(rows.members());
+    let needs = Needs::only(rows.children());
     for root in &roots {
         let object = ObjectRows::read(ObjectRows::scan(target, root), root, &needs, usize::MAX)?;
         columns.counts.add_rows(object.read_count);

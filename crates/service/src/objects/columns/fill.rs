@@ -49,7 +49,7 @@ impl Columns {
         // If the present columns are too old for that, the pass fills them too.
         let advance =
             move |columns: &Self, snapshot| columns.advance_set(id, &snapshot, Effort::LessThanPass).map(drop);
-        self.in_turn(id, advance).await?;
+        self.with_table_locked(id, advance).await?;
         let Some((scope, table)) = self.sets.lock().begin_pass(id) else {
             return Ok(());
         };
@@ -86,7 +86,7 @@ impl Columns {
             return Ok(());
         };
         let table = Arc::new(table);
-        self.in_turn(id, move |columns, snapshot| {
+        self.with_table_locked(id, move |columns, snapshot| {
             columns.extend(id, Version { table, revision }, &snapshot)
         })
         .await
@@ -113,15 +113,15 @@ impl Columns {
     }
 
     /// Runs `work` in the background with the present state, while nothing else advances the table of a set.
-    async fn in_turn(
+    async fn with_table_locked(
         self: &Arc<Self>,
         id: SetId,
         work: impl FnOnce(&Self, StateSnapshot) -> Result<(), ListError> + Send + 'static,
     ) -> Result<(), ListError> {
-        let Some(turn) = self.sets.lock().turn(id) else {
+        let Some(table_lock) = self.sets.lock().table_lock(id) else {
             return Ok(());
         };
-        let _turn = turn.lock().await;
+        let _guard = table_lock.lock().await;
         let (columns, snapshot) = (Arc::clone(self), self.replica.snapshot());
         blocking::run_in_background(move || work(&columns, snapshot)).await
     }

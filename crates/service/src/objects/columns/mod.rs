@@ -131,26 +131,26 @@ impl Columns {
         snapshot: &StateSnapshot,
         is_patient: bool,
     ) -> Result<Option<Arc<Table>>, QueryError> {
-        let Some((id, version, turn)) = self.sets.lock().use_for(demand) else {
+        let Some((id, version, table_lock)) = self.sets.lock().use_for(demand) else {
             return Ok(None);
         };
         if version.revision == snapshot.revision {
             return Ok(Some(version.table));
         }
         drop(version);
-        let turn = turn.lock_owned().await;
+        let guard = table_lock.lock_owned().await;
         let permit = self.budgets.pages.take_soon(&demand.party).await?;
         let columns = Arc::clone(self);
         let snapshot = snapshot.clone();
         let effort = if is_patient { Effort::Any } else { Effort::LessThanPass };
         // The thread holds both, because it continues if the client disconnects.
         let advanced =
-            blocking::run_in_background(move || (columns.advance_set(id, &snapshot, effort), drop((turn, permit))));
+            blocking::run_in_background(move || (columns.advance_set(id, &snapshot, effort), drop((guard, permit))));
         let table = advanced.await.0?;
         Ok(table.filter(|table| demand.inputs.iter().all(|input| table.bytes_of(Some(input)).is_some())))
     }
 
-    /// Returns the table of a set at `snapshot`, and keeps it if it is newer. The caller has the turn of the set. Blocks.
+    /// Returns the table of a set at `snapshot`, and keeps it if it is newer. The caller holds the lock of the table. Blocks.
     fn advance_set(
         &self,
         id: SetId,

@@ -80,7 +80,7 @@ impl RangeReader {
         };
         let budgets = Arc::clone(&parts.columns.budgets);
         let mut reader = Self {
-            needs: Needs::only(rows.members()),
+            needs: Needs::only(rows.children()),
             rows: Some(rows),
             parts,
             place,
@@ -118,7 +118,7 @@ impl RangeReader {
         if root != self.stored_root {
             self.close();
             root.clone_into(&mut self.stored_root);
-        } else if self.has_child() && !self.rows.as_ref().is_some_and(|rows| rows.members().need_level(level)) {
+        } else if self.has_child() && !self.rows.as_ref().is_some_and(|rows| rows.children().need_level(level)) {
             self.open.pass(row.bytes());
             return Ok(());
         }

@@ -28,7 +28,7 @@ const HOLDERS_MAX: usize = 8;
 pub(super) type SetId = u64;
 
 /// Held while the table of a set is advanced or extended.
-pub(super) type Turn = Arc<tokio::sync::Mutex<()>>;
+pub(super) type TableLock = Arc<tokio::sync::Mutex<()>>;
 
 /// See the module.
 pub(super) struct Sets {
@@ -45,7 +45,7 @@ struct Set {
     /// The columns that the table has or should have; `None` stands for the roots.
     items: BTreeMap<Option<Input>, Item>,
     filler: Filler,
-    turn: Turn,
+    table_lock: TableLock,
 }
 
 /// A table, and the revision whose objects it has.
@@ -140,11 +140,11 @@ impl Sets {
     }
 
     /// As [`find`](Self::find), and counts as a use.
-    pub fn use_for(&mut self, demand: &Demand) -> Option<(SetId, Version, Turn)> {
+    pub fn use_for(&mut self, demand: &Demand) -> Option<(SetId, Version, TableLock)> {
         let (id, version) = self.find(demand)?;
         let set = self.by_id.get_mut(&id)?;
         set.hold(demand);
-        Some((id, version, Arc::clone(&set.turn)))
+        Some((id, version, Arc::clone(&set.table_lock)))
     }
 
     /// Adds the columns of `demand` to a set whose pass has not begun, or else to the set of its own scope. Also returns whether the
@@ -172,7 +172,7 @@ impl Sets {
             version: None,
             items: BTreeMap::new(),
             filler: Filler::Absent,
-            turn: Turn::default(),
+            table_lock: TableLock::default(),
         });
         set.hold(demand);
         let needs_filler = set.filler == Filler::Absent;
@@ -227,8 +227,8 @@ impl Sets {
         }
     }
 
-    pub fn turn(&self, id: SetId) -> Option<Turn> {
-        self.by_id.get(&id).map(|set| Arc::clone(&set.turn))
+    pub fn table_lock(&self, id: SetId) -> Option<TableLock> {
+        self.by_id.get(&id).map(|set| Arc::clone(&set.table_lock))
     }
 
     /// Returns the scope, and an empty table of the missing columns.

@@ -11,7 +11,7 @@ use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeScan, StateSnapshot};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::query::Evaluation;
-use banyan_document::{Folded, Members};
+use banyan_document::{Children, Folded};
 use banyan_security::Readable;
 
 use super::snapshots::TimedSnapshot;
@@ -43,10 +43,10 @@ pub(super) struct StepKey {
     subtrees: TopicFilter,
     /// The readable parts of the `subtrees`.
     among: Option<Vec<TopicFilter>>,
-    /// The members to parse.
-    deciding: Members,
+    /// The children to parse.
+    deciding: Children,
     /// See [`Evaluation::watched`].
-    watched: Members,
+    watched: Children,
 }
 
 /// What a query reads.

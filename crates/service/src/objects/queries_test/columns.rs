@@ -107,10 +107,10 @@ fn plain_fold(snapshot: &StateSnapshot, access: &Access, filter: &str, mut evalu
         && let Some(rows) = objects.next()
     {
         let root = roots.root_of(&rows[0].0);
-        let size_of = |members: &[&banyan_document::Members]| {
+        let size_of = |children: &[&banyan_document::Children]| {
             let needed = rows
                 .iter()
-                .filter(|(topic, _)| members.iter().any(|one| one.need(root.len(), topic.as_str())));
+                .filter(|(topic, _)| children.iter().any(|one| one.need(root.len(), topic.as_str())));
             needed.map(crate::read::lists::row_bytes).sum::<usize>()
         };
         let (deciding, returned) = (evaluation.query().deciding(), evaluation.query().returned());

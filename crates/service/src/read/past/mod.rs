@@ -34,7 +34,7 @@ pub use self::page::{PageError, PageStart, Selection, Values};
 pub use self::revert::{Comparison, Target};
 use crate::read::record::{self, Shown};
 
-/// The members that an answer from histories has in addition. The default is that of other answers.
+/// The fields that an answer from histories has in addition. The default is that of other answers.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Coverage {
     /// The oldest moment that can be read.

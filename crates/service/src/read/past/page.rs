@@ -93,7 +93,7 @@ pub struct Values {
     pub past: Past,
     /// The part of the filter that the client may read.
     pub readable: Readable,
-    /// The members of each item.
+    /// The fields of each item.
     pub shown: Shown,
 }
 

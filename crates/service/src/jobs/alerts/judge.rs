@@ -1,4 +1,4 @@
-//! One alert of a fleet: its decision about one object.
+//! A *judge* is one alert of a fleet, with its conditions compiled. It decides about one object at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ pub(super) enum Written {
 }
 
 /// See the module.
-pub(super) struct Member {
+pub(super) struct Judge {
     pub name: String,
     /// [`AlertPlace::below`](banyan_core::command::AlertPlace::below).
     pub below: String,
@@ -64,7 +64,7 @@ impl Turn {
     }
 }
 
-impl Member {
+impl Judge {
     /// Compiles the conditions, so it may block. The error is for operators.
     pub fn new(name: &str, alert: &AlertJob, now_us: u64) -> Result<Self, String> {
         let settings = AlertKind::definition(alert)?;
@@ -107,7 +107,7 @@ impl Member {
         let state = row.as_ref().map(|row| row.state);
         let continued = state
             .filter(|state| state.is_raised || state.since_us >= self.begun_us || !planted(Bug::RestartedDuration));
-        let Judgement { verdict, review_at_us } = self.judge(turn, root, object, state)?;
+        let Judgement { verdict, review_at_us } = self.judgement(turn, root, object, state)?;
         if verdict == Verdict::Doubt {
             self.doubts.insert(xxh3_64(root.as_bytes()));
         } else if !self.doubts.is_empty() {
@@ -125,8 +125,8 @@ impl Member {
             let payload = match (raised.filter(|_| written != Written::Alert), self.rule.selected()) {
                 (None, _) => None,
                 (Some(raised), None) => Some(self.rule.payload(raised.since_us, None)),
-                (Some(raised), Some(members)) => {
-                    let values = read(&turn.snapshot, &Needs::only(members))?;
+                (Some(raised), Some(children)) => {
+                    let values = read(&turn.snapshot, &Needs::only(children))?;
                     Some(values.with_object(|object| self.rule.payload(raised.since_us, object)))
                 }
             };
@@ -142,7 +142,7 @@ impl Member {
         Ok(review_at_us.into_iter().chain(due_us).min().unwrap_or(NEVER))
     }
 
-    fn judge(
+    fn judgement(
         &self,
         turn: &Turn,
         root: &str,
