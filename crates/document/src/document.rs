@@ -41,10 +41,10 @@ impl PartialEq for Document<'_> {
 /// Why a payload is no document.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
-    /// It begins like an object or an array, but [`Value::parse`] refuses it.
+    /// The payload begins like an object or an array, but [`Value::parse`] refuses it.
     #[error("the payload is not valid JSON: {0}")]
     Json(serde_json::Error),
-    /// It is not UTF-8, or its content type is a binary one.
+    /// The payload is not UTF-8, or its content type is a binary one.
     #[error("the payload is binary, and only JSON and text can be read")]
     Binary,
 }
@@ -137,7 +137,9 @@ impl<'a> Document<'a> {
 /// `json` must be valid.
 fn quote_numbers(json: &str) -> String {
     let mut quoted = String::with_capacity(json.len());
-    let (mut in_string, mut is_escaped, mut in_number) = (false, false, false);
+    let mut in_string = false;
+    let mut is_escaped = false;
+    let mut in_number = false;
     for character in json.chars().chain([' ']) {
         let is_of_number = match character {
             '-' | '0'..='9' => !in_string,

@@ -57,7 +57,7 @@ impl Input {
         Some(names.collect())
     }
 
-    /// Its approximate memory.
+    /// The approximate memory of the input, in bytes.
     pub fn bytes(&self) -> usize {
         let of_selector = |selector: &Selector| match selector {
             Selector::Name(name) => size_of::<Selector>() + name.len(),
@@ -73,9 +73,10 @@ impl Input {
 
 impl<'a> Parsed<'a> {
     fn document_at(&self, selectors: &[Selector]) -> &'a Document<'a> {
-        self.without_alerts
-            .filter(|_| selectors.is_empty())
-            .unwrap_or(self.document)
+        match self.without_alerts {
+            Some(without_alerts) if selectors.is_empty() => without_alerts,
+            _ => self.document,
+        }
     }
 
     fn at_path(&self, input: &Input, selectors: &[Selector]) -> Datum<'a> {

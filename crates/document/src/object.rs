@@ -24,7 +24,7 @@ const BINARY: &str = ".base64";
 pub struct Part<'a> {
     /// The fields of its record.
     pub fields: Fields<'a>,
-    /// Its payload.
+    /// The payload of its record.
     pub payload: &'a [u8],
     /// Whether an alert has written it.
     pub is_alert: bool,
@@ -95,10 +95,12 @@ impl Children {
         has_whole: false,
     };
 
-    /// Those that `inputs` read.
+    /// The children that `inputs` read.
     pub fn of<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
         let mut children = Self::default();
-        inputs.into_iter().for_each(|input| children.add(input));
+        for input in inputs {
+            children.add(input);
+        }
         children
     }
 
@@ -160,8 +162,9 @@ impl Folded {
         &self.texts[..self.publisher_at]
     }
 
-    /// Its approximate memory. Each of these characters begins a value, or a field with its name.
+    /// The approximate memory of the parsed object, in bytes.
     pub fn bytes(&self) -> usize {
+        // Each of these characters begins a value, or a field with its name.
         let value_count = self.texts.bytes().filter(|byte| b"[,:".contains(byte)).count();
         let own_bytes =
             size_of::<Self>() + self.texts.capacity() + self.texts.len() + 2 * size_of::<Value>() * value_count;
@@ -187,7 +190,7 @@ impl Folded {
         Document::with_text(fields, Cow::Borrowed(&self.value), self.json())
     }
 
-    /// Its parsed children as text, where numbers keep their digits.
+    /// The parsed children as text, where numbers keep their digits.
     pub(crate) fn json(&self) -> &str {
         &self.texts[self.json_at..]
     }
@@ -222,7 +225,7 @@ impl<'a> Object<'a> {
         })
     }
 
-    /// The same, if it lacks topics.
+    /// This object, marked as one that lacks topics.
     #[must_use]
     pub const fn cut_to(self, fit: Fit) -> Self {
         Self { fit, ..self }
@@ -249,7 +252,7 @@ impl<'a> Object<'a> {
         self.parse_pruned(wanted, &WHOLE)
     }
 
-    /// The same for inputs that read only `paths`.
+    /// Parses the `wanted` children for inputs that read only `paths`.
     pub(crate) fn parse_pruned(self, wanted: &Children, paths: &Paths) -> Folded {
         let Fields { topic, publisher, .. } = self.newest().fields;
         let mut texts = String::with_capacity(topic.len() + publisher.len() + 256);
@@ -264,7 +267,11 @@ impl<'a> Object<'a> {
                 Value::Null
             },
             fit: self.fit,
-            without_alerts: (wanted.has_whole.then(|| self.parse_without_alerts(wanted))).flatten(),
+            without_alerts: if wanted.has_whole {
+                self.parse_without_alerts(wanted)
+            } else {
+                None
+            },
             times: self.times(wanted.has_times.then_some(wanted)),
             texts,
         }
@@ -288,7 +295,9 @@ impl<'a> Object<'a> {
         text.push('{');
         for (name, child) in self.children().filter(|(name, _)| wanted.contain(name)) {
             let Some(within) = paths.within(name) else { continue };
-            text.push_str(if children.is_empty() { "" } else { "," });
+            if !children.is_empty() {
+                text.push(',');
+            }
             push_quoted(name, text);
             text.push(':');
             children.push((name.to_owned(), child.fold(&Children::ALL, within, text)));
@@ -353,8 +362,12 @@ impl<'a> Object<'a> {
 impl Part<'_> {
     /// Text that is not JSON becomes a string.
     fn fold(&self, paths: &Paths, text: &mut String) -> Value {
-        let readable = str::from_utf8(self.payload).ok();
-        let Some(payload) = readable.filter(|_| !self.fields.content_type.is_some_and(is_binary)) else {
+        let readable = if self.fields.content_type.is_some_and(is_binary) {
+            None
+        } else {
+            str::from_utf8(self.payload).ok()
+        };
+        let Some(payload) = readable else {
             let value = Value::Object(vec![(BINARY.to_owned(), Value::String(encode_base64(self.payload)))]);
             text.push_str(&value.to_string());
             return value;

@@ -16,7 +16,7 @@ pub struct Rule {
     /// `where` and `until`.
     raises: (Condition, Binding),
     clears: Option<(Condition, Binding)>,
-    /// Of both.
+    /// The inputs of both conditions.
     inputs: Vec<Input>,
     /// Selects the values; `None` if the alert has none.
     values: Option<Query>,
@@ -64,16 +64,16 @@ impl Rule {
     /// # Errors
     /// The remedy for a parameter, or for a text in `select` that is neither a path nor a function. It begins with the name of the setting.
     pub fn new(raises: Condition, clears: Option<Condition>, select: &[String]) -> Result<Self, String> {
-        let (mut inputs, mut selection, none) = (Vec::new(), Selection::default(), Parameters::default());
+        let mut inputs = Vec::new();
+        let mut selection = Selection::default();
+        let none = Parameters::default();
         let without_parameters = |setting| format!("{setting}: an alert has no parameters; write the value itself");
         let mut bind = |condition: Condition, setting| match condition.bind(&none, &mut inputs) {
             Ok(binding) => Ok((condition, binding)),
             Err(_) => Err(without_parameters(setting)),
         };
-        let (raises, clears) = (
-            bind(raises, "where")?,
-            clears.map(|until| bind(until, "until")).transpose()?,
-        );
+        let raises = bind(raises, "where")?;
+        let clears = clears.map(|until| bind(until, "until")).transpose()?;
         for text in select {
             selection.add(text).map_err(|advice| format!("select: {advice}"))?;
         }
@@ -116,7 +116,11 @@ impl Rule {
                 _ => Verdict::Ends,
             };
             Judgement {
-                verdict: findings.mismatch.get().map_or(verdict, |_| Verdict::Doubt),
+                verdict: if findings.mismatch.get().is_some() {
+                    Verdict::Doubt
+                } else {
+                    verdict
+                },
                 review_at_us: findings.review_at_us.get(),
             }
         })

@@ -12,7 +12,7 @@ use banyan_core::limits::OUTAGE_MIN_US;
 /// A state that begins further in the future than this is from before a reset of the cluster's time, microseconds.
 const CLOCK_SLACK_US: u64 = 5_000_000;
 
-/// What the conditions of an alert find about one object.
+/// The finding of the conditions of an alert about one object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     /// `where` holds.

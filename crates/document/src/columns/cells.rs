@@ -10,6 +10,7 @@ use crate::datum::{Datum, ROUNDED_MIN};
 /// A larger value is not kept, so a query reads its object. Bytes.
 const STRING_BYTES_MAX: usize = 1024;
 const PARSED_BYTES_MAX: usize = 4096;
+const _: () = assert!(STRING_BYTES_MAX <= u16::MAX as usize, "a cell has 16 bits for a length");
 /// The allocator's part of an allocation, bytes.
 const ALLOCATION_BYTES: usize = 16;
 
@@ -27,7 +28,7 @@ const UNKNOWN: u16 = 0xFFF7;
 /// See the module.
 #[derive(Default)]
 pub(super) struct Cells {
-    /// Those after the last one are absent.
+    /// One cell for each row. The rows after the last cell are absent.
     cells: Vec<u64>,
     texts: String,
     parsed: Vec<Arc<Parsed>>,
@@ -51,12 +52,16 @@ impl Cells {
 
     #[inline]
     fn text(&self, cell: u64) -> &str {
-        let (start, length) = (place(cell), usize::from(cell as u16));
+        let start = place(cell);
+        let length = usize::from(cell as u16);
         self.texts.get(start..start + length).unwrap_or_default()
     }
 
     fn parsed(&self, cell: u64) -> Option<&Arc<Parsed>> {
-        self.parsed.get(place(cell)).filter(|_| tag(cell) == PARSED)
+        if tag(cell) != PARSED {
+            return None;
+        }
+        self.parsed.get(place(cell))
     }
 
     #[inline]
@@ -83,7 +88,8 @@ impl Cells {
 
     /// Whether `row` has the same value as `other_row` of `other`.
     pub fn equals(&self, row: usize, other: &Self, other_row: usize) -> bool {
-        let (cell, other_cell) = (self.cell(row), other.cell(other_row));
+        let cell = self.cell(row);
+        let other_cell = other.cell(other_row);
         match (tag(cell), tag(other_cell)) {
             (STRING, STRING) => self.text(cell) == other.text(other_cell),
             (PARSED, PARSED) => self.parsed(cell) == other.parsed(other_cell),
@@ -118,14 +124,22 @@ impl Cells {
     }
 
     fn push_value<'a>(&mut self, value: &Value, spelled: impl FnOnce() -> Option<&'a Value>) {
-        let (mut bytes, mut has_long) = (size_of::<Parsed>() + 2 * ALLOCATION_BYTES, false);
+        let mut bytes = size_of::<Parsed>() + 2 * ALLOCATION_BYTES;
+        let mut has_long = false;
         measure(value, &mut bytes, &mut has_long);
-        let spelled = (has_long && bytes <= PARSED_BYTES_MAX).then(spelled).flatten();
-        spelled.inspect(|spelled| measure(spelled, &mut bytes, &mut has_long));
+        let spelled = if has_long && bytes <= PARSED_BYTES_MAX {
+            spelled()
+        } else {
+            None
+        };
+        if let Some(spelled) = spelled {
+            measure(spelled, &mut bytes, &mut has_long);
+        }
         if bytes > PARSED_BYTES_MAX {
             return self.push_tag(UNKNOWN);
         }
-        let (value, spelled) = (value.clone(), spelled.cloned());
+        let value = value.clone();
+        let spelled = spelled.cloned();
         self.push_parsed(Arc::new(Parsed { value, spelled, bytes }));
     }
 
@@ -179,11 +193,13 @@ fn measure(value: &Value, bytes: &mut usize, has_long: &mut bool) {
         Value::String(text) => *bytes += text.len().next_multiple_of(ALLOCATION_BYTES),
         Value::Array(elements) => {
             *bytes += size_of_val(&**elements);
-            elements.iter().for_each(|element| measure(element, bytes, has_long));
+            for element in elements {
+                measure(element, bytes, has_long);
+            }
         }
-        Value::Object(members) => {
-            *bytes += size_of_val(&**members);
-            for (name, value) in members {
+        Value::Object(fields) => {
+            *bytes += size_of_val(&**fields);
+            for (name, value) in fields {
                 *bytes += name.len().next_multiple_of(ALLOCATION_BYTES);
                 measure(value, bytes, has_long);
             }

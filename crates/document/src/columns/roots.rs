@@ -44,17 +44,19 @@ impl Roots {
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low.midpoint(high);
-            (low, high) = if precedes(self.get(middle)) {
-                (middle + 1, high)
+            if precedes(self.get(middle)) {
+                low = middle + 1;
             } else {
-                (low, middle)
-            };
+                high = middle;
+            }
         }
         low
     }
 
     pub fn push(&mut self, root: &str, is_large: bool) {
-        self.large.extend(is_large.then_some(self.len()));
+        if is_large {
+            self.large.push(self.len());
+        }
         self.texts.push_str(root);
         self.ends.push(self.texts.len() as u32);
     }

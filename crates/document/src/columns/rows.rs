@@ -60,9 +60,9 @@ impl Rows {
     /// Adds any other object. Each query reads it.
     pub fn push_large(&mut self, root: &str) {
         self.roots.push(root, true);
-        self.columns
-            .values_mut()
-            .for_each(|cells| cells.push(Datum::Absent, || None));
+        for cells in self.columns.values_mut() {
+            cells.push(Datum::Absent, || None);
+        }
     }
 
     /// Adds an object that does not exist.

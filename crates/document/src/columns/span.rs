@@ -46,7 +46,8 @@ impl Table {
         // Two ranges are apart, or one contains the other.
         bounds.sort_by_key(|bounds| (bounds.rows.start, std::cmp::Reverse(bounds.rows.end), !bounds.is_exact));
         let first = after.map_or((0, 0), |after| self.locate(|root| compare(root, after).is_le()));
-        let (mut bounds, mut spans) = (bounds.into_iter().peekable(), Vec::new());
+        let mut bounds = bounds.into_iter().peekable();
+        let mut spans = Vec::new();
         while let Some(outer) = bounds.next() {
             let within = std::iter::from_fn(|| bounds.next_if(|inner| inner.rows.start < outer.rows.end));
             let filters: Arc<[String]> = within
@@ -54,13 +55,17 @@ impl Table {
                 .chain([outer.filter])
                 .map(str::to_owned)
                 .collect();
-            let (start, end) = (outer.rows.start.max(first), outer.rows.end);
-            let chunks = self.roots.all.iter().enumerate().take(end.0 + 1).skip(start.0);
-            spans.extend(chunks.map(|(chunk, roots)| Span {
-                chunk,
-                rows: if chunk == start.0 { start.1 } else { 0 }..if chunk == end.0 { end.1 } else { roots.len() },
-                filters: (!outer.is_exact).then(|| Arc::clone(&filters)),
-            }));
+            let (first_chunk, start_row) = outer.rows.start.max(first);
+            let (last_chunk, end_row) = outer.rows.end;
+            for (chunk, roots) in self.roots.all.iter().enumerate().take(last_chunk + 1).skip(first_chunk) {
+                let start = if chunk == first_chunk { start_row } else { 0 };
+                let end = if chunk == last_chunk { end_row } else { roots.len() };
+                spans.push(Span {
+                    chunk,
+                    rows: start..end,
+                    filters: (!outer.is_exact).then(|| Arc::clone(&filters)),
+                });
+            }
         }
         spans
     }

@@ -89,7 +89,7 @@ impl Table {
         }
     }
 
-    /// Those of its columns.
+    /// The inputs that have a column.
     pub fn inputs(&self) -> impl Iterator<Item = &Input> {
         self.columns.keys()
     }
@@ -123,59 +123,86 @@ impl Table {
             self.row_count += rows.roots.len();
             self.roots.splice(end, [rows.roots.seal()], Roots::bytes);
         }
+        self.assert_invariants();
     }
 
     /// Adds the objects of `later`, which follow its own, and have the same columns.
     pub fn concatenate(&mut self, later: &Self) {
+        assert!(self.inputs().eq(later.inputs()), "both tables have the same columns");
         let end = self.roots.all.len()..self.roots.all.len();
         for (column, other) in self.columns.values_mut().zip(later.columns.values()) {
             column.splice(end.clone(), other.all.iter().cloned(), Cells::bytes);
         }
         self.roots.splice(end, later.roots.all.iter().cloned(), Roots::bytes);
         self.row_count += later.row_count;
+        self.assert_invariants();
     }
 
     /// Adds, replaces and removes the objects of `changes`, which have all its columns.
     pub fn update(&mut self, changes: &Rows) {
         let mut first = 0;
         while first < changes.roots.len() {
-            let (chunks, root) = (&self.roots.all, changes.roots.get(first));
+            let chunks = &self.roots.all;
+            let root = changes.roots.get(first);
             let last_place = chunks.len().saturating_sub(1);
             let place = last_place.min(chunks.partition_point(|chunk| compare(chunk.last(), root).is_lt()));
-            let end = match chunks.get(place).filter(|_| place < last_place) {
-                Some(chunk) => (changes.roots).partition_point(|root| compare(root, chunk.last()).is_le()),
-                None => changes.roots.len(),
+            let end = match chunks.get(place) {
+                Some(chunk) if place < last_place => changes
+                    .roots
+                    .partition_point(|root| compare(root, chunk.last()).is_le()),
+                // The last chunk also takes the roots that follow it.
+                _ => changes.roots.len(),
             };
-            // It is greater unless the changes are out of order.
+            // Even changes that are out of order must advance the loop.
             let end = end.max(first + 1);
             self.update_chunk(place, changes, first..end);
             first = end;
+        }
+        self.assert_invariants();
+    }
+
+    /// Checks what the numbers of chunks show, without visiting them.
+    fn assert_invariants(&self) {
+        let chunk_count = self.roots.all.len();
+        assert!(chunk_count <= self.row_count, "no chunk is empty");
+        for column in self.columns.values() {
+            assert_eq!(column.all.len(), chunk_count, "each column has the chunks of the roots");
         }
     }
 
     fn update_chunk(&mut self, place: usize, changes: &Rows, rows: Range<usize>) {
         let old = self.roots.get(place);
-        let (mut picks, mut replaced, mut next) = (Vec::with_capacity(old.len()), Vec::new(), 0);
+        let mut picks = Vec::with_capacity(old.len());
+        let mut replaced = Vec::new();
+        let mut next = 0;
         let mut has_same_roots = true;
         for row in rows {
             let root = changes.roots.get(row);
             let at = old.partition_point(|other| compare(other, root).is_lt());
-            let (has_existed, exists) = (
-                at < old.len() && old.get(at) == root,
-                changes.deleted.binary_search(&row).is_err(),
-            );
-            picks.extend((next..at).map(Pick::Old).chain(exists.then_some(Pick::New(row))));
+            let has_existed = at < old.len() && old.get(at) == root;
+            let exists = changes.deleted.binary_search(&row).is_err();
+            picks.extend((next..at).map(Pick::Old));
+            if exists {
+                picks.push(Pick::New(row));
+            }
             next = at + usize::from(has_existed);
-            replaced.extend(has_existed.then_some((at, row)));
+            if has_existed {
+                replaced.push((at, row));
+            }
             has_same_roots &= has_existed == exists && (!exists || old.is_large(at) == changes.roots.is_large(row));
         }
         picks.extend((next..old.len()).map(Pick::Old));
-        let pieces = || picks.chunks(picks.len().div_ceil(picks.len().div_ceil(2 * CHUNK_ROWS).max(1)).max(1));
+        // A chunk beyond twice its first size is divided evenly. One without rows has no piece, and disappears.
+        let piece_count = picks.len().div_ceil(2 * CHUNK_ROWS).max(1);
+        let piece_rows = picks.len().div_ceil(piece_count).max(1);
+        let pieces = || picks.chunks(piece_rows);
         let places = place..self.roots.all.len().min(place + 1);
         for (input, column) in &mut self.columns {
-            let (old, Some(new)) = (column.get(place), changes.columns.get(input)) else {
+            let Some(new) = changes.columns.get(input) else {
                 continue;
             };
+            let old = column.get(place);
+            // Unchanged cells stay shared with the earlier tables.
             if !has_same_roots || !replaced.iter().all(|(at, row)| old.equals(*at, new, *row)) {
                 let piece = |picks: &[Pick]| {
                     let mut cells = Cells::default();
@@ -211,7 +238,9 @@ impl Table {
             let mut rows = chunks.flat_map(|(cells, roots)| (0..roots.len()).map(move |row| (cells, row)));
             let pieces = self.roots.all.iter().map(|roots| {
                 let mut cells = Cells::default();
-                (rows.by_ref().take(roots.len())).for_each(|(origin, row)| cells.push_from(origin, row));
+                for (origin, row) in rows.by_ref().take(roots.len()) {
+                    cells.push_from(origin, row);
+                }
                 cells.seal()
             });
             let mut joined = Chunks::default();
@@ -221,9 +250,12 @@ impl Table {
         // An object that has become small again is large until it is read, so the tables may disagree.
         for roots in other.roots.all.iter().filter(|roots| !roots.large.is_empty()) {
             let mut large = Rows::new(self.inputs());
-            roots.large.iter().for_each(|row| large.push_large(roots.get(*row)));
+            for row in &roots.large {
+                large.push_large(roots.get(*row));
+            }
             self.update(&large);
         }
+        self.assert_invariants();
     }
 
     /// The chunk and the row of the first object that does not satisfy `precedes`.

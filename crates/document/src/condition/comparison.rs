@@ -51,10 +51,13 @@ impl Bound<'_> {
 }
 
 impl Comparison {
-    /// The same as a bound, if it compares an input with a constant.
+    /// This comparison as a bound, if it compares an input with a constant.
     pub fn as_bound<'a>(&'a self, binding: &'a Binding) -> Option<Bound<'a>> {
+        if self.has_time {
+            return None;
+        }
         Some(Bound {
-            column: self.left.column(binding).filter(|_| !self.has_time)?,
+            column: self.left.column(binding)?,
             operator: self.operator,
             constant: Datum::of(Some(&self.right.bound_constant(binding)?.value)),
         })

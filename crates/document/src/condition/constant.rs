@@ -50,11 +50,22 @@ impl Constant {
         let mut set = Set::default();
         for element in &elements {
             let kind = Datum::of(Some(&element.value)).kind();
-            set.kinds.extend(kind.filter(|kind| !set.kinds.contains(kind)));
+            if let Some(kind) = kind
+                && !set.kinds.contains(&kind)
+            {
+                set.kinds.push(kind);
+            }
             match &element.value {
-                Value::String(text) => drop(set.strings.insert(text.clone())),
+                Value::String(text) => {
+                    set.strings.insert(text.clone());
+                }
                 Value::Number(number) => {
-                    let digits = element.text().and_then(digits).filter(|_| number.abs() >= ROUNDED_MIN);
+                    // Only a number that a double may have rounded needs its digits.
+                    let digits = if number.abs() >= ROUNDED_MIN {
+                        element.text().and_then(digits)
+                    } else {
+                        None
+                    };
                     set.numbers.push((*number, digits.map(Box::from)));
                 }
                 other if set.others.contains(other) => {}

@@ -48,7 +48,7 @@ impl Field {
         super::bind(&self.parsed.needs, parameters, inputs)
     }
 
-    /// Its place among the inputs of its query, unless it is computed from them.
+    /// The place of the field among the inputs of its query, unless it is computed from them.
     pub(crate) const fn column(&self, binding: &Binding) -> Option<usize> {
         self.parsed.root.column(binding)
     }

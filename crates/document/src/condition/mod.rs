@@ -69,7 +69,7 @@ impl Condition {
     /// This condition, if a record suffices to evaluate it.
     ///
     /// # Errors
-    /// It has a parameter, `age()` or `time()`.
+    /// The condition has a parameter, `age()` or `time()`.
     pub fn for_records(self) -> Result<Self, SyntaxError> {
         self.parsed.needs.outside_queries.clone().map_or(Ok(self), Err)
     }

@@ -98,7 +98,7 @@ impl Operand {
         }
     }
 
-    /// Its place among the inputs of its query, if it is one of them.
+    /// The place of the operand among the inputs of its query, if it is one of them.
     pub const fn column(&self, binding: &Binding) -> Option<usize> {
         match self {
             Self::Input(_, place) => Some(binding.first_column + *place),

@@ -21,7 +21,7 @@ pub(super) struct Use {
     pub expected: Expected,
 }
 
-/// What the value of a parameter must be.
+/// The kind of value that a parameter must have.
 #[derive(Clone, Copy)]
 pub(super) enum Expected {
     Anything,

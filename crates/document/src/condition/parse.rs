@@ -258,7 +258,8 @@ impl Parser<'_> {
 
     /// The first argument of a search, and the comma after it.
     fn subject(&mut self) -> Result<Operand, SyntaxError> {
-        let (start, subject) = (self.scanner, self.operand()?);
+        let start = self.scanner;
+        let subject = self.operand()?;
         if self.is_in_filter && subject.is_constant() {
             return Err(start.unexpected("`@`, or a path that begins with it"));
         }
@@ -304,7 +305,8 @@ impl Parser<'_> {
     }
 
     fn literal(&mut self) -> Result<Option<Constant>, SyntaxError> {
-        let (start, mut text) = (self.scanner, "");
+        let start = self.scanner;
+        let mut text = "";
         let value = match (self.scanner.name(), self.scanner.peek()) {
             ("", Some('\'' | '"')) => Value::String(self.scanner.string()?),
             // Numbers have the grammar of JSON.

@@ -14,7 +14,7 @@ pub(crate) struct Binding {
     pub(super) first_column: usize,
 }
 
-/// What the condition and the fields of a query find about one document, beside their results.
+/// The findings of the condition and the fields of a query about one document, beside their results.
 #[derive(Default)]
 pub(crate) struct Findings<'a> {
     /// The first one.
@@ -63,14 +63,12 @@ impl fmt::Display for Mismatch<'_> {
         /// A longer text is cut.
         const CHARACTERS_MAX: usize = 80;
         let (found, needed) = (self.found.with_article(), self.needed.with_article());
-        let (text, cut) = (
-            self.text,
-            if self.text.chars().nth(CHARACTERS_MAX).is_some() {
-                "…"
-            } else {
-                ""
-            },
-        );
+        let text = self.text;
+        let cut = if self.text.chars().nth(CHARACTERS_MAX).is_some() {
+            "…"
+        } else {
+            ""
+        };
         write!(
             formatter,
             "`{text:.CHARACTERS_MAX$}{cut}` finds {found}, but needs {needed}"

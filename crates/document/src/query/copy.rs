@@ -12,10 +12,19 @@ use super::groups::Totals;
 /// See the module. The default is that of a client that has nothing.
 #[derive(Default)]
 pub struct ClientCopy {
-    /// `count`, `mismatched`, `doubts` and `after`; `None` before the first update.
-    summary: Option<(u64, u64, Vec<ObjectDoubt>, Option<String>)>,
+    /// `None` before the first update.
+    summary: Option<Summary>,
     rows: BTreeMap<Vec<u8>, Arc<Row>>,
     groups: BTreeMap<Vec<u8>, Totals>,
+}
+
+/// The fields that each update repeats.
+#[derive(PartialEq)]
+struct Summary {
+    count: u64,
+    mismatched: u64,
+    doubts: Vec<ObjectDoubt>,
+    after: Option<String>,
 }
 
 /// The elements that a sorted map has lost, and those that are new or changed, with their indexes.
@@ -31,12 +40,12 @@ impl ClientCopy {
             reset: self.summary.is_none(),
             ..Self::unchanged(result)
         };
-        let summary = (
-            update.count,
-            update.mismatched,
-            update.doubts.clone(),
-            update.after.clone(),
-        );
+        let summary = Summary {
+            count: update.count,
+            mismatched: update.mismatched,
+            doubts: update.doubts.clone(),
+            after: update.after.clone(),
+        };
         let former = self.summary.replace(summary);
         if std::mem::take(&mut result.is_touched) {
             self.update_rows(result, &mut update);
@@ -92,7 +101,8 @@ fn follow<'a, V: Clone + PartialEq>(
     copy: &mut BTreeMap<Vec<u8>, V>,
     present: impl Iterator<Item = (&'a Vec<u8>, V)>,
 ) -> Difference<V> {
-    let (mut gone, mut placed) = (Vec::new(), Vec::new());
+    let mut gone = Vec::new();
+    let mut placed = Vec::new();
     let mut former = std::mem::take(copy).into_iter().peekable();
     *copy = BTreeMap::from_iter(present.enumerate().map(|(index, (key, value))| {
         gone.extend(std::iter::from_fn(|| former.next_if(|(other, _)| other < key)));

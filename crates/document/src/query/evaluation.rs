@@ -51,14 +51,14 @@ pub struct Evaluation {
     /// The time for `age()`, microseconds since the Unix epoch.
     now_us: u64,
     pub(super) counts: Counts,
-    /// By rank.
+    /// The first objects, by rank.
     pub(super) rows: Firsts<Vec<u8>, Arc<Row>>,
     pub(super) groups: BTreeMap<Vec<u8>, Group>,
-    /// By the key of the root.
+    /// The first doubts, by the key of their root.
     doubts: Firsts<Vec<u8>, ObjectDoubt>,
     /// The roots whose verdict the clock may change, by that time.
     reviews: Firsts<(u64, String), ()>,
-    /// Of the texts of `rows`, and of the keys of `groups`.
+    /// The size of the texts of `rows`, and of the keys of `groups`.
     bytes: usize,
     /// Whether `rows` or `groups` may have changed since a client's copy was compared with them.
     pub(super) is_touched: bool,
@@ -127,7 +127,7 @@ impl Evaluation {
         }
     }
 
-    /// The same question at the same time, without objects.
+    /// An evaluation of the same question at the same time, without objects.
     #[must_use]
     pub fn emptied(&self) -> Self {
         Self {
@@ -136,7 +136,7 @@ impl Evaluation {
         }
     }
 
-    /// Its question. The [`Folded`] of [`replace`](Self::replace) must have the children that [decide](Query::deciding) it.
+    /// The question. The [`Folded`] of [`replace`](Self::replace) must have the children that [decide](Query::deciding) it.
     pub const fn query(&self) -> &Arc<Query> {
         &self.query
     }
@@ -184,7 +184,8 @@ impl Evaluation {
         now_us: u64,
         read: impl FnOnce(&mut dyn FnMut(Object<'_>)),
     ) {
-        let (query, mut key) = (Arc::clone(&self.query), Vec::new());
+        let query = Arc::clone(&self.query);
+        let mut key = Vec::new();
         if let Some(before) = before {
             before.with_source(|source| {
                 let share = query.share_of((source, before.fit), self.now_us, self.rows.horizon(), &mut key);
@@ -230,6 +231,7 @@ impl Evaluation {
 
     /// Ends the changes that lead to the time `now_us`, which is not before that of this result.
     pub fn arrive(&mut self, now_us: u64) {
+        assert!(now_us >= self.now_us, "the time of a result never goes back");
         self.now_us = now_us;
         self.reviews.held = self.reviews.held.split_off(&(now_us + 1, String::new()));
     }
@@ -247,13 +249,19 @@ impl Evaluation {
     /// There are too many groups.
     pub fn check_groups(&self) -> Result<(), TooLarge> {
         let fits = self.groups.is_empty() || self.groups.len() <= GROUPS_MAX && self.bytes <= RESULT_BYTES_MAX;
-        fits.then_some(()).ok_or(TooLarge::Groups)
+        if !fits {
+            return Err(TooLarge::Groups);
+        }
+        Ok(())
     }
 
     /// # Errors
     /// The first objects have not fitted.
     pub fn check_rows(&self) -> Result<(), TooLarge> {
-        self.rows.has(self.query.limit()).then_some(()).ok_or(TooLarge::Items)
+        if !self.rows.has(self.query.limit()) {
+            return Err(TooLarge::Items);
+        }
+        Ok(())
     }
 
     /// Whether the update of a client's copy may take more than about a millisecond.
@@ -261,7 +269,7 @@ impl Evaluation {
         self.is_touched && self.bytes() > 512 * 1024
     }
 
-    /// Its approximate memory.
+    /// The approximate memory of the result, in bytes.
     pub fn bytes(&self) -> usize {
         let has_totals = matches!(self.query.goal, Goal::Groups { total: Some(_), .. });
         let group_bytes = 2 * ENTRY_BYTES + if has_totals { EXTREMES_BYTES } else { 0 };
@@ -276,7 +284,7 @@ impl Evaluation {
     /// The result, without a revision and a cursor.
     ///
     /// # Errors
-    /// It is too large.
+    /// The result is too large.
     pub fn finish(self) -> Result<ObjectPage, TooLarge> {
         self.check_rows()?;
         let groups = self.groups.iter().map(|(key, group)| group.totals().render(key));
@@ -287,7 +295,7 @@ impl Evaluation {
             doubts: self.doubts().cloned().collect(),
             items: rows.map(|row| row.render(None)).collect(),
             groups: matches!(self.query.goal, Goal::Groups { .. }).then(|| groups.collect()),
-            after: self.after().filter(|_| !self.is_paged()),
+            after: if self.is_paged() { None } else { self.after() },
             ..ObjectPage::default()
         })
     }
@@ -322,7 +330,9 @@ impl Evaluation {
         if let Some(doubt) = share.doubt {
             self.insert_doubt(root(), doubt);
         }
-        if let Some(at_us) = share.review_at_us.filter(|_| self.is_live) {
+        if self.is_live
+            && let Some(at_us) = share.review_at_us
+        {
             self.review(at_us, root());
         }
         if let Place::Group(number) = share.place {
@@ -341,7 +351,8 @@ impl Evaluation {
     fn insert_doubt(&mut self, root: &str, doubt: Doubt<'_>) {
         let key = key_of(root);
         if self.doubts.admits(&key) {
-            let (topic, cause) = (root.to_owned(), doubt.to_string());
+            let topic = root.to_owned();
+            let cause = doubt.to_string();
             let count_max = DOUBTS_MAX + if self.is_live { SPARE_DOUBTS } else { 0 };
             self.doubts.insert(key, ObjectDoubt { topic, cause }, count_max);
         }
@@ -364,6 +375,7 @@ impl Evaluation {
         self.bytes += row.bytes(&rank);
         self.rows.held.insert(rank, Arc::new(row));
         self.is_touched = true;
+        // A page ends its scan instead.
         while !self.is_paged()
             && (self.rows.held.len() > self.rows_max() || self.bytes > RESULT_BYTES_MAX)
             && let Some((rank, row)) = self.rows.evict()

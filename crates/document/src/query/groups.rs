@@ -17,7 +17,7 @@ const SCALE: f64 = 1.0 / (1_u64 << 40) as f64;
 pub(super) struct Group {
     pub count: u64,
     number_count: u64,
-    /// Exact, so that it does not depend on the order, or on numbers that were removed.
+    /// The sum is exact, so that it does not depend on the order, or on numbers that were removed.
     sum: FSum,
     /// The extreme numbers, and how often each occurs.
     least: Firsts<Ordered, u64>,
@@ -72,7 +72,9 @@ impl Group {
             remove_from(&mut self.greatest, &Reverse(Ordered(number)));
         }
         if self.number_count == 0 {
-            (self.least, self.greatest) = Default::default();
+            // Without numbers, nothing lies beyond the horizons.
+            self.least = Firsts::default();
+            self.greatest = Firsts::default();
         }
     }
 
@@ -116,6 +118,8 @@ fn add_to<K: Ord>(extremes: &mut Firsts<K, u64>, number: K, count_max: usize) {
 fn remove_from<K: Ord>(extremes: &mut Firsts<K, u64>, number: &K) {
     match extremes.held.get_mut(number) {
         Some(count @ 2..) => *count -= 1,
-        _ => drop(extremes.held.remove(number)),
+        _ => {
+            extremes.held.remove(number);
+        }
     }
 }

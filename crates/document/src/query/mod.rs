@@ -40,19 +40,19 @@ use crate::{Children, Condition, Input, Parameters};
 pub enum Goal {
     /// The first objects by topic.
     Page {
-        /// Their greatest number.
+        /// The greatest number of objects.
         limit: usize,
     },
     /// The first objects in an order, and the number of all.
     Ordered {
-        /// That order.
+        /// The order of the objects.
         order: Order,
-        /// Their greatest number.
+        /// The greatest number of objects.
         limit: usize,
     },
-    /// Only their number.
+    /// Only the number of objects.
     Count,
-    /// Their number and totals, for each value of a field.
+    /// The number of objects and their totals, for each value of a field.
     Groups {
         /// Without it, all objects are one group.
         by: Option<Field>,
@@ -67,11 +67,11 @@ pub struct Query {
     condition: Option<Condition>,
     selection: Selection,
     goal: Goal,
-    /// Those of the condition, of each of the [fields](Goal::fields), and of each selected function.
+    /// The bindings of the condition, of each of the [fields](Goal::fields), and of each selected function.
     of_condition: Binding,
     of_fields: Vec<Binding>,
     of_computed: Vec<Binding>,
-    /// What decides whether an object is in the result, and where.
+    /// The inputs that decide whether an object is in the result, and where.
     inputs: Vec<Input>,
     /// The children of those inputs, and the children that the objects of the result need.
     deciding: Children,
@@ -111,7 +111,8 @@ impl Query {
         goal: Goal,
         parameters: &Parameters,
     ) -> Result<Self, String> {
-        let (mut inputs, mut selected) = (Vec::new(), Vec::new());
+        let mut inputs = Vec::new();
+        let mut selected = Vec::new();
         let of_condition = condition
             .as_ref()
             .map(|condition| condition.bind(parameters, &mut inputs));
@@ -136,12 +137,12 @@ impl Query {
         })
     }
 
-    /// Its `where`.
+    /// The condition in `where`.
     pub const fn condition(&self) -> Option<&Condition> {
         self.condition.as_ref()
     }
 
-    /// What decides whether an object is in the result, and where. An input may occur several times.
+    /// The inputs that decide whether an object is in the result, and where. An input may occur several times.
     pub fn inputs(&self) -> &[Input] {
         &self.inputs
     }

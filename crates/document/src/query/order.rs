@@ -16,7 +16,7 @@ use crate::key;
 const KEY_BYTES_MAX: usize = 1024;
 const FIELDS_MAX: usize = 4;
 
-/// By some fields, and then by topic. Objects without a field come after those with it.
+/// The order of objects: by some fields, and then by topic. Objects without a field come after those with it.
 #[derive(Debug, Default)]
 pub struct Order {
     /// Each with whether its greatest value comes first.

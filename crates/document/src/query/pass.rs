@@ -86,19 +86,19 @@ impl Pass {
         let Self {
             evaluation, candidates, ..
         } = self;
-        let (query, now_us, is_paged) = (
-            Arc::clone(&evaluation.query),
-            evaluation.now_us(),
-            evaluation.is_paged(),
-        );
+        let query = Arc::clone(&evaluation.query);
+        let now_us = evaluation.now_us();
+        let is_paged = evaluation.is_paged();
         #[expect(clippy::expect_used, reason = "see `new`; no result is better than a wrong one")]
         let chunk = self
             .table
             .chunk(span.chunk, query.inputs())
             .expect("the table has all inputs");
+        let mut key = Vec::with_capacity(64);
         // One more than the result holds, so that it learns its horizon.
-        let (mut key, candidates_max) = (Vec::with_capacity(64), evaluation.rows_max() + 1);
-        let (is_full, mut sieve) = (evaluation.is_full(), Sieve::of(&query));
+        let candidates_max = evaluation.rows_max() + 1;
+        let is_full = evaluation.is_full();
+        let mut sieve = Sieve::of(&query);
         while let Some(row) = span.next_row(&chunk) {
             if is_full {
                 self.spans.clear();

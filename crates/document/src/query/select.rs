@@ -29,10 +29,14 @@ struct Names(Vec<(String, Names)>);
 impl Query {
     /// The fields `json` and `computed` of `object` in the result.
     pub(crate) fn select(&self, object: Object<'_>) -> (String, Option<String>) {
-        let (folded, Selection { names, functions, .. }) = (object.parse(&self.returned), &self.selection);
-        let json = match self.selection.is_whole() {
-            true => Some(folded.json().to_owned()),
-            false => names.of(folded.json()).filter(|_| !names.0.is_empty()),
+        let folded = object.parse(&self.returned);
+        let Selection { names, functions, .. } = &self.selection;
+        let json = if self.selection.is_whole() {
+            Some(folded.json().to_owned())
+        } else if names.0.is_empty() {
+            None
+        } else {
+            names.of(folded.json())
         };
         let computed = || {
             folded.with_source(|source| {
@@ -97,7 +101,7 @@ impl Selection {
         &self.functions
     }
 
-    /// Its paths, each as its names. That of the whole object has none.
+    /// The selected paths, each as its names. The path of the whole object has none.
     pub(crate) fn paths(&self) -> Vec<Vec<String>> {
         if self.is_whole() {
             vec![Vec::new()]
@@ -112,7 +116,9 @@ impl Selection {
         if self.is_whole() {
             children.add_all();
         }
-        self.names.0.iter().for_each(|(name, _)| children.add_name(name));
+        for (name, _) in &self.names.0 {
+            children.add_name(name);
+        }
         children
     }
 }
@@ -125,7 +131,9 @@ impl Names {
             } else {
                 within.paths()
             };
-            paths.iter_mut().for_each(|path| path.insert(0, name.clone()));
+            for path in &mut paths {
+                path.insert(0, name.clone());
+            }
             paths
         };
         self.0.iter().flat_map(of_name).collect()

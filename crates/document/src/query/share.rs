@@ -22,15 +22,15 @@ pub(super) struct Share<'a> {
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Place {
-    /// It does not meet the condition.
+    /// The object does not meet the condition.
     Outside,
-    /// It is only counted.
+    /// The object is only counted.
     Counted,
-    /// It follows all rows that the result holds.
+    /// The object follows all rows that the result holds.
     Beyond,
-    /// It belongs to the rows, at the rank in the key.
+    /// The object belongs to the rows, at the rank in the key.
     Row,
-    /// It belongs to the group of the key, with this number for the totals.
+    /// The object belongs to the group of the key, with this number for the totals.
     Group(Option<f64>),
 }
 
@@ -42,7 +42,7 @@ pub(super) enum Doubt<'a> {
 }
 
 impl Share<'_> {
-    /// That of an object without a doubt, which the clock cannot move.
+    /// The share of an object without a doubt, which the clock cannot move.
     pub const fn at(place: Place) -> Self {
         Self {
             place,

@@ -19,7 +19,7 @@ pub(super) struct Sieve<'a> {
 enum Rest {
     Unknown,
     Counted,
-    /// It is beyond the rows if its number in `column`, times `sign`, is at least `beyond`.
+    /// The object is beyond the rows if its number in `column`, times `sign`, is at least `beyond`.
     Ordered {
         column: usize,
         sign: f64,
@@ -39,7 +39,8 @@ impl<'a> Sieve<'a> {
                     && let [(field, is_descending)] = &order.fields[..]
                     && let Some(column) = field.column(binding) =>
             {
-                let (sign, beyond) = (if *is_descending { -1.0 } else { 1.0 }, f64::INFINITY);
+                let sign = if *is_descending { -1.0 } else { 1.0 };
+                let beyond = f64::INFINITY;
                 Rest::Ordered { column, sign, beyond }
             }
             _ => Rest::Unknown,
