@@ -47,9 +47,11 @@ pub struct FreshnessMonitor {
 impl FreshnessMonitor {
     /// The node is outdated once its state may be older than `node_lost`.
     pub(crate) fn new(layers: &Layers, node_lost: Duration, tasks: &Tasks) -> Self {
-        let ((heard_sender, heard), (outdated_sender, is_outdated)) = (watch::channel(None), watch::channel(false));
+        let (heard_sender, heard) = watch::channel(None);
+        let (outdated_sender, is_outdated) = watch::channel(false);
         let freshness = Self { heard, is_outdated };
-        let (replica, broker) = (&layers.replica, Arc::clone(&layers.broker));
+        let replica = &layers.replica;
+        let broker = Arc::clone(&layers.broker);
         tasks.spawn(
             "freshness",
             measure(Arc::clone(replica), node_lost, heard_sender, outdated_sender),
@@ -99,7 +101,8 @@ impl FreshnessMonitor {
     async fn end_subscribers(self, replica: Arc<Replica>, broker: Arc<Broker>) {
         loop {
             self.outdated().await;
-            let (snapshot, mut outboxes) = (replica.snapshot(), broker.connections());
+            let snapshot = replica.snapshot();
+            let mut outboxes = broker.connections();
             outboxes.retain(|outbox| outbox.close_reason().is_none() && expects_current_state(outbox, &snapshot));
             if !outboxes.is_empty() {
                 tracing::warn!(
@@ -107,7 +110,10 @@ impl FreshnessMonitor {
                     "node is not current; disconnecting its subscribers"
                 );
             }
-            outboxes.iter().for_each(|outbox| outbox.close_for(Closing::Outdated));
+            for outbox in &outboxes {
+                outbox.close_for(Closing::Outdated);
+            }
+            // A snapshot keeps memory alive during the pause.
             drop((snapshot, outboxes));
             tokio::time::sleep(ENDING_INTERVAL).await;
         }
@@ -156,7 +162,8 @@ async fn measure(
         {
             let index = replica.progress().committed_index.max(confirmation.index);
             targets.pop_back_if(|(last, _)| *last == index);
-            let (at, confirmed_at) = (Instant::now(), confirmation.at);
+            let at = Instant::now();
+            let confirmed_at = confirmation.at;
             targets.push_back((index, Heard { at, confirmed_at }));
         }
         let applied_index = replica.applied().index;

@@ -39,7 +39,8 @@ impl LastBackup {
     /// Records that a backup was sent to its end at `time_us`.
     pub async fn record(&self, time_us: u64) {
         *self.time_us.lock() = Some(time_us);
-        let (disk, path) = (Arc::clone(&self.disk), self.path.clone());
+        let disk = Arc::clone(&self.disk);
+        let path = self.path.clone();
         let write =
             move || -> io::Result<()> { disk.open(&path, true)?.write_at(0, format!("{time_us:020}").as_bytes()) };
         if let Err(error) = blocking::run(write).await {

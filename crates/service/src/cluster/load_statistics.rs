@@ -85,7 +85,8 @@ impl LoadStatistics {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tick.tick().await;
-            let (now, now_us) = (Instant::now(), self.clock.now_us());
+            let now = Instant::now();
+            let now_us = self.clock.now_us();
             self.record(self.status.of_cluster().await.members, now, now_us);
         }
     }

@@ -37,7 +37,8 @@ pub(crate) async fn survey<Q: Sync, A: 'static, F: Future<Output = A>>(
         .map(|member| member.node_id)
         .filter(|id| wanted(*id))
         .collect();
-    let (mut answers, mut silent) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut silent = Vec::new();
     for answer in futures_util::future::join_all(asked.into_iter().map(ask)).await {
         match answer {
             Ok(answer) => answers.push(answer),

@@ -72,7 +72,9 @@ impl Deletes {
         client: &impl PartyMember,
     ) -> Result<Option<PreparedDelete>, StoreError> {
         let limit = delete.limit.min(SMALL_TOPICS_MAX);
-        let (is_limited, found) = (limit == delete.limit, self.earlier_search(&delete.filter));
+        let is_limited = limit == delete.limit;
+        let found = self.earlier_search(&delete.filter);
+        // Most deletes are small, and a short search shows that without a permit.
         if (is_limited || found.is_none())
             && let Some(small) = self
                 .search(
@@ -96,9 +98,11 @@ impl Deletes {
             tokio::time::sleep(STORAGE_INTERVAL).await;
         }
         delete.found = self.earlier_search(&delete.filter);
-        let delete = self.search(delete, kept_max).await?;
-        delete.iter().for_each(|delete| self.keep_search(delete));
-        Ok(delete.map(|delete| PreparedDelete { delete, permit }))
+        let Some(delete) = self.search(delete, kept_max).await? else {
+            return Ok(None);
+        };
+        self.keep_search(&delete);
+        Ok(Some(PreparedDelete { delete, permit }))
     }
 
     pub(crate) fn is_behind_here(&self) -> bool {
@@ -137,8 +141,11 @@ impl Deletes {
     fn keep_search(&self, delete: &DeleteFilter) {
         let mut searches = self.searches.lock();
         searches.retain(|(filter, _)| *filter != delete.filter);
-        let unfinished = delete.found.as_ref().filter(|found| !found.is_complete);
-        searches.extend(unfinished.map(|found| (delete.filter.detach(), found.clone())));
+        if let Some(found) = &delete.found
+            && !found.is_complete
+        {
+            searches.push_back((delete.filter.detach(), found.clone()));
+        }
         if searches.len() > SEARCHES_MAX {
             searches.pop_front();
         }

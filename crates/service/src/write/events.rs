@@ -36,11 +36,11 @@ fn enforced_rules(directory: &Directory) -> u64 {
 /// The way of an event of QoS 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Route {
-    /// It bypasses the log.
+    /// The event bypasses the log.
     Direct,
-    /// It must be proposed.
+    /// The event must be proposed.
     Log,
-    /// It needs the log, which cannot take it. Subscribers get it, sinks do not, and it is counted as not stored.
+    /// The event needs the log, which cannot take it. Subscribers get it, sinks do not, and it is counted as not stored.
     Unstored,
 }
 

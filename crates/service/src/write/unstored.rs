@@ -47,8 +47,9 @@ impl Unstored {
             sums.rules.insert(name, (former + count, topic));
         }
         for (sums, more) in [(&mut sums.sinks, more.sinks), (&mut sums.groups, more.groups)] {
-            more.into_iter()
-                .for_each(|(name, count)| *sums.entry(name).or_default() += count);
+            for (name, count) in more {
+                *sums.entry(name).or_default() += count;
+            }
         }
     }
 
@@ -64,7 +65,9 @@ impl Unstored {
 
     /// Never returns. Sums whose outcome is unknown are not proposed again, so no message counts twice.
     pub(crate) async fn keep_proposing(&self, layers: &Layers) {
-        let (replica, writer, access) = (&layers.replica, Writer::new(layers), Access::free());
+        let replica = &layers.replica;
+        let writer = Writer::new(layers);
+        let access = Access::free();
         loop {
             tokio::time::sleep(INTERVAL).await;
             while replica.leadership().leader.is_some()

@@ -48,11 +48,19 @@ impl Writer {
         if let Some(rules) = self.replica.keep_rules() {
             command.operation = attributed(command.operation, &rules, access);
         }
-        let adds = command.adds_data();
-        let full = self.alarms.refusal().filter(|_| adds).map(ProposeError::Full);
-        match full.or_else(|| access.charge(&command.operation).err().map(ProposeError::Refused)) {
-            Some(error) => self.origin.refuse(&command.operation, completion, error),
-            None => self.origin.propose_as(Some(access), command, completion),
+        if command.adds_data()
+            && let Some(refusal) = self.alarms.refusal()
+        {
+            return self
+                .origin
+                .refuse(&command.operation, completion, ProposeError::Full(refusal));
+        }
+        // After that check, so that a write for which the disks have no room does not count against the rates.
+        match access.charge(&command.operation) {
+            Ok(()) => self.origin.propose_as(Some(access), command, completion),
+            Err(refused) => self
+                .origin
+                .refuse(&command.operation, completion, ProposeError::Refused(refused)),
         }
     }
 

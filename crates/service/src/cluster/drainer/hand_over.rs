@@ -88,7 +88,8 @@ impl Drainer {
             rate = self.drain_rate(&options),
             "drain started: handing clients over to other nodes"
         );
-        let (drainer, stopped) = (Arc::clone(self), self.drain.stopped.clone());
+        let drainer = Arc::clone(self);
+        let stopped = self.drain.stopped.clone();
         tasks::spawn(async move {
             stopped.run_until_cancelled(drainer.run_drain(number)).await;
         });
@@ -182,7 +183,10 @@ impl HandingOver {
         }
         let now = Instant::now();
         let Some(interval) = Duration::from_secs(1).checked_div(rate) else {
-            self.waiting.drain(..).for_each(|outbox| outbox.hand_over());
+            // The rate 0 stands for all at once.
+            for outbox in self.waiting.drain(..) {
+                outbox.hand_over();
+            }
             return;
         };
         // Unused capacity does not accumulate.

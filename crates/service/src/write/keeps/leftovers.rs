@@ -59,7 +59,8 @@ fn scan(
     search: Search,
 ) -> Result<Leftovers, StoreError> {
     let rules = &snapshot.definitions().keeps.rules;
-    let (candidates, mut found) = (former.candidates(rules), Leftovers::default());
+    let candidates = former.candidates(rules);
+    let mut found = Leftovers::default();
     if candidates.is_empty() {
         return Ok(found);
     }
@@ -72,7 +73,9 @@ fn scan(
         Some(after) => snapshot.resume_scan(all, Direction::Ascending, after),
         None => snapshot.scan(all, Direction::Ascending),
     };
-    let (mut scan, mut examined_bytes, mut named_bytes) = (scan.among(&candidates), 0, 0);
+    let mut scan = scan.among(&candidates);
+    let mut examined_bytes = 0;
+    let mut named_bytes = 0;
     let (Search::Count(named_max) | Search::Page(named_max)) = search;
     let is_page = matches!(search, Search::Page(_));
     while !found.is_partial {

@@ -33,7 +33,7 @@ pub(crate) const LISTENERS: Request<Vec<String>, Vec<Listener>> =
 /// A subscription that looks like that of a device.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Listener {
-    /// Its filter.
+    /// The filter of the subscription.
     pub filter: String,
     /// The identifier of its client.
     pub client_id: String,
@@ -41,7 +41,8 @@ pub struct Listener {
 
 /// The first of a client's `filters` that gets messages of the rule, and names a command, or the client, or is one of a few narrow ones.
 fn listener(rule: &[TopicFilter], client_id: &[u8], filters: &[TopicFilter]) -> Option<Listener> {
-    let ((kept, skipped), client_id) = (rule.split_first()?, Qualified::of_bytes(client_id).name);
+    let (kept, skipped) = rule.split_first()?;
+    let client_id = Qualified::of_bytes(client_id).name;
     let is_of_device = |filter: &&TopicFilter| {
         let Some(common) = meet(filter, kept).filter(|common| !are_covered(std::slice::from_ref(common), skipped))
         else {
@@ -62,7 +63,8 @@ fn listener(rule: &[TopicFilter], client_id: &[u8], filters: &[TopicFilter]) -> 
 impl Keeps {
     /// The first such subscriptions for `rule`: of connections at the members that answer, and of sessions without a connection.
     pub async fn listeners(&self, rule: &KeepRule) -> Vec<Listener> {
-        let (replica, peers) = (&self.layers.replica, &self.layers.peers);
+        let replica = &self.layers.replica;
+        let peers = &self.layers.peers;
         let filters = Vec::from_iter([&rule.filter].into_iter().chain(&rule.skip).cloned());
         let texts = Vec::from_iter(filters.iter().map(ToString::to_string));
         let connected = survey(
@@ -74,10 +76,13 @@ impl Keeps {
             || self.listeners_here(texts.clone()),
         )
         .await;
-        let (snapshot, mut found) = (replica.snapshot(), BTreeSet::from_iter(connected.answers.concat()));
+        let snapshot = replica.snapshot();
+        let mut found = BTreeSet::from_iter(connected.answers.concat());
         blocking::run(move || {
             let mut sessions = snapshot.sessions_after(None, CHUNK_SESSIONS);
-            while let Some(last) = sessions.last().filter(|_| found.len() < LISTENERS_MAX) {
+            while found.len() < LISTENERS_MAX
+                && let Some(last) = sessions.last()
+            {
                 found.extend(sessions.iter().filter_map(|session| {
                     let plain = session
                         .subscriptions

@@ -103,10 +103,8 @@ impl Keeps {
     /// A filter `ROOT/#` for some of the first levels in which this node has seen events, and for which there is no rule.
     #[must_use]
     pub fn unkept_filters(&self) -> Vec<TopicFilter> {
-        let (rules, roots) = (
-            self.layers.replica.keep_rules().unwrap_or_default(),
-            self.layers.broker.event_roots(),
-        );
+        let rules = self.layers.replica.keep_rules().unwrap_or_default();
+        let roots = self.layers.broker.event_roots();
         let filters = roots
             .iter()
             .filter_map(|root| TopicFilter::parse(&format!("{root}/#")).ok());
@@ -122,10 +120,10 @@ impl Keeps {
         let mut seen: BTreeMap<String, (u64, Option<Instant>)> = BTreeMap::new();
         loop {
             tokio::time::sleep(INTERVAL).await;
-            let table = replica
-                .keep_rules()
-                .map(|_| replica.definitions().keeps.table)
-                .unwrap_or_default();
+            let table = match replica.keep_rules() {
+                Some(_) => replica.definitions().keeps.table,
+                None => Default::default(),
+            };
             let former = std::mem::take(&mut seen);
             for (name, KeepRow { counts, .. }) in table.iter() {
                 let causes = Unkept::ALL.into_iter().filter(|cause| cause.is_failure());
