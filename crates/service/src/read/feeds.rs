@@ -65,7 +65,8 @@ impl Feeds {
     }
 
     async fn rights_changed_after(&self, access: &Access, revision: u64) {
-        let (changed, mut applied) = (access.changed_after(revision).await, self.reader.applied_revision());
+        let changed = access.changed_after(revision).await;
+        let mut applied = self.reader.applied_revision();
         // Rules are published before the state that contains them.
         if applied.wait_for(|applied| *applied >= changed).await.is_err() {
             std::future::pending::<()>().await;

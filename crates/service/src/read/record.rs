@@ -15,7 +15,7 @@ use banyan_core::metadata::Metadata;
 use banyan_core::publisher;
 use banyan_core::topic::TopicName;
 
-/// What the items of a list contain, in addition to topic, revision, times and content type.
+/// The fields that the items of a list contain, in addition to topic, revision, times and content type.
 #[derive(Debug, Clone, Copy)]
 pub struct Shown {
     /// Payloads.
@@ -24,7 +24,7 @@ pub struct Shown {
     pub preview: Option<usize>,
     /// The other fields, among them the publisher.
     pub details: bool,
-    /// The QoS. It is not among the details, because programs that publish records as read rely on QoS 1.
+    /// The QoS. It is not among the details: a program that publishes a record as it was read gets QoS 1.
     pub qos: bool,
     /// Whether JSON payloads are embedded, which does not keep their line ends; otherwise they are text.
     pub json: bool,
@@ -116,11 +116,17 @@ pub fn message(message: &Message, shown: Shown) -> MessageItem {
 
 /// A payload as JSON, and its whole size if the preview has cut it.
 pub fn payload(bytes: &[u8], content_type: Option<&str>, shown: Shown) -> (Payload, Option<u64>) {
-    match shown.preview.filter(|preview| bytes.len() > *preview) {
-        _ if !shown.values => (Payload::default(), None),
-        Some(preview) => (Payload::of(beginning(bytes, preview), None), Some(bytes.len() as u64)),
-        None => (Payload::of(bytes, content_type.filter(|_| shown.json)), None),
+    if !shown.values {
+        return (Payload::default(), None);
     }
+    if let Some(preview) = shown.preview
+        && bytes.len() > preview
+    {
+        return (Payload::of(beginning(bytes, preview), None), Some(bytes.len() as u64));
+    }
+    // Without a content type, JSON is shown as text.
+    let content_type = if shown.json { content_type } else { None };
+    (Payload::of(bytes, content_type), None)
 }
 
 /// The first `bytes_max` bytes, without the beginning of a character that is not complete.

@@ -71,7 +71,7 @@ pub struct ChangeReader {
     access: Arc<Access>,
     /// The part of `filters` that the client could read at the last read.
     readable: Readable,
-    /// The same as a tree, if it has many filters.
+    /// `readable` as a tree, if it has many filters.
     many: Option<FilterTrie<(), ()>>,
     /// The revision of the rules from which `readable` follows, once it has read.
     rules: Option<u64>,
@@ -160,7 +160,8 @@ impl ChangeReader {
         bounds: Bounds,
         out: &mut Vec<ChangeItem>,
     ) -> Result<(usize, bool), HistoryError> {
-        let (mut bytes, mut examined) = (0, 0);
+        let mut bytes = 0;
+        let mut examined = 0;
         if !self.follow_rules() {
             // The reader begins again: it has skipped something that it may read now.
             return Ok((0, false));
@@ -237,7 +238,8 @@ impl ChangeReader {
         }
         if readable != self.readable {
             self.cursor.rules = readable.mark();
-            (self.many, self.readable) = (tree_of(&readable), readable);
+            self.many = tree_of(&readable);
+            self.readable = readable;
         }
         self.rules = rules;
         true
@@ -252,9 +254,10 @@ impl ChangeReader {
 
     /// The filters to test while it reads the store. With a watch or with many filters, it is cheaper to test the changes afterwards.
     fn searched_filters(&self) -> Option<&[TopicFilter]> {
-        self.readable
-            .filters()
-            .filter(|_| !self.scan.is_watched() && self.many.is_none())
+        if self.scan.is_watched() || self.many.is_some() {
+            return None;
+        }
+        self.readable.filters()
     }
 
     /// As [`read`](Self::read), from the journals of histories.
@@ -265,15 +268,13 @@ impl ChangeReader {
         out: &mut Vec<ChangeItem>,
     ) -> Result<(usize, bool), HistoryError> {
         let past = snapshot.past(self.readable.filters())?;
+        let former = self.every.replace(Coverage::of(&past));
         // A stream cannot report that some of its topics have lost their history, so it ends.
-        if self
-            .every
-            .replace(Coverage::of(&past))
-            .is_some_and(|former| !former.partial && past.is_partial())
-        {
+        if past.is_partial() && former.is_some_and(|former| !former.partial) {
             return Err(HistoryError::NoHistory);
         }
-        let (mut bytes, mut examined) = (0, 0);
+        let mut bytes = 0;
+        let mut examined = 0;
         self.cursor.after = self.cursor.in_history(&past)?;
         self.cursor.base = 0;
         while out.len() < bounds.rows && bytes < bounds.bytes && examined < bounds.examined {
@@ -314,9 +315,9 @@ impl ChangeReader {
     fn read_chunk(&mut self, snapshot: &StateSnapshot) -> Result<MatchingChanges, StoreError> {
         let after = self.cursor.after;
         let is_searched = self.searched_filters().is_some();
-        match self.readable.filters().filter(|_| is_searched) {
-            Some(filters) => self.scan.read(snapshot, filters, after, CHUNK_ROWS, CHUNK_BYTES),
-            None => self.scan.read_unfiltered(snapshot, after, CHUNK_ROWS, CHUNK_BYTES),
+        match self.readable.filters() {
+            Some(filters) if is_searched => self.scan.read(snapshot, filters, after, CHUNK_ROWS, CHUNK_BYTES),
+            _ => self.scan.read_unfiltered(snapshot, after, CHUNK_ROWS, CHUNK_BYTES),
         }
     }
 

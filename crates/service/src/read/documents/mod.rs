@@ -37,7 +37,7 @@ struct OpenSubtrees {
     opened: Notify,
 }
 
-/// What the readers of one subtree share.
+/// The state that the readers of one subtree share.
 pub struct OpenSubtree {
     root: TopicName,
     filter: TopicFilter,
@@ -117,7 +117,8 @@ impl Documents {
     pub(crate) async fn wake_readers(self: Arc<Self>) {
         let subtrees = &self.subtrees;
         let mut applied = self.replica.follow_applied();
-        let (mut former, mut close_at) = (Databases::default(), Instant::now());
+        let mut former = Databases::default();
+        let mut close_at = Instant::now();
         loop {
             if close_at <= Instant::now() {
                 close_at = Instant::now() + IDLE_TIME;

@@ -94,15 +94,18 @@ impl Documents {
         let Round { goal, source } =
             running.map_or_else(|| subtree.begin_round(&snapshot, database, progress.through), Ok)?;
         let (topics, rest) = subtree.read(source, &snapshot)?;
-        let (behind, through) = (behind(&snapshot, &topics)?, rest.is_none().then_some(goal));
+        let behind = behind(&snapshot, &topics)?;
+        let through = rest.is_none().then_some(goal);
         // The end of a long round is stored, so that other nodes need not repeat it.
-        if behind.is_empty() && through.filter(|_| is_long).is_none() {
+        if behind.is_empty() && !(is_long && through.is_some()) {
             tokio::task::yield_now().await;
         } else if !self.propose_revs(subtree.root.clone(), behind, through).await? {
             return Ok(true);
         }
         progress.round = rest.map(|source| Round { goal, source });
-        progress.through = through.unwrap_or(progress.through);
+        if let Some(through) = through {
+            progress.through = through;
+        }
         Ok(progress.through >= revision)
     }
 

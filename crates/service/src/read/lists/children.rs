@@ -10,7 +10,8 @@ use banyan_core::topic::TopicName;
 use super::{List, ListError, PAGE_BYTES_MAX, Pages, Row};
 
 /// Fewest and most rows that are read at a time, unless one branch needs more. Each read begins with a search, and may wait for a thread.
-const CHUNK_ROWS: (usize, usize) = (16, 128);
+const CHUNK_ROWS_MIN: usize = 16;
+const CHUNK_ROWS_MAX: usize = 128;
 /// Rows after which a page ends with the child that is being counted. Reading them takes some tenths of a second.
 const PAGE_ROWS: usize = 100 * (BENEATH_MAX + 2);
 
@@ -19,7 +20,7 @@ const PAGE_ROWS: usize = 100 * (BENEATH_MAX + 2);
 pub struct Child {
     /// The topic. Empty for topics that begin with `/`.
     pub topic: String,
-    /// Its record, if it holds a value.
+    /// The record of the topic, if it holds a value.
     pub record: Option<TopicRecord>,
     /// Number of topics beneath it, up to the requested bound.
     pub beneath: usize,
@@ -93,8 +94,9 @@ impl List {
         if let Pages::Local(pages) = &self.pages {
             pages.limit_branches(levels, branch_rows);
         }
-        let chunk_rows = children_max.clamp(CHUNK_ROWS.0, CHUNK_ROWS.1).max(branch_rows);
-        let (mut rows, mut bytes) = (0, 0);
+        let chunk_rows = children_max.clamp(CHUNK_ROWS_MIN, CHUNK_ROWS_MAX).max(branch_rows);
+        let mut rows = 0;
+        let mut bytes = 0;
         loop {
             let permit = items.is_empty().then_some(&mut *permit);
             let page = self.next(chunk_rows, PAGE_BYTES_MAX, permit).await?;
@@ -118,6 +120,7 @@ impl List {
             if !page.more {
                 return Ok(Children { items, more: false });
             }
+            // The scan has used up the work of a page, so the page ends before the next child.
             if self.is_cut_short() && !items.is_empty() {
                 rows += PAGE_ROWS;
             }

@@ -60,7 +60,7 @@ impl Listing {
         }
     }
 
-    /// What a client with `access` may read of the selected topics.
+    /// The selected topics that a client with `access` may read.
     pub(super) fn readable(&self, access: &Access) -> Readable {
         access.readable(self.filter().as_ref())
     }
@@ -144,7 +144,8 @@ impl Cursor {
         }
         let node_id = reader.u64()?;
         let position = ListPosition::decode(&mut reader)?;
-        let (mut search, mut condition) = (Search::default(), "");
+        let mut search = Search::default();
+        let mut condition = "";
         if !reader.0.is_empty() {
             search.name = Needle::new(reader.text()?);
             search.value = Needle::new(reader.text()?);

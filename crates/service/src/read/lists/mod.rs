@@ -60,7 +60,7 @@ type ListSnapshots = Leases<u64, StateSnapshot>;
 const LIST_SNAPSHOTS_MAX: usize = 64;
 /// Rows read at a time to count them.
 const COUNT_CHUNK_ROWS: usize = 1_000;
-/// The same without their values, after that many.
+/// Rows counted at a time without their values, after the first chunk.
 const COUNT_CHUNK_NAMES: usize = 8_192;
 
 /// Why a list could not be read.
@@ -92,7 +92,7 @@ pub struct List {
     listing: Listing,
     search: Search,
     access: Arc<Access>,
-    /// What the client may read, by the rules of this revision.
+    /// The topics that the client may read, by the rules of this revision.
     readable: Readable,
     rules: u64,
     revision: u64,
@@ -150,7 +150,9 @@ impl Lists {
     /// Starts a list of the topics in `snapshot` that a client with `access` may read.
     #[must_use]
     pub fn start(self: &Arc<Self>, access: &Arc<Access>, snapshot: StateSnapshot, listing: Listing) -> List {
-        let (rules, readable) = (access.revision(), listing.readable(access));
+        // The revision is read first, so that a change of the rules in between is noticed.
+        let rules = access.revision();
+        let readable = listing.readable(access);
         let scan = readable.narrow(snapshot.scan(listing.selection.clone(), listing.direction));
         List {
             lists: Arc::clone(self),
@@ -173,7 +175,9 @@ impl Lists {
     /// # Errors
     /// [`ListError::Storage`].
     pub fn start_node_topics(self: &Arc<Self>, access: &Arc<Access>, listing: Listing) -> Result<List, ListError> {
-        let (rules, readable) = (access.revision(), listing.readable(access));
+        // The revision is read first, so that a change of the rules in between is noticed.
+        let rules = access.revision();
+        let readable = listing.readable(access);
         let scan = readable.narrow(self.scan_node_topics(&listing, None)?);
         Ok(List {
             lists: Arc::clone(self),
@@ -223,9 +227,12 @@ impl Lists {
             position,
             search,
         } = cursor;
-        let (rules, readable) = (access.revision(), position.listing.readable(access));
+        // The revision is read first, so that a change of the rules in between is noticed.
+        let rules = access.revision();
+        let readable = position.listing.readable(access);
         let is_own = node_id == self.replica.node_id();
-        let (listing, revision) = (position.listing.clone(), position.revision);
+        let listing = position.listing.clone();
+        let revision = position.revision;
         // Earlier states come from histories, which the removal of a tenant has erased.
         if earlier.is_none() && !listing.selects_node_topics() && access.predates_tenant(revision) {
             return Err(ListError::Expired);
@@ -352,7 +359,7 @@ impl List {
         self.confirm_branch(last, 0);
     }
 
-    /// The same, with all topics whose first `branch_levels` levels are those of `last`.
+    /// Notes that the client also has all topics whose first `branch_levels` levels are those of `last`.
     pub(crate) fn confirm_branch(&mut self, last: TopicName, branch_levels: u16) {
         self.confirmed = Some(ListPosition {
             revision: self.revision,
@@ -392,8 +399,9 @@ impl List {
     /// Whether the client may read the same topics as at the start of the list.
     pub(crate) fn is_still_readable(&mut self) -> bool {
         let rules = self.access.revision();
+        let former_rules = std::mem::replace(&mut self.rules, rules);
         // While no rules apply, the revision is 0, but credentials can end at a node that requires them.
-        if std::mem::replace(&mut self.rules, rules) == rules && rules > 0 {
+        if former_rules == rules && rules > 0 {
             return true;
         }
         self.listing.readable(&self.access) == self.readable
@@ -441,7 +449,8 @@ impl List {
     /// Returns a cursor after all topics whose first `branch_levels` levels are those of `after`, and keeps the snapshot for it.
     pub(crate) fn cursor(&self, after: &TopicName, branch_levels: u16) -> String {
         let is_earlier = self.snapshot.as_ref().is_some_and(StateSnapshot::is_earlier);
-        if let Some(snapshot) = self.snapshot.as_ref().filter(|_| !is_earlier) {
+        // Each node can read an earlier state from its histories, so none keeps that.
+        if !is_earlier && let Some(snapshot) = &self.snapshot {
             // The same first page usually ends at the same topic.
             self.lists.leases.keep(
                 snapshot.revision,

@@ -40,7 +40,9 @@ impl Lists {
             .map(|(topic, payload)| (topic_key(topic), Some(record(now_us, payload).as_bytes().clone())));
         let store = MemoryStore::new();
         store.write(rows.collect())?;
-        let (snapshot, selection, direction) = (store.snapshot(), listing.selection.clone(), listing.direction);
+        let snapshot = store.snapshot();
+        let selection = listing.selection.clone();
+        let direction = listing.direction;
         Ok(match after {
             None => Scan::new(snapshot, selection, direction),
             Some(after) => Scan::resume_after(snapshot, selection, direction, after),

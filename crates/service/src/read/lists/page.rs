@@ -91,10 +91,8 @@ impl LocalPages {
         // A chunk may be short or empty without being the last: a scan that finds few rows returns early to yield.
         while rows_left && !is_full(&rows, bytes) && self.scan.lock().rows_touched() < examined_max {
             let read = rows.len();
-            let (rows_wanted, bytes_wanted) = (
-                (rows_max - read).saturating_add(1),
-                bytes_max.saturating_sub(bytes).max(1),
-            );
+            let rows_wanted = (rows_max - read).saturating_add(1);
+            let bytes_wanted = bytes_max.saturating_sub(bytes).max(1);
             rows_left = self.read_chunk(rows_wanted, bytes_wanted, &mut rows).await?;
             bytes += rows.iter().skip(read).map(row_bytes).sum::<usize>();
         }
@@ -110,6 +108,7 @@ impl LocalPages {
 
     /// Passes at most `rows_max` rows, which is not 0, without returning them. Returns their number, and whether more may follow.
     pub(super) async fn count(&mut self, rows_max: usize) -> Result<(usize, bool), StoreError> {
+        assert!(rows_max > 0, "the row that was read in advance must fit");
         if self.ahead.take().is_some() {
             return Ok((1, true));
         }
@@ -129,7 +128,8 @@ impl LocalPages {
             tokio::task::yield_now().await;
             return more;
         }
-        let (scan, mut rows) = (Arc::clone(&self.scan), std::mem::take(out));
+        let scan = Arc::clone(&self.scan);
+        let mut rows = std::mem::take(out);
         let more;
         (more, *out) =
             blocking::run_in_background(move || (scan.lock().next_chunk(rows_max, bytes_max, &mut rows), rows)).await;

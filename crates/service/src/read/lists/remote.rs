@@ -82,7 +82,8 @@ async fn answer(snapshots: &ListSnapshots, request: &Bytes) -> Bytes {
     let Some(snapshot) = snapshots.get(position.revision) else {
         return status(STATUS_EXPIRED);
     };
-    let (rows_max, bytes_max) = (rows_max.min(REMOTE_ROWS_MAX), bytes_max.min(PAGE_BYTES_MAX));
+    let rows_max = rows_max.min(REMOTE_ROWS_MAX);
+    let bytes_max = bytes_max.min(PAGE_BYTES_MAX);
     let scan = position.scan(&snapshot);
     let scan = match &among {
         Some(filters) => scan.among(filters),
@@ -108,9 +109,9 @@ fn encode_request(rows_max: usize, bytes_max: usize, among: Option<&[TopicFilter
     }
     if let Some(filters) = among {
         request.extend_from_slice(&u16::try_from(filters.len()).unwrap_or(0).to_be_bytes());
-        filters
-            .iter()
-            .for_each(|filter| put_text(&mut request, filter.as_str()));
+        for filter in filters {
+            put_text(&mut request, filter.as_str());
+        }
     }
     position.encode(&mut request);
     Bytes::from(request)
@@ -126,7 +127,8 @@ fn decode_request(request: &Bytes) -> Option<PageRequest> {
         VERSION_NARROWED => true,
         _ => return None,
     };
-    let (rows_max, bytes_max) = (reader.u32()? as usize, reader.u32()? as usize);
+    let rows_max = reader.u32()? as usize;
+    let bytes_max = reader.u32()? as usize;
     let among = if is_narrowed {
         let count = reader.u16()?;
         let filters = (0..count).map(|_| TopicFilter::parse(reader.text()?).ok());

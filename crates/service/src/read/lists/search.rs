@@ -85,7 +85,8 @@ impl List {
         if !self.is_search() {
             return self.examine(rows_max, PAGE_BYTES_MAX, rows_max, Some(permit)).await;
         }
-        let (mut page, mut bytes) = (Found::default(), 0);
+        let mut page = Found::default();
+        let mut bytes = 0;
         loop {
             let chunk_rows = CHUNK_ROWS.min(SCANNED_ROWS_MAX - page.scanned);
             let permit = page.rows.is_empty().then_some(&mut *permit);
@@ -138,7 +139,9 @@ impl List {
                     if is_last && (page.more || found.scanned < count) {
                         found.continues_after = Some(row.clone());
                     }
-                    found.rows.extend(matches.then_some(row));
+                    if matches {
+                        found.rows.push(row);
+                    }
                     if is_last {
                         break;
                     }

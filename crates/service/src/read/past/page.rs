@@ -136,17 +136,15 @@ impl Values {
             partial: self.past.is_partial(),
             truncated: self.selection.begins_before(self.past.horizon()),
             items: draft.items,
-            steps: self.selection.steps.as_ref().map(|_| draft.steps.steps),
+            steps: self.selection.steps.is_some().then_some(draft.steps.steps),
             next: None,
         };
         Ok((page, next))
     }
 
     fn fill(&self, draft: &mut Draft, place: Option<PageStart>) -> Result<Option<PageStart>, PageError> {
-        let (filter, direction) = (
-            keyspace::Selection::Filter(self.selection.filter.clone()),
-            self.selection.direction,
-        );
+        let filter = keyspace::Selection::Filter(self.selection.filter.clone());
+        let direction = self.selection.direction;
         let now = self.past.with_deleted()?;
         let mut scan = self.readable.narrow(match &place {
             Some((topic, _)) => now.resume_scan(filter, direction, topic),
@@ -222,7 +220,8 @@ impl Values {
             direction,
             ..
         } = &self.selection;
-        let (mut start, end) = (Stamp::before(times.start), Stamp::before(times.end));
+        let mut start = Stamp::before(times.start);
+        let end = Stamp::before(times.end);
         if times.start > 0 {
             let before = Stamp::before(times.start.saturating_add(1));
             // The current value comes first: its predecessor may have expired after its timestamp.
@@ -235,9 +234,10 @@ impl Values {
             )) {
                 let version = version?;
                 if version.revision() <= *until {
-                    start = version
-                        .record()
-                        .map_or(start, |_| Stamp::before(version.stamp.timestamp_us));
+                    // After a deletion, no value held at that time.
+                    if version.record().is_some() {
+                        start = Stamp::before(version.stamp.timestamp_us);
+                    }
                     break;
                 }
                 draft.examined += weight(1, version.bytes());

@@ -43,7 +43,7 @@ pub struct Target {
 /// Finds the topics that differ.
 pub struct Comparison {
     past: Past,
-    /// Of the earlier state; `None` at its end.
+    /// The scan of the earlier state; `None` at its end.
     scan: Option<Scan>,
     unchanged_since: u64,
     is_dry_run: bool,
@@ -122,15 +122,18 @@ impl Comparison {
 
     /// The counts, and the first differences.
     pub fn into_answer(mut self) -> RevertAnswer {
-        self.answer.after.take_if(|_| !self.answer.more);
+        if !self.answer.more {
+            self.answer.after = None;
+        }
         self.answer
     }
 
     /// Compares the next topics.
     pub fn compare_chunk(&mut self) -> Result<(), StoreError> {
-        let (mut rows, Some(mut scan)) = (Vec::new(), self.scan.take()) else {
+        let Some(mut scan) = self.scan.take() else {
             return Ok(());
         };
+        let mut rows = Vec::new();
         let more = scan.next_chunk_with_absent(CHUNK_TOPICS, CHUNK_BYTES, &mut rows)?;
         for (topic, then) in rows {
             // The alert may have been deleted since.
@@ -201,8 +204,12 @@ impl Comparison {
             bytes <= bytes_max
         });
         let count = fitting.count().max(1);
-        (count < self.changes.len() || count == self.changes.len() && self.scan.is_none())
-            .then(|| self.changes.drain(..count).map(|(change, _)| change).collect())
+        let is_full = count < self.changes.len();
+        let is_last = count == self.changes.len() && self.scan.is_none();
+        if !is_full && !is_last {
+            return None;
+        }
+        Some(self.changes.drain(..count).map(|(change, _)| change).collect())
     }
 }
 

@@ -39,11 +39,14 @@ pub(crate) async fn keep_watching(layers: Layers) {
         if let Some(((history, _), detail)) = short.first().zip(details.first_mut()) {
             estimate.take_if(|(id, _, at)| *id != history.id || at.elapsed() >= ESTIMATE_TIME);
             if estimate.is_none() {
-                let (snapshot, first) = (replica.snapshot(), History::clone(history));
+                let snapshot = replica.snapshot();
+                let first = History::clone(history);
                 let busiest = blocking::run_in_background(move || describe_busiest(&snapshot, &first)).await;
                 estimate = busiest.map(|busiest| (history.id, busiest, Instant::now()));
             }
-            detail.extend(estimate.iter().map(|(_, busiest, _)| format!("; {busiest}")));
+            if let Some((_, busiest, _)) = &estimate {
+                *detail = format!("{detail}; {busiest}");
+            }
         } else {
             estimate = None;
         }
@@ -55,7 +58,8 @@ pub(crate) async fn keep_watching(layers: Layers) {
 
 /// Describes by how much `history` is cut short. One that has room again is only growing back.
 fn shortfall(history: &History, now_us: u64) -> Option<String> {
-    let (definition, bound) = (&history.definition, history.limited_by?);
+    let definition = &history.definition;
+    let bound = history.limited_by?;
     let (used, most) = match bound {
         HistoryBound::Bytes => (history.bytes, definition.keep_bytes),
         HistoryBound::Changes => (history.changes, definition.keep_changes?),
@@ -65,7 +69,8 @@ fn shortfall(history: &History, now_us: u64) -> Option<String> {
     let reach_us = now_us.saturating_sub(history.horizon_us);
     (reach_us < keep_us && used >= most - most / 4).then(|| {
         let [reach, keep] = [reach_us, keep_us].map(format_rough);
-        let (name, bound) = (&history.name, bound.name());
+        let name = &history.name;
+        let bound = bound.name();
         format!("the history {name} reaches back {reach} instead of {keep}, because of {bound}")
     })
 }

@@ -42,14 +42,16 @@ impl Steps {
             }
             let Some(step) = self.steps.last_mut() else { continue };
             step.count += 1;
-            (step.min, step.max) = (step.min.min(number), step.max.max(number));
+            step.min = step.min.min(number);
+            step.max = step.max.max(number);
             // JSON has no infinity.
             step.sum = (step.sum + number).clamp(f64::MIN, f64::MAX);
             // As between writes, the payload decides a tie, so the order of arrival does not.
             if self.latest.as_ref().is_none_or(|latest| {
                 (latest.timestamp_us(), latest.payload_bytes()) <= (record.timestamp_us(), record.payload_bytes())
             }) {
-                (step.last, self.latest) = (number, Some(record.clone()));
+                step.last = number;
+                self.latest = Some(record.clone());
             }
         }
     }
