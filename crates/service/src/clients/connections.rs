@@ -27,9 +27,9 @@ pub(crate) const CONNECTIONS: Request<Search, Vec<Found>> = Request::new(kinds::
 /// The connections that an operator wants to see.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Search {
-    /// The one with this fence, with its subscriptions.
+    /// The connection with this fence, with its subscriptions.
     One(u64),
-    /// Those with these fences.
+    /// The connections with these fences.
     Some(Vec<u64>),
     /// The first `limit` of those that are selected.
     Selected {
@@ -42,7 +42,7 @@ pub(crate) enum Search {
 /// The order of connections.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Order {
-    /// By client identifier, after this one.
+    /// The order of client identifiers, after this one.
     After(Option<String>),
     /// The highest rate first.
     Rate,
@@ -51,17 +51,17 @@ pub enum Order {
 /// One connection.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Found {
-    /// Its fence.
+    /// The fence of the connection.
     pub fence: u64,
-    /// Its qualified client identifier.
+    /// The qualified client identifier.
     pub client_id: String,
-    /// Its client and traffic.
+    /// The client and its traffic.
     pub connection: Connection,
     /// The number of its messages without an acknowledgement.
     pub in_flight: u16,
     /// The number of its subscriptions that the replicated state lacks.
     pub unstored_count: usize,
-    /// Those subscriptions, if only this connection was requested.
+    /// The unstored subscriptions, if only this connection was requested.
     pub unstored: Vec<Subscription>,
 }
 
@@ -121,7 +121,8 @@ impl Connections {
 
     pub(crate) async fn find_here(&self, search: Search) -> Vec<Found> {
         let permit = Arc::clone(&self.permit).acquire_owned().await;
-        let (broker, now) = (Arc::clone(&self.broker), Instant::now());
+        let broker = Arc::clone(&self.broker);
+        let now = Instant::now();
         blocking::run(move || {
             // The work continues if its request is cancelled.
             let _permit = permit;
@@ -157,10 +158,11 @@ fn select(broker: &Broker, selector: &Selector, order: &Order, limit: usize, now
 /// `key` returns the rate and the client identifier.
 fn sort<T>(items: &mut [T], order: &Order, key: impl Fn(&T) -> (f64, &[u8])) {
     items.sort_unstable_by(|one, other| {
-        let (one, other) = (key(one), key(other));
+        let (rate, client_id) = key(one);
+        let (other_rate, other_id) = key(other);
         match order {
-            Order::After(_) => one.1.cmp(other.1),
-            Order::Rate => other.0.total_cmp(&one.0).then(one.1.cmp(other.1)),
+            Order::After(_) => client_id.cmp(other_id),
+            Order::Rate => other_rate.total_cmp(&rate).then(client_id.cmp(other_id)),
         }
     });
 }
@@ -196,19 +198,23 @@ fn describe(broker: &Broker, outbox: &Outbox, with_subscriptions: bool, now: Ins
     };
     if !outbox.is_persistent() {
         found.unstored_count = views.len() + broker.subscription_count_of(outbox);
-        let subscriptions = with_subscriptions.then(|| [views, broker.subscriptions_of(outbox)].concat());
-        let mut bytes = 0;
-        for (filter, options) in subscriptions.unwrap_or_default() {
-            bytes += filter.as_str().len();
-            found.unstored.extend((bytes <= FILTER_BYTES_MAX).then(|| Subscription {
-                filter: filter.as_str().to_owned(),
-                qos: options.qos as u8,
-                no_local: options.no_local,
-                retain_as_published: options.retain_as_published,
-                latest: options.latest,
-                subscription_id: options.subscription_id,
-                replaying: false,
-            }));
+        if with_subscriptions {
+            let mut bytes = 0;
+            for (filter, options) in views.into_iter().chain(broker.subscriptions_of(outbox)) {
+                bytes += filter.as_str().len();
+                if bytes > FILTER_BYTES_MAX {
+                    break;
+                }
+                found.unstored.push(Subscription {
+                    filter: filter.as_str().to_owned(),
+                    qos: options.qos as u8,
+                    no_local: options.no_local,
+                    retain_as_published: options.retain_as_published,
+                    latest: options.latest,
+                    subscription_id: options.subscription_id,
+                    replaying: false,
+                });
+            }
         }
     }
     Some(found)

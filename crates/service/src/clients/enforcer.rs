@@ -58,7 +58,8 @@ impl Enforcer {
         let mut minute = tokio::time::interval(MINUTE);
         minute.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut known = rules.directory();
-        let (mut seen, mut observed) = (Instant::now(), Instant::now());
+        let mut seen = Instant::now();
+        let mut observed = Instant::now();
         // Connections that come again, because their credentials may have become valid since they were looked at.
         let mut stale: Vec<Arc<Outbox>> = Vec::new();
         // The accounts of recent changes; `None`: all.

@@ -63,7 +63,7 @@ struct Inner {
 
 /// The rounds of one issuer.
 struct Rounds {
-    /// The one that has not begun.
+    /// The round that has not begun.
     next: Mutex<Option<Round>>,
     /// The earliest time of the next fetch. Locked by the round that runs.
     not_before: tokio::sync::Mutex<Instant>,

@@ -80,7 +80,8 @@ impl Logins {
             };
             PasswordKey::read(path).inspect_err(warn).ok()
         });
-        let (disk, cache) = (Arc::clone(&layers.components.disk), authenticator.passwords().cache());
+        let disk = Arc::clone(&layers.components.disk);
+        let cache = authenticator.passwords().cache();
         let password_file = key.map(|key| PasswordFile::load(disk, data_dir, key, cache));
         Self {
             replica: Arc::clone(&layers.replica),
@@ -121,16 +122,19 @@ impl Logins {
 
     /// Removes the checks of former passwords, and writes the others to their file if there is a key; never returns.
     pub(crate) async fn maintain_password_cache(self: Arc<Self>) {
-        let (mut file, log) = (self.password_file.lock().take(), LogLimit::fading());
+        let mut file = self.password_file.lock().take();
+        let log = LogLimit::fading();
         let interval = if file.is_some() { SAVE_INTERVAL } else { SWEEP_INTERVAL };
         let mut swept = Instant::now();
         loop {
             tokio::time::sleep(interval).await;
             if swept.elapsed() >= SWEEP_INTERVAL {
                 swept = Instant::now();
-                let (this, directory) = (Arc::clone(&self), self.authenticator.rules().directory());
-                if blocking::run_in_background(move || this.cache().sweep(&directory)).await {
-                    file.iter_mut().for_each(PasswordFile::invalidate);
+                let this = Arc::clone(&self);
+                let directory = self.authenticator.rules().directory();
+                let has_removed = blocking::run_in_background(move || this.cache().sweep(&directory)).await;
+                if has_removed && let Some(file) = &mut file {
+                    file.invalidate();
                 }
             }
             if let Some(mut behind) = file.take_if(|file| !file.is_current(self.cache())) {
@@ -149,8 +153,10 @@ impl Logins {
 
     /// Lets logins use `call` from now on. The result raises the alarm while a service fails; it never returns.
     pub fn call_services(&self, call: CallService) -> impl Future<Output = ()> + use<> {
-        let (call, services) = (Arc::new(call), self.authenticator.services().clone());
-        let (alarms, node_id) = (self.alarms.clone(), self.replica.node_id());
+        let call = Arc::new(call);
+        let services = self.authenticator.services().clone();
+        let alarms = self.alarms.clone();
+        let node_id = self.replica.node_id();
         let replica = Arc::clone(&self.replica);
         services.call_with(&call);
         async move {
@@ -194,7 +200,8 @@ impl Logins {
                 .send(&self.peers, node_id, cursor, PASSWORDS_INTERVAL)
                 .await
         {
-            (*cursor, has_more) = (page.next, page.has_more);
+            *cursor = page.next;
+            has_more = page.has_more;
             services.learn(page);
         }
     }

@@ -15,10 +15,10 @@ pub struct Selector {
     pub prefix: String,
     /// A text in its identifier.
     pub contains: Needle,
-    /// Its tenant; the empty text selects clients without one.
+    /// The client's tenant; the empty text selects clients without one.
     #[serde(default)]
     pub tenant: Option<String>,
-    /// Its user.
+    /// The client's user.
     pub user: Option<String>,
     /// The network of its address.
     pub network: Option<Network>,

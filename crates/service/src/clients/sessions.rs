@@ -157,7 +157,8 @@ pub fn group_lags(snapshot: &StateSnapshot, groups: &[&Group]) -> Result<Vec<Gro
         lag.is_partial = is_partial && group.cursor().is_some();
         // The group's own count is exact, and includes expired messages until it passes them. It lacks those from before its level.
         if group.waiting_count() > (group.returned_count() + group.paused_count()) as u64 {
-            (lag.messages, lag.is_partial) = (group.waiting_count(), false);
+            lag.messages = group.waiting_count();
+            lag.is_partial = false;
         }
     }
     Ok(lags)
@@ -170,8 +171,11 @@ fn scan(
     mut after: Option<MessagePosition>,
     mut count: impl FnMut(&WaitingRow) -> usize,
 ) -> Result<bool, ReadError> {
-    let (mut rows, mut matches) = (0, 0);
-    while let Some(position) = after.filter(|_| rows < ROWS_MAX) {
+    let mut rows = 0;
+    let mut matches = 0;
+    while rows < ROWS_MAX
+        && let Some(position) = after
+    {
         let waiting = snapshot.waiting_after(position, CHUNK_ROWS, CHUNK_BYTES);
         let waiting = waiting.map_err(|error| ReadError::Unavailable(error.to_string()))?;
         for row in &waiting.rows {

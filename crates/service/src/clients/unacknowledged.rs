@@ -34,7 +34,8 @@ type Sizes = BTreeMap<MessagePosition, u64>;
 
 /// Never returns. Only the leader acts.
 pub(crate) async fn keep_bounding(layers: Layers) {
-    let (replica, writer) = (&layers.replica, Writer::new(&layers));
+    let replica = &layers.replica;
+    let writer = Writer::new(&layers);
     let mut survey = Survey::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
@@ -46,7 +47,8 @@ pub(crate) async fn keep_bounding(layers: Layers) {
             continue;
         };
         let bytes_min = if simulation::sheds_early() { 0 } else { BYTES_MIN };
-        let (snapshot, bytes_max) = (replica.snapshot(), limits.retention.keep_bytes.max(bytes_min));
+        let snapshot = replica.snapshot();
+        let bytes_max = limits.retention.keep_bytes.max(bytes_min);
         if snapshot.held_bytes <= bytes_max {
             continue;
         }
@@ -66,7 +68,9 @@ pub(crate) async fn keep_bounding(layers: Layers) {
 
 /// The survey of `snapshot`, and the consumers that give way. Blocks.
 fn examine(snapshot: &StateSnapshot, former: &Survey, bytes_max: u64) -> Result<(Survey, Vec<Shed>), StoreError> {
-    let (mut survey, mut stale, mut sizes) = (Survey::new(), Vec::new(), BTreeMap::new());
+    let mut survey = Survey::new();
+    let mut stale = Vec::new();
+    let mut sizes = BTreeMap::new();
     for mut holding in snapshot.holdings() {
         survey.insert(holding.holder.clone(), holding.positions.iter().copied().collect());
         let earlier = former.get(&holding.holder);
@@ -92,30 +96,38 @@ struct Held {
 impl Held {
     /// Returns the bytes of the messages that were not held before.
     fn add(&mut self, holding: &Holding, sizes: &Sizes) -> u64 {
-        let added = holding.positions.iter().filter(|position| {
-            let count = self.holder_counts.entry(**position).or_default();
+        let mut bytes = 0;
+        for position in &holding.positions {
+            let count = self.holder_counts.entry(*position).or_default();
             *count += 1;
-            *count == 1
-        });
-        added.map(|position| sizes[position]).sum()
+            if *count == 1 {
+                bytes += sizes[position];
+            }
+        }
+        bytes
     }
 
     /// Returns the bytes of the messages that are no longer held.
     fn remove(&mut self, holding: &Holding, sizes: &Sizes) -> u64 {
-        let freed = holding.positions.iter().filter(|position| {
-            let count = self.holder_counts.entry(**position).or_default();
+        let mut bytes = 0;
+        for position in &holding.positions {
+            let count = self.holder_counts.entry(*position).or_default();
             *count -= 1;
-            *count == 0
-        });
-        freed.map(|position| sizes[position]).sum()
+            if *count == 0 {
+                bytes += sizes[position];
+            }
+        }
+        bytes
     }
 }
 
 /// The consumers without which the messages are within `bytes_max`: each time the largest of the party that holds most.
 fn choose(holdings: &mut [Holding], sizes: &Sizes, bytes_max: u64) -> Vec<Shed> {
     holdings.sort_by_cached_key(|holding| holding.positions.iter().map(|position| sizes[position]).sum::<u64>());
-    let (mut bytes, mut all) = (0, Held::default());
-    let (mut usage, mut by_party) = (Usage::default(), BTreeMap::<Party, Held>::new());
+    let mut bytes = 0;
+    let mut all = Held::default();
+    let mut usage = Usage::default();
+    let mut by_party = BTreeMap::<Party, Held>::new();
     for (index, holding) in holdings.iter().enumerate() {
         // A consumer without a user is a party of its own.
         let party = holding.party.map_or(Party::Anonymous(index as u128), Party::User);

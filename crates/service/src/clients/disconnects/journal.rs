@@ -68,7 +68,7 @@ impl End {
 
     /// The address whose limit of failed attempts applies.
     fn attempt_address(&self) -> Option<IpAddr> {
-        self.ip().filter(|_| !self.was_accepted)
+        if self.was_accepted { None } else { self.ip() }
     }
 
     /// Compares two ends of one client. Its port changes with each connection.
@@ -96,12 +96,13 @@ impl Entry {
     /// Returns the log line that is due, and counts it as written.
     fn take_line(&mut self, now: Instant) -> Option<Line> {
         let is_due = self.unlogged > 0 && self.logged_at.is_none_or(|at| now >= at + REPETITION_INTERVAL);
-        is_due.then(|| {
-            self.logged_at = Some(now);
-            Line {
-                end: self.end.clone(),
-                count: std::mem::take(&mut self.unlogged),
-            }
+        if !is_due {
+            return None;
+        }
+        self.logged_at = Some(now);
+        Some(Line {
+            end: self.end.clone(),
+            count: std::mem::take(&mut self.unlogged),
         })
     }
 }
@@ -149,10 +150,11 @@ impl Journal {
             numbers.find(|number| is_wanted(&self.entries[number].end))
         };
         let repeated = oldest(&|known| end.repeats(known));
-        // A stranger's attempts under this identifier must not displace all ends of the device's own connections.
-        let displaced = oldest(&|known| known.was_accepted == end.was_accepted).or(of_client.first().copied());
-        let displaced = displaced.filter(|_| repeated.is_none() && of_client.len() >= ENTRIES_PER_CLIENT_MAX);
-        self.displace(displaced);
+        if repeated.is_none() && of_client.len() >= ENTRIES_PER_CLIENT_MAX {
+            // A stranger's attempts under this identifier must not displace all ends of the device's own connections.
+            let displaced = oldest(&|known| known.was_accepted == end.was_accepted).or(of_client.first().copied());
+            self.displace(displaced);
+        }
 
         let former = repeated.and_then(|number| self.remove(number));
         let is_logged = !matches!(end.cause, Cause::Closed | Cause::Drained);
@@ -164,10 +166,14 @@ impl Journal {
             unlogged: former.as_ref().map_or(0, |former| former.unlogged) + u64::from(is_logged),
             logged_at: former.and_then(|former| former.logged_at),
         };
-        let line = (self.line_count < LINES_PER_SECOND_MAX)
-            .then(|| entry.take_line(now))
-            .flatten();
-        self.line_count += usize::from(line.is_some());
+        let line = if self.line_count < LINES_PER_SECOND_MAX {
+            entry.take_line(now)
+        } else {
+            None
+        };
+        if line.is_some() {
+            self.line_count += 1;
+        }
         self.insert(key, entry);
         line
     }
@@ -180,17 +186,21 @@ impl Journal {
         if let Some(address) = entry.end.attempt_address() {
             let attempts = self.attempts_by_address.entry(address).or_default();
             attempts.insert(number);
-            excess = attempts
-                .first()
-                .copied()
-                .filter(|_| attempts.len() > ATTEMPTS_PER_ADDRESS_MAX);
+            if attempts.len() > ATTEMPTS_PER_ADDRESS_MAX {
+                excess = attempts.first().copied();
+            }
         }
-        self.unlogged
-            .extend((entry.unlogged > 0).then_some((entry.logged_at, number)));
+        if entry.unlogged > 0 {
+            self.unlogged.insert((entry.logged_at, number));
+        }
         self.by_tenant.add(entry.end.tenant_key(), Reverse(number), 1);
         self.entries.insert(number, entry);
-        let oldest = self.by_tenant.largest_first().next().map(|(.., oldest)| oldest.0);
-        self.displace(excess.or(oldest.filter(|_| self.entries.len() > ENTRIES_MAX)));
+        // One entry was added, so the removal of one restores both bounds.
+        if excess.is_none() && self.entries.len() > ENTRIES_MAX {
+            excess = self.by_tenant.largest_first().next().map(|(.., oldest)| oldest.0);
+        }
+        self.displace(excess);
+        assert!(self.entries.len() <= ENTRIES_MAX, "the journal is bounded");
     }
 
     fn displace(&mut self, number: Option<u64>) {

@@ -37,7 +37,7 @@ pub(crate) const DISCONNECTS: Request<Search, Vec<Disconnect>> =
 /// The disconnects that an operator wants to see.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Search {
-    /// Their clients.
+    /// The clients whose disconnects are wanted.
     pub selector: Selector,
     /// Only those of this client.
     pub client_id: Option<String>,
@@ -95,7 +95,9 @@ impl Recorder {
             self.takeovers.lock().add(client_id, Instant::now());
         }
         let line = self.journal.lock().add(end, self.clock.now_us(), Instant::now());
-        line.iter().for_each(log);
+        if let Some(line) = &line {
+            log(line);
+        }
     }
 
     /// Records an attempt that has failed before the client could send CONNECT.
@@ -118,7 +120,9 @@ impl Recorder {
         loop {
             let now = tick.tick().await;
             let (lines, count) = self.journal.lock().take_lines(now);
-            lines.iter().for_each(log);
+            for line in &lines {
+                log(line);
+            }
             if count > 0 {
                 tracing::info!(count, "disconnects not logged; there are too many");
             }
@@ -151,7 +155,8 @@ pub struct Disconnects {
 
 impl Disconnects {
     pub(crate) fn new(layers: &Layers, recorder: &Arc<Recorder>) -> Self {
-        let (replica, of_lost) = (Arc::downgrade(&layers.replica), Arc::clone(recorder));
+        let replica = Arc::downgrade(&layers.replica);
+        let of_lost = Arc::clone(recorder);
         layers
             .registry
             .report_lost(Box::new(move |closed| record_lost(&replica, &of_lost, closed)));

@@ -24,7 +24,8 @@ pub(super) struct Takeovers(BTreeMap<String, (u64, Instant)>);
 impl Takeovers {
     pub(super) fn add(&mut self, client_id: &str, now: Instant) {
         if let Some((count, last)) = self.0.get_mut(client_id) {
-            (*count, *last) = (*count + 1, now);
+            *count += 1;
+            *last = now;
         } else if self.0.len() < IDENTIFIERS_MAX {
             self.0.insert(client_id.to_owned(), (1, now));
         }

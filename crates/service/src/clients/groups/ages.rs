@@ -18,11 +18,11 @@ impl Samples {
             self.0.push((revision, now));
         }
         if self.0.len() > SAMPLES_MAX {
-            let mut indexes = 0..;
+            let mut index = 0;
             self.0.retain(|_| {
-                indexes
-                    .next()
-                    .is_some_and(|index| index % 2 == 0 || index >= SAMPLES_MAX / 2)
+                let is_kept = index % 2 == 0 || index >= SAMPLES_MAX / 2;
+                index += 1;
+                is_kept
             });
         }
     }

@@ -68,20 +68,24 @@ impl Groups {
         } = &self.layers;
         let mut tick = tokio::time::interval(INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut watched = (Timeouts::default(), Stuck::default());
+        let mut timeouts = Timeouts::default();
+        let mut stuck = Stuck::default();
         loop {
             tick.tick().await;
-            let (node_id, is_leader) = (replica.node_id(), replica.is_leader());
+            let node_id = replica.node_id();
+            let is_leader = replica.is_leader();
             self.samples.lock().add(replica.applied().revision, Instant::now());
             let mut report = Report::default();
             if replica.has_groups() {
-                let (snapshot, ages) = (replica.snapshot(), self.ages());
+                let snapshot = replica.snapshot();
+                let ages = self.ages();
                 let connections = Arc::clone(broker);
                 let late;
-                (late, report, watched) = blocking::run(move || {
+                (late, report, timeouts, stuck) = blocking::run(move || {
                     gaps::notify(&snapshot, &connections, node_id);
-                    let late = watched.0.check(&snapshot, &connections, node_id, ages.now);
-                    (late, watched.1.check(&snapshot, &ages, is_leader), watched)
+                    let late = timeouts.check(&snapshot, &connections, node_id, ages.now);
+                    let report = stuck.check(&snapshot, &ages, is_leader);
+                    (late, report, timeouts, stuck)
                 })
                 .await;
                 for outbox in late.into_iter().filter_map(|fence| broker.connection(fence)) {

@@ -1,4 +1,4 @@
-//! What an administrator must know before setting the policy of a group: whom else it concerns.
+//! The warnings about the policy of a group that also concerns other users.
 
 use std::collections::BTreeSet;
 
@@ -33,9 +33,12 @@ pub fn warnings(snapshot: &StateSnapshot, scope: PolicyScope<'_>, policy: &Group
         )
     });
     let is_unscoped = scope.filter.is_none() && !has_tenant;
-    let unknown = policy.dead_letters.as_ref().filter(|_| is_unscoped && !snapshot.directory().issuers().is_empty()).map(|topic| {
-        format!("Users of an issuer who may read {topic} get the dead letters of all groups of this name. Give the policy a filter or a tenant.")
-    });
+    let unknown = match &policy.dead_letters {
+        Some(topic) if is_unscoped && !snapshot.directory().issuers().is_empty() => Some(format!(
+            "Users of an issuer who may read {topic} get the dead letters of all groups of this name. Give the policy a filter or a tenant."
+        )),
+        _ => None,
+    };
     strangers.into_iter().chain(reader.or(unknown)).collect()
 }
 
@@ -81,11 +84,13 @@ fn outside_reader<'a>(
     policy: &GroupPolicy,
 ) -> Option<&'a str> {
     let writes_letters = policy.dead_letters.is_some() || policy.max_deliveries.is_some();
-    let letter = policy
-        .dead_letter_topic(scope.name, MessagePosition::END)
-        .filter(|_| writes_letters)?;
+    if !writes_letters {
+        return None;
+    }
+    let letter = policy.dead_letter_topic(scope.name, MessagePosition::END)?;
     let filter = filter.or_else(|| TopicFilter::parse("#").ok())?;
-    let (directory, tenant) = (snapshot.directory(), Qualified::of(scope.name).tenant);
+    let directory = snapshot.directory();
+    let tenant = Qualified::of(scope.name).tenant;
     let users = directory.users().iter();
     let outsiders = users.filter(|(_, user)| tenant.is_none() || user.tenant.as_deref() != tenant);
     outsiders.map(|(name, _)| &**name).find(|name| {

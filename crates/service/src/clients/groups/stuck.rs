@@ -29,7 +29,7 @@ pub(super) struct Report {
 
 #[derive(Default)]
 pub(super) struct Stuck {
-    /// By the text of a group: its oldest message, and since when it is the oldest.
+    /// The oldest message of each group, and since when it is the oldest. The key is the text of the group.
     since: BTreeMap<Bytes, (MessagePosition, Instant)>,
     /// The last message in the log, with the number of its failures.
     logged: Option<(MessagePosition, u32)>,
@@ -40,9 +40,11 @@ impl Stuck {
     /// All nodes find the same, so only the leader raises the alarm and logs.
     pub(super) fn check(&mut self, snapshot: &StateSnapshot, ages: &Ages, is_leader: bool) -> Report {
         let former = std::mem::take(&mut self.since);
-        let (mut oldest, mut stuck) = (None, Vec::new());
+        let mut oldest = None;
+        let mut stuck = Vec::new();
         for group in snapshot.groups_after(None) {
-            let (text, message) = (group.filter().as_bytes(), snapshot.oldest_of(group));
+            let text = group.filter().as_bytes();
+            let message = snapshot.oldest_of(group);
             let first = match &message {
                 Some(message) => Some((message.position, message.deliveries())),
                 None => group.cursor().and_then(MessagePosition::next).map(|next| (next, 0)),
@@ -61,17 +63,17 @@ impl Stuck {
                 stuck.push((group, message));
             }
         }
-        let worst = stuck
-            .iter()
-            .min_by_key(|(_, message)| message.position)
-            .filter(|_| is_leader);
+        let mut alarm = None;
+        if is_leader && let Some((group, message)) = stuck.iter().min_by_key(|(_, message)| message.position) {
+            alarm = Some(self.report(snapshot, ages, group, message, stuck.len() - 1));
+        }
         Report {
             age: oldest
                 .map(|(position, _)| read(snapshot, ages, position).1)
                 .unwrap_or_default(),
             deliveries: oldest.map_or(0, |(_, deliveries)| deliveries),
             waiting_count: snapshot.groups_after(None).map(Group::waiting_count).sum(),
-            alarm: worst.map(|(group, message)| self.report(snapshot, ages, group, message, stuck.len() - 1)),
+            alarm,
         }
     }
 
@@ -85,7 +87,8 @@ impl Stuck {
         others: usize,
     ) -> String {
         let (change, age) = read(snapshot, ages, message.position);
-        let (name, deliveries) = (group.filter().group(), message.deliveries());
+        let name = group.filter().group();
+        let deliveries = message.deliveries();
         let holder = message.holder.as_deref().map(|holder| Qualified::of_bytes(holder).name);
         let state = Some((message.position, message.retry.deliveries));
         if self.logged != state && self.lines.pass().is_some() {

@@ -9,15 +9,16 @@ use banyan_core::state::StateSnapshot;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-/// By the fence of a connection and the text of a group whose messages it holds: the number of its acknowledgements, and since when it
-/// has had that number.
+/// The number of acknowledgements of each member, and since when it has had that number. The key is the fence of its connection, and
+/// the text of a group whose messages it holds.
 #[derive(Debug, Default)]
 pub(super) struct Timeouts(BTreeMap<(u64, Bytes), (u16, Instant)>);
 
 impl Timeouts {
     /// Returns the fences of the connections at the node `node_id` whose time is over.
     pub(super) fn check(&mut self, snapshot: &StateSnapshot, broker: &Broker, node_id: u64, now: Instant) -> Vec<u64> {
-        let (mut former, mut late) = (std::mem::take(&mut self.0), Vec::new());
+        let mut former = std::mem::take(&mut self.0);
+        let mut late = Vec::new();
         let timed = snapshot
             .group_policies()
             .filter(|(_, policy)| timeout_of(policy).is_some());
@@ -31,11 +32,14 @@ impl Timeouts {
                     let Some(connection) = session.connection.filter(|connection| connection.node_id == node_id) else {
                         continue;
                     };
-                    let (key, outbox) = ((connection.fence, text.clone()), broker.connection(connection.fence));
+                    let key = (connection.fence, text.clone());
+                    let outbox = broker.connection(connection.fence);
                     let count = outbox.map_or(0, |outbox| outbox.activity().group_acknowledgements);
                     let unchanged = former.remove(&key).filter(|(earlier, _)| *earlier == count);
                     let since = unchanged.map_or(now, |(_, since)| since);
-                    late.extend((now >= since + timeout).then_some(connection.fence));
+                    if now >= since + timeout {
+                        late.push(connection.fence);
+                    }
                     self.0.insert(key, (count, since));
                 }
             }
