@@ -50,7 +50,7 @@ const TIME_MAX: Duration = Duration::from_secs(30);
 /// Why a query has no result.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
-    /// Its topics cannot be read.
+    /// The topics of the query cannot be read.
     #[error(transparent)]
     List(#[from] ListError),
     /// Other queries take all permits.
@@ -65,7 +65,7 @@ pub enum QueryError {
     /// The result exceeds a limit.
     #[error(transparent)]
     Result(#[from] TooLarge),
-    /// It has taken too long. The columns that it has asked for are still filled.
+    /// The query has taken too long. The columns that it has asked for are still filled.
     #[error("the query has not ended within {} s; try again soon, or use a narrower filter", TIME_MAX.as_secs())]
     Time,
 }

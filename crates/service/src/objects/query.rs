@@ -21,7 +21,7 @@ use crate::read::lists::{List, ListError, row_bytes};
 
 /// Chunks that a query reads with the permit of one page. A longer query needs a permit for queries, and one for pages for each further chunk.
 const SHORT_CHUNKS: usize = 8;
-/// The same for a pass over columns, which works in turns of about this time.
+/// Turns that a pass over columns takes with the permit of one page, and the approximate time of each.
 const SHORT_TURNS: usize = 32;
 const TURN_TIME: Duration = Duration::from_millis(10);
 /// A page that is likely to be full within so many chunks does not ask for columns.
@@ -35,16 +35,16 @@ pub(super) type Evaluated = (Evaluation, Option<TopicName>);
 /// The end of one attempt of a query.
 pub(super) enum Attempt {
     Done(Box<Evaluated>),
-    /// It should begin again at a new snapshot once these columns are there, [as one that has waited](Tries::has_waited).
+    /// The query should begin again at a new snapshot once these columns are there, [as one that has waited](Tries::has_waited).
     Waits(Wanted),
 }
 
-/// What a query brings from its earlier attempts.
+/// The state that a query keeps between its attempts.
 #[derive(Default)]
 pub(super) struct Tries {
     /// Whether it has waited for columns. It then takes what there is, and does not wait again.
     pub has_waited: bool,
-    /// That of a long query.
+    /// The permit of a long query.
     pub permit: Option<PoolPermit>,
 }
 
@@ -115,7 +115,8 @@ impl Objects {
             return Ok(attempt);
         }
         let mut folder = Folder::new(empty.emptied(), roots.levels);
-        let (mut held, mut has_more) = (None, true);
+        let mut held = None;
+        let mut has_more = true;
         for chunk_count in 1..=SHORT_CHUNKS {
             let mut permit = match held.take() {
                 Some(permit) => permit,
@@ -130,7 +131,9 @@ impl Objects {
                 (folder, held) =
                     blocking::run_in_background(move || folder.take(chunk).map(|()| (folder, Some(permit)))).await?;
             }
-            has_more &= folder.continues_after.is_none();
+            if folder.continues_after.is_some() {
+                has_more = false;
+            }
             if !has_more {
                 break;
             }
@@ -220,12 +223,14 @@ impl Objects {
                 _long_permit = Some(self.long_permit(list, tries)?);
             }
             if turn_count >= SHORT_TURNS {
+                // Pages that wait get the permit first.
                 drop(permit);
                 permit = pages.take(list.access()).await;
             }
         }
         let (evaluation, has_further) = reading.pass.finish();
-        Ok((evaluation, reading.last.filter(|_| has_further)))
+        let continues_after = if has_further { reading.last } else { None };
+        Ok((evaluation, continues_after))
     }
 }
 
@@ -247,19 +252,25 @@ struct Reading {
     pass: Pass,
     snapshot: StateSnapshot,
     needs: Needs,
-    /// A topic of the last one.
+    /// A topic of the last object that was read.
     last: Option<TopicName>,
 }
 
 impl Reading {
     /// Does the work of one turn, and blocks. Returns whether the pass has ended, and the number of topics that it has read.
     fn work(&mut self) -> Result<(bool, u64), QueryError> {
-        let (due_at, mut row_count) = (Instant::now() + TURN_TIME, 0);
+        let due_at = Instant::now() + TURN_TIME;
+        let mut row_count = 0;
         let read = |root: &str, take: &mut dyn FnMut(Object<'_>)| {
             let rows = ObjectRows::read(ObjectRows::scan(&self.snapshot, root), root, &self.needs, usize::MAX);
             let rows = rows.map_err(ListError::from)?;
-            rows.with_object(root, |object| object.into_iter().for_each(take));
-            (self.last, row_count) = (rows.topic().cloned(), row_count + rows.read_count);
+            rows.with_object(root, |object| {
+                if let Some(object) = object {
+                    take(object);
+                }
+            });
+            self.last = rows.topic().cloned();
+            row_count += rows.read_count;
             Ok::<_, QueryError>(())
         };
         let has_ended = self.pass.work(read, || Instant::now() >= due_at)?;

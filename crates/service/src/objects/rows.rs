@@ -38,14 +38,14 @@ pub(crate) struct Needs(Arc<[Children; 2]>);
 pub(crate) struct ObjectRows {
     rows: Vec<Row>,
     kept: Kept,
-    /// Of `rows`, without the one at `newest_at`.
+    /// The size of `rows`, without the one at `newest_at`.
     kept_bytes: usize,
     /// The index of the newest row among the others. It shows that the object exists, and gives it its `timestamp`.
     newest_at: Option<usize>,
-    /// Of all rows that it has got.
+    /// The size and the number of all rows that it has got.
     pub read_bytes: usize,
     pub read_count: u64,
-    /// The same, if none were smaller than [`SMALL_ROW_BYTES`].
+    /// The size of those rows, if none were smaller than [`SMALL_ROW_BYTES`].
     padded_bytes: usize,
 }
 
@@ -76,15 +76,19 @@ impl ObjectRows {
 
     /// The object at `root`, from its [`scan`](Self::scan). Ends early once it has read more than `bytes_max`.
     pub fn read(mut scan: Scan, root: &str, needs: &Needs, bytes_max: usize) -> Result<Self, StoreError> {
-        let (mut rows, mut chunk, mut has_more) = (Self::default(), Vec::new(), true);
+        let mut rows = Self::default();
+        let mut chunk = Vec::new();
+        let mut has_more = true;
         while has_more && rows.read_bytes <= bytes_max {
             has_more = scan.next_chunk(usize::MAX, CHUNK_BYTES, &mut chunk)?;
-            chunk.drain(..).for_each(|row| rows.push(row, root.len(), needs));
+            for row in chunk.drain(..) {
+                rows.push(row, root.len(), needs);
+            }
         }
         Ok(rows)
     }
 
-    /// Its rows, which are all unless it is large.
+    /// The kept rows, which are all unless it is large.
     pub fn rows(&self) -> &[Row] {
         &self.rows
     }
@@ -111,7 +115,9 @@ impl ObjectRows {
                 Kept::Needed => Kept::Deciding,
                 Kept::Deciding | Kept::Nothing => Kept::Nothing,
             };
-            (self.kept_bytes, self.newest_at) = (0, None);
+            // The rows that were kept so far pass the stricter rule.
+            self.kept_bytes = 0;
+            self.newest_at = None;
             for row in std::mem::take(&mut self.rows) {
                 self.keep(row, root_bytes, needs);
             }

@@ -10,7 +10,8 @@ use super::{Needs, ObjectRows, Objects, QueryError};
 use crate::read::lists::{List, Page, branch};
 
 /// Topics that are read at a time, and their approximate size in bytes.
-const CHUNK: (usize, usize) = (2_048, 256 * 1024);
+const CHUNK_ROWS: usize = 2_048;
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// See the module.
 pub(super) struct Folder {
@@ -38,6 +39,7 @@ impl Folder {
     }
 
     pub fn take(&mut self, chunk: Page) -> Result<(), QueryError> {
+        assert!(self.continues_after.is_none(), "a full page takes no further chunk");
         for row in chunk.rows {
             if !self.is_of_open(&row.0) {
                 self.close()?;
@@ -92,7 +94,7 @@ impl Objects {
     }
 
     pub(super) async fn next_chunk(&self, list: &mut List, permit: Option<&mut Permit>) -> Result<Page, QueryError> {
-        let chunk = list.next(CHUNK.0, CHUNK.1, permit).await?;
+        let chunk = list.next(CHUNK_ROWS, CHUNK_BYTES, permit).await?;
         self.counts.add_rows(chunk.rows.len() as u64);
         Ok(chunk)
     }

@@ -17,7 +17,8 @@ use crate::objects::{Needs, ObjectRows};
 use crate::read::lists::ListError;
 
 /// Changes that are read at a time, and their approximate size in bytes.
-const CHUNK: (usize, usize) = (256, 256 * 1024);
+const CHUNK_ROWS: usize = 256;
+const CHUNK_BYTES: usize = 256 * 1024;
 /// A pass over all objects costs about as much as reading one of so many by itself. This many are always read.
 const OBJECTS_PER_READ: usize = 4;
 const READS_MIN: usize = 1_024;
@@ -44,6 +45,7 @@ pub(super) fn advance(
         return Ok(Some(Arc::clone(&version.table)));
     }
     let is_forward = version.revision < target.revision;
+    // Only a later state has the changes between the two revisions.
     let latest = if is_forward {
         target.clone()
     } else {
@@ -56,14 +58,14 @@ pub(super) fn advance(
     let mut table = Table::clone(&version.table);
     let watched = Children::of(table.inputs()).influencing(&Children::default());
     let reads_max = READS_MIN + table.row_count() / OBJECTS_PER_READ;
-    let (mut scan, mut position, mut roots, mut change_count) =
-        (ChangeScan::default(), Some(since), BTreeSet::new(), 0);
+    let mut scan = ChangeScan::default();
+    let mut position = Some(since);
+    let mut roots = BTreeSet::new();
+    let mut change_count = 0;
     while let Some(after) = position {
-        let changes = scan.read(&latest, &scope.subtrees, after, CHUNK.0, CHUNK.1)?;
-        (position, change_count) = (
-            changes.next,
-            change_count + changes.rows.len() + changes.passed_count / PASSED_PER_CHANGE,
-        );
+        let changes = scan.read(&latest, &scope.subtrees, after, CHUNK_ROWS, CHUNK_BYTES)?;
+        position = changes.next;
+        change_count += changes.rows.len() + changes.passed_count / PASSED_PER_CHANGE;
         for change in &changes.rows {
             let root = scope.roots.root_of(&change.topic);
             let is_watched = || watched.need(root.len(), change.topic.as_str());

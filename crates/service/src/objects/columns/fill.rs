@@ -54,8 +54,10 @@ impl Columns {
             return Ok(());
         };
         self.counts.add_scan();
-        let (snapshot, reader_count) = (self.replica.snapshot(), processors::count().min(READERS_MAX));
-        let (revision, levels) = (snapshot.revision, scope.roots.levels);
+        let snapshot = self.replica.snapshot();
+        let reader_count = processors::count().min(READERS_MAX);
+        let revision = snapshot.revision;
+        let levels = scope.roots.levels;
         let scans = blocking::run_in_background(move || {
             let ranges = scope.ranges(&snapshot, RANGES_PER_READER * reader_count)?;
             let scans = ranges
@@ -103,7 +105,8 @@ impl Columns {
         {
             let mut table = Arc::unwrap_or_clone(present);
             table.join(&new);
-            (filled.table, filled.revision) = (Arc::new(table), snapshot.revision);
+            filled.table = Arc::new(table);
+            filled.revision = snapshot.revision;
         }
         self.change(|sets| {
             sets.count_pass(id, &mut []);
@@ -122,7 +125,8 @@ impl Columns {
             return Ok(());
         };
         let _guard = table_lock.lock().await;
-        let (columns, snapshot) = (Arc::clone(self), self.replica.snapshot());
+        let columns = Arc::clone(self);
+        let snapshot = self.replica.snapshot();
         blocking::run_in_background(move || work(&columns, snapshot)).await
     }
 }

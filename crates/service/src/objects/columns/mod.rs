@@ -56,7 +56,7 @@ pub(crate) struct Columns {
     pub(super) is_eager: AtomicBool,
 }
 
-/// What a query needs of the columns.
+/// The columns that a query needs.
 pub(super) struct Demand {
     pub scope: Scope,
     pub inputs: Vec<Input>,
@@ -109,12 +109,12 @@ impl Columns {
     /// latter says nothing about a page, which may be full at once.
     pub(super) fn is_long(&self, demand: &Demand, is_paged: bool) -> bool {
         let sets = self.sets.lock();
-        let found = sets.find(demand);
-        if found.is_none() {
+        let Some((_, version)) = sets.find(demand) else {
             return !is_paged && sets.is_filling_scope(&demand.scope);
-        }
+        };
+        // Other queries need not wait for the count.
         drop(sets);
-        found.is_some_and(|(_, version)| version.table.count_within(&demand.scope.root_filters()) >= ROWS_MIN)
+        version.table.count_within(&demand.scope.root_filters()) >= ROWS_MIN
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Sets) -> T) -> T {
@@ -137,6 +137,7 @@ impl Columns {
         if version.revision == snapshot.revision {
             return Ok(Some(version.table));
         }
+        // The former table must not stay in memory during the wait.
         drop(version);
         let guard = table_lock.lock_owned().await;
         let permit = self.budgets.pages.take_soon(&demand.party).await?;
@@ -144,9 +145,12 @@ impl Columns {
         let snapshot = snapshot.clone();
         let effort = if is_patient { Effort::Any } else { Effort::LessThanPass };
         // The thread holds both, because it continues if the client disconnects.
-        let advanced =
-            blocking::run_in_background(move || (columns.advance_set(id, &snapshot, effort), drop((guard, permit))));
-        let table = advanced.await.0?;
+        let advancing = blocking::run_in_background(move || {
+            let _held = (guard, permit);
+            columns.advance_set(id, &snapshot, effort)
+        });
+        let table = advancing.await?;
+        // A column may have been dropped meanwhile.
         Ok(table.filter(|table| demand.inputs.iter().all(|input| table.bytes_of(Some(input)).is_some())))
     }
 

@@ -16,13 +16,14 @@ use crate::objects::{Needs, ObjectRows};
 use crate::read::lists::{ListError, branch};
 
 /// The topics of one turn, and their approximate size in bytes.
-const TURN: (usize, usize) = (8_192, 2 * 1024 * 1024);
+const TURN_ROWS: usize = 8_192;
+const TURN_BYTES: usize = 2 * 1024 * 1024;
 
 /// The result of a pass so far.
 pub(super) struct Parts {
     pub columns: Arc<Columns>,
     pub id: SetId,
-    /// One for each range; `None` once the pass is given up.
+    /// The table of each range; `None` once the pass is given up.
     pub tables: Mutex<Option<Vec<Table>>>,
     /// Whether it is given up if further columns are wanted, so that the next pass fills all. That ends with its first range.
     pub may_restart: AtomicBool,
@@ -31,7 +32,7 @@ pub(super) struct Parts {
 /// See the module.
 pub(super) struct RangeReader {
     parts: Arc<Parts>,
-    /// That of its range.
+    /// The place of its range among the tables.
     place: usize,
     levels: u16,
     /// The objects that are not in the table yet; `None` once the pass is given up.
@@ -46,11 +47,14 @@ pub(super) struct RangeReader {
 impl Parts {
     /// Adds `rows` to the table at `place`. Returns empty rows of the columns that are still wanted.
     fn append(&self, place: usize, rows: Option<Rows>) -> Option<Rows> {
-        let (mut guard, columns) = (self.tables.lock(), &self.columns);
+        let mut guard = self.tables.lock();
+        let columns = &self.columns;
         let tables = guard.as_mut()?;
         let table = tables.get_mut(place)?;
         let count = table.inputs().count();
-        rows.into_iter().for_each(|rows| table.append(rows));
+        if let Some(rows) = rows {
+            table.append(rows);
+        }
         let mut sets = columns.sets.lock();
         let is_of_use = sets.count_pass(self.id, tables);
         let table = tables.get(place)?;
@@ -58,11 +62,15 @@ impl Parts {
             is_of_use && !(self.may_restart.load(Ordering::Relaxed) && sets.wants_more_than(self.id, table));
         drop(sets);
         if table.inputs().count() < count {
+            // The queries that wait for a dropped column read the store instead.
             columns.changed.notify_waiters();
         }
-        let next = is_of_use.then(|| Rows::new(table.inputs()));
-        guard.take_if(|_| !is_of_use);
-        next
+        if !is_of_use {
+            // The readers of the other ranges end when they find no tables.
+            *guard = None;
+            return None;
+        }
+        Some(Rows::new(table.inputs()))
     }
 }
 
@@ -100,7 +108,7 @@ impl RangeReader {
 
     fn work(&mut self, scan: &mut Scan) -> Result<(), StoreError> {
         let mut row_count = 0;
-        let has_more = scan.visit_chunk(TURN.0, TURN.1, &mut |row| {
+        let has_more = scan.visit_chunk(TURN_ROWS, TURN_BYTES, &mut |row| {
             row_count += 1;
             self.take(row)
         })?;

@@ -31,7 +31,10 @@ impl Scope {
         let is_whole = |filter: &TopicFilter| {
             filter.as_str().ends_with("/#") && filter.levels().count() == usize::from(roots.levels) + 1
         };
-        let first = subtrees.first().filter(|_| subtrees.iter().all(is_whole))?.as_str();
+        if !subtrees.iter().all(is_whole) {
+            return None;
+        }
+        let first = subtrees.first()?.as_str();
         let common_bytes = |filter: &TopicFilter| {
             let pairs = first.bytes().zip(filter.as_str().bytes());
             pairs.take_while(|(one, other)| one == other && *one != b'+').count()
@@ -63,10 +66,12 @@ impl Scope {
 
     /// Reads the topics of its objects within `range`.
     pub(super) fn scan(&self, snapshot: &StateSnapshot, [start, end]: &Range, direction: Direction) -> Scan {
-        let (prefix, start, end) = (None, start.clone(), end.clone());
-        snapshot
-            .scan(Selection::Range { prefix, start, end }, direction)
-            .among(&self.subtrees)
+        let selection = Selection::Range {
+            prefix: None,
+            start: start.clone(),
+            end: end.clone(),
+        };
+        snapshot.scan(selection, direction).among(&self.subtrees)
     }
 
     /// Divides its objects into at most `count` ranges, by halving the names between the first and the last root of each. Blocks.
@@ -92,7 +97,7 @@ impl Scope {
         Ok(ranges)
     }
 
-    /// Its approximate memory.
+    /// The approximate memory of the scope, in bytes.
     pub fn bytes(&self) -> usize {
         let filters = self.subtrees.iter();
         filters
@@ -112,7 +117,10 @@ fn middle(first: &str, last: &str) -> Option<TopicName> {
     let (at, low, high) = last
         .char_indices()
         .find_map(|(at, high)| Some((at, lower.next().filter(|low| *low != high)?, high)))?;
-    let between = char::from_u32(u32::from(low).midpoint(u32::from(high) + 1)).filter(|_| low != '/');
-    let character = between.filter(|between| between.is_alphanumeric()).unwrap_or(high);
+    let character = match char::from_u32(u32::from(low).midpoint(u32::from(high) + 1)) {
+        // A separator sorts before all other characters, whatever its code.
+        Some(between) if low != '/' && between.is_alphanumeric() => between,
+        _ => high,
+    };
     TopicName::parse(&format!("{}{character}", last.get(..at)?)).ok()
 }

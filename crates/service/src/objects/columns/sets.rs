@@ -59,7 +59,7 @@ pub(super) struct Version {
 struct Item {
     /// The latest parties that have used it, and when.
     holders: Vec<(Party, Instant)>,
-    /// Its memory in the table of the set, and in that of a running pass.
+    /// The memory of the column in the table of the set, and in that of a running pass.
     bytes: usize,
     filling_bytes: usize,
 }
@@ -68,7 +68,7 @@ struct Item {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Filler {
     Absent,
-    /// Its next pass has not begun. A column was last wanted at this time.
+    /// The next pass has not begun. A column was last wanted at this time.
     Waiting(Instant),
     Reading,
 }
@@ -103,7 +103,7 @@ impl Set {
         }
     }
 
-    /// What `party` holds, each with its last use. The roots sort after the columns of the same time.
+    /// The columns that `party` holds, each with its last use. The roots sort after the columns of the same time.
     fn held_by(&self, party: Party) -> impl Iterator<Item = (Instant, bool, &Option<Input>)> {
         self.items.iter().filter_map(move |(input, item)| {
             let (_, used_at) = item.holders.iter().find(|(holder, _)| *holder == party)?;
@@ -165,7 +165,9 @@ impl Sets {
         let find = |is_fit: &dyn Fn(&Set) -> bool| self.by_id.iter().find(|(_, set)| is_fit(set)).map(|(id, _)| *id);
         let found = find(&|set| is_filling(set) && set.scope.covers(&demand.scope));
         let found = found.or_else(|| find(&|set| set.scope.equals(&demand.scope)));
-        self.last_id += u64::from(found.is_none());
+        if found.is_none() {
+            self.last_id += 1;
+        }
         let id = found.unwrap_or(self.last_id);
         let set = self.by_id.entry(id).or_insert_with(|| Set {
             scope: demand.scope.clone(),
@@ -184,6 +186,7 @@ impl Sets {
                 .map(|(at, is_roots, input)| (at, is_roots, input.clone())),
         );
         held.sort();
+        // The party keeps the roots and its latest columns.
         for (.., input) in held.iter().rev().skip(1 + COLUMNS_OF_PARTY_MAX) {
             self.release(id, input, demand.party);
         }
@@ -234,6 +237,7 @@ impl Sets {
     /// Returns the scope, and an empty table of the missing columns.
     pub fn begin_pass(&mut self, id: SetId) -> Option<(Scope, Table)> {
         let set = self.by_id.get_mut(&id)?;
+        assert!(matches!(set.filler, Filler::Waiting(_)), "a set has one filler");
         set.filler = Filler::Reading;
         let missing = Table::new(set.items.keys().flatten().filter(|input| !set.has(Some(input))));
         (!set.has(None) || missing.inputs().next().is_some()).then(|| (set.scope.clone(), missing))
@@ -248,7 +252,10 @@ impl Sets {
         self.by_id.get(&id).is_some_and(|set| {
             let is_wanted = |input: &Input| set.items.contains_key(&Some(input.clone()));
             if parts.first().is_some_and(|part| !part.inputs().all(is_wanted)) {
-                parts.iter_mut().for_each(|part| part.retain(is_wanted));
+                // All parts keep the same columns, so that they can be concatenated.
+                for part in &mut *parts {
+                    part.retain(is_wanted);
+                }
             }
             !set.has(None) || parts.iter().any(|part| part.inputs().next().is_some())
         })
@@ -267,7 +274,9 @@ impl Sets {
         let Some(set) = self.by_id.get_mut(&id) else {
             return false;
         };
-        set.items.values_mut().for_each(|item| item.filling_bytes = 0);
+        for item in set.items.values_mut() {
+            item.filling_bytes = 0;
+        }
         let continues = !has_failed && set.items.keys().any(|input| !set.has(input.as_ref()));
         set.filler = if continues {
             Filler::Waiting(Instant::now())
@@ -294,13 +303,13 @@ impl Sets {
         self.crowded_at.retain(|_, at| at.elapsed() < CROWDED_TIME);
         let now = Instant::now();
         self.by_id.retain(|_, set| {
-            let holders = set.items.values_mut().map(|item| &mut item.holders);
-            let idle = holders.map(|holders| {
-                holders
-                    .extract_if(.., |(_, used_at)| now - *used_at >= IDLE_MAX)
-                    .count()
-            });
-            idle.sum::<usize>() == 0 || set.settle()
+            let mut has_released = false;
+            for item in set.items.values_mut() {
+                let count = item.holders.len();
+                item.holders.retain(|(_, used_at)| now - *used_at < IDLE_MAX);
+                has_released |= item.holders.len() < count;
+            }
+            !has_released || set.settle()
         });
         self.make_room();
     }
@@ -327,7 +336,11 @@ impl Sets {
     }
 
     fn make_room(&mut self) {
-        while self.items().map(|item| self.weight(item)).sum::<usize>() > self.bytes_max && self.give_way().is_some() {}
+        while self.items().map(|item| self.weight(item)).sum::<usize>() > self.bytes_max {
+            if self.give_way().is_none() {
+                break;
+            }
+        }
     }
 
     /// Takes one column from the party with the most.

@@ -21,7 +21,8 @@ use crate::read::lists::ListError;
 use crate::read::record::weight;
 
 /// Changes that are read at a time, and the approximate size of those, bytes.
-const CHUNK: (usize, usize) = (256, 256 * 1024);
+const CHUNK_ROWS: usize = 256;
+const CHUNK_BYTES: usize = 256 * 1024;
 /// The changes and objects of one turn. A kibibyte counts as one more.
 const TURN_WEIGHT: usize = 4_096;
 /// A step that is shared may take this many turns at once. If each query read a long step by itself, many would never catch up.
@@ -49,7 +50,7 @@ pub(super) struct StepKey {
     watched: Children,
 }
 
-/// What a query reads.
+/// The objects and topics that a query reads.
 pub(super) struct Scope {
     pub roots: Roots,
     pub readable: Readable,
@@ -97,7 +98,11 @@ impl Changed {
         let Self { root, after, .. } = self;
         match &self.before {
             Before::Parsed(both) => evaluation.replace(both.each_ref().map(Option::as_ref), now_us, |take| {
-                after.with_object(root, |object| object.into_iter().for_each(take));
+                after.with_object(root, |object| {
+                    if let Some(object) = object {
+                        take(object);
+                    }
+                });
             }),
             Before::Rows(before) => before.with_object(root, |before| {
                 after.with_object(root, |after| evaluation.replace_unparsed([before, after], now_us));
@@ -116,7 +121,10 @@ impl ChangedReader {
             .watch
             .after(from)
             .map_or(from, |upcoming| upcoming.skip_through.min(to).max(from));
-        snapshots[1].state.has_deletions_after(position).then(|| Self {
+        if !snapshots[1].state.has_deletions_after(position) {
+            return None;
+        }
+        Some(Self {
             scope: Arc::clone(scope),
             position: Some(position).filter(|position| *position < to),
             snapshots,
@@ -150,16 +158,21 @@ impl ChangedReader {
 
     /// All objects that have changed, if each is small and `memory` can grow to hold them. An error is left to [`read`](Self::read).
     pub fn read_all(&mut self, mut memory: PoolPermit) -> Option<(Vec<Changed>, PoolPermit)> {
-        let (mut all, mut objects, mut object_bytes) = (self.clone(), Vec::new(), 0);
+        let mut all = self.clone();
+        let mut objects = Vec::new();
+        let mut object_bytes = 0;
         all.roots.clear();
-        let (mut is_shareable, mut turns) = (true, 0..SHARED_TURNS_MAX);
+        let mut is_shareable = true;
+        let mut turns = 0..SHARED_TURNS_MAX;
         while is_shareable && all.has_more() && turns.next().is_some() {
             let root_bytes = all.root_bytes;
             let read = all.read(|object| {
                 object_bytes += object.memory_bytes;
                 is_shareable &=
                     matches!(object.before, Before::Parsed(_)) && memory.try_resize(root_bytes + object_bytes);
-                objects.extend(is_shareable.then_some(object));
+                if is_shareable {
+                    objects.push(object);
+                }
             });
             is_shareable &= read.is_ok() && !all.is_flooded && memory.try_resize(all.root_bytes + object_bytes);
         }
@@ -170,6 +183,10 @@ impl ChangedReader {
     /// Does the work of one turn, and blocks. No object is returned before all changes are found, so each is returned once.
     pub fn read(&mut self, mut take: impl FnMut(Changed)) -> Result<(), QueryError> {
         let mut done = self.find_roots()?;
+        assert!(
+            done >= TURN_WEIGHT || !self.has_changes(),
+            "objects are read only after the last change"
+        );
         self.is_flooded = self.roots.len() > ROOTS_MAX;
         while done < TURN_WEIGHT
             && !self.is_flooded
@@ -207,8 +224,10 @@ impl ChangedReader {
         let [from, to] = &self.snapshots;
         let mut read = |snapshot: &TimedSnapshot| self.scope.read(&snapshot.state, root, &mut self.row_count);
         let Some(before) = read(from)? else { return Ok(None) };
-        let Some(writes) = writes.filter(|_| before.read_bytes <= SHARED_BYTES_MAX) else {
-            return Ok(read(to)?.map(|after| (before, after)));
+        let writes = match writes {
+            // A large object may not have kept all its rows.
+            Some(writes) if before.read_bytes <= SHARED_BYTES_MAX => writes,
+            _ => return Ok(read(to)?.map(|after| (before, after))),
         };
         let earlier = before
             .rows()
@@ -231,18 +250,17 @@ impl ChangedReader {
             roots, readable, watch, ..
         } = &*self.scope;
         let [former, snapshot] = self.snapshots.each_ref().map(|snapshot| &snapshot.state);
-        let (mut scan, mut done) = (ChangeScan::default(), 0);
+        let mut scan = ChangeScan::default();
+        let mut done = 0;
         while done < TURN_WEIGHT
             && let Some(mut position) = self.position
         {
             let upcoming = watch.after(position);
             scan.skip_unmatched(snapshot, &mut position, upcoming);
             let is_sparse = upcoming.is_some_and(|upcoming| (1..SPARSE_CHANGES_MAX).contains(&upcoming.count));
-            let (filters, rows_max) = (
-                readable.filters().unwrap_or_default(),
-                if is_sparse { 1 } else { CHUNK.0 },
-            );
-            let changes = scan.read(snapshot, filters, position, rows_max, CHUNK.1)?;
+            let filters = readable.filters().unwrap_or_default();
+            let rows_max = if is_sparse { 1 } else { CHUNK_ROWS };
+            let changes = scan.read(snapshot, filters, position, rows_max, CHUNK_BYTES)?;
             done += 1 + changes.passed_count / 8;
             for change in changes.rows {
                 let record_bytes = change.record.as_ref().map_or(0, |record| record.as_bytes().len());
@@ -257,7 +275,10 @@ impl ChangedReader {
                     continue;
                 }
                 let writes = self.roots.entry(root.to_owned()).or_insert(Some(Vec::new()));
-                writes.take_if(|_| record_bytes > WRITE_BYTES_MAX);
+                if record_bytes > WRITE_BYTES_MAX {
+                    // The object is then read from the later snapshot.
+                    *writes = None;
+                }
                 self.root_bytes += CHANGE_BYTES + 2 * change.topic.len();
                 if let Some(writes) = writes {
                     self.root_bytes += record_bytes;

@@ -90,14 +90,14 @@ pub struct LiveQuery {
     current: Option<Current>,
     copy: ClientCopy,
     scan_at: Instant,
-    /// Its share of the memory of results, and the part of that which the question takes.
+    /// The query's share of the memory of results, and the part of that which the question takes.
     memory: PoolPermit,
     question_bytes: usize,
     _counted: Counted,
 }
 
 impl LiveQuery {
-    /// Its first result has at least `revision_min`, which this node has applied. `parameter_bytes` is the size of the text of `query`.
+    /// The first result has at least `revision_min`, which this node has applied. `parameter_bytes` is the size of the text of `query`.
     ///
     /// # Errors
     /// [`QueryError::Full`].
@@ -151,7 +151,8 @@ impl LiveQuery {
             let may_block = current.evaluation.has_large_change();
             let update = blocking::read(may_block, || self.copy.update(&mut current.evaluation))
                 .or_else(|| is_heartbeat_due().then(|| ClientCopy::unchanged(&current.evaluation)));
-            (self.current, self.revision_min) = (Some(current), revision);
+            self.current = Some(current);
+            self.revision_min = revision;
             if let Some(update) = update {
                 return Ok(ObjectUpdate { revision, ..update });
             }
@@ -182,7 +183,10 @@ impl LiveQuery {
         let fits = self
             .memory
             .try_resize(self.question_bytes + 3 * result_bytes + other_bytes);
-        fits.then_some(()).ok_or(QueryError::Full)
+        if !fits {
+            return Err(QueryError::Full);
+        }
+        Ok(())
     }
 
     /// Evaluates all objects. Waits while other queries take the permits for that.
@@ -223,10 +227,8 @@ impl LiveQuery {
         if *list.readable() != readable {
             return Err(ListError::RulesChanged.into());
         }
-        let (evaluation, begun) = (
-            Evaluation::live(Arc::clone(&self.query), snapshot.now_us),
-            Instant::now(),
-        );
+        let evaluation = Evaluation::live(Arc::clone(&self.query), snapshot.now_us);
+        let begun = Instant::now();
         let (evaluation, _) = match self
             .objects
             .evaluate(&mut list, &self.roots, &evaluation, tries)
@@ -234,6 +236,7 @@ impl LiveQuery {
         {
             Attempt::Done(evaluated) => *evaluated,
             Attempt::Waits(wanted) => {
+                // The next attempt takes a later snapshot, so this one need not stay in memory.
                 drop((list, snapshot, watch));
                 return tries.wait_for(wanted).await.map(|()| None);
             }
@@ -262,9 +265,12 @@ impl LiveQuery {
             let permit = objects.budgets.refresh.take(&self.access).await;
             let memory = objects.budgets.steps.try_take(&self.access);
             let row_count;
-            // The thread holds the permit, because it continues if the client disconnects.
-            (row_count, refresh, ()) =
-                blocking::run_in_background(move || (refresh.work(memory), refresh, drop(permit))).await;
+            (row_count, refresh) = blocking::run_in_background(move || {
+                // The thread holds the permit, because it continues if the client disconnects.
+                let _permit = permit;
+                (refresh.work(memory), refresh)
+            })
+            .await;
             objects.counts.add_rows(row_count?);
             let (result_bytes, changed_bytes) = refresh.bytes();
             // Within a refresh the result is not yet that of a revision. A scan shows whether the true one fits.

@@ -52,6 +52,7 @@ impl Current {
             .after(objects, (&self.snapshot, unchanged_through), &self.scope.step_key)
             .await;
         let has_age = self.evaluation.query().condition().is_some_and(Condition::has_age);
+        // After a reset of the time, the reviews of ages are void.
         if has_age && target.now_us + CLOCK_SLACK_US < self.evaluation.now_us() {
             return None;
         }
@@ -62,7 +63,7 @@ impl Current {
         Some(Refresh {
             current: self,
             now_us,
-            shared: shared.filter(|_| changed.has_changes()),
+            shared: if changed.has_changes() { shared } else { None },
             changed,
         })
     }
@@ -90,13 +91,17 @@ impl Refresh {
     /// Does the work of one turn, and blocks. A step that it reads for all queries counts as `memory`. Returns the number of topics that
     /// it has read.
     pub fn work(&mut self, memory: Option<PoolPermit>) -> Result<u64, QueryError> {
-        let (evaluation, now_us, shared) = (&mut self.current.evaluation, self.now_us, self.shared.take());
+        let evaluation = &mut self.current.evaluation;
+        let now_us = self.now_us;
+        let shared = self.shared.take();
         match shared
             .as_ref()
             .and_then(|step| step.get_or_read(|| self.changed.read_all(memory?)))
         {
             Some(objects) => {
-                objects.iter().for_each(|object| object.apply_to(evaluation, now_us));
+                for object in objects {
+                    object.apply_to(evaluation, now_us);
+                }
                 self.changed.pass(objects);
             }
             None => self.changed.read(|object| object.apply_to(evaluation, now_us))?,

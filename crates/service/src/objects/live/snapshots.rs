@@ -38,7 +38,7 @@ pub(super) struct TimedSnapshot {
 /// The objects that have changed from one snapshot to the next. The first query that needs them reads them.
 #[derive(Default)]
 pub(super) struct SharedStep {
-    /// By root, with their memory; `None` if they are too many or too large to be kept.
+    /// The objects by root, with their memory; `None` if they are too many or too large to be kept.
     objects: OnceLock<Option<(Vec<Changed>, PoolPermit)>>,
 }
 
