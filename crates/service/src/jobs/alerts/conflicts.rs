@@ -17,7 +17,8 @@ use crate::jobs::JobKind;
 use crate::jobs::sources::{SourceKind, written_filters};
 
 /// Topics that are read at a time, and their approximate size in bytes.
-const CHUNK: (usize, usize) = (1_024, 256 * 1024);
+const CHUNK_ROWS: usize = 1_024;
+const CHUNK_BYTES: usize = 256 * 1024;
 /// The most roles that a warning names.
 const ROLES_NAMED_MAX: usize = 5;
 
@@ -104,12 +105,10 @@ pub fn other_value(snapshot: &StateSnapshot, name: &str, topics: TopicFilter) ->
     let present = AlertKind::select(snapshot.definitions(), Some(name)).next();
     let owned = present.and_then(|(_, alert)| alert.input.place.topics());
     let mut has_more = owned.as_ref() != Some(&topics);
-    let (mut scan, mut rows) = (
-        snapshot.scan(Selection::Filter(topics), Direction::Ascending),
-        Vec::new(),
-    );
+    let mut scan = snapshot.scan(Selection::Filter(topics), Direction::Ascending);
+    let mut rows = Vec::new();
     while has_more {
-        has_more = scan.next_chunk(CHUNK.0, CHUNK.1, &mut rows)?;
+        has_more = scan.next_chunk(CHUNK_ROWS, CHUNK_BYTES, &mut rows)?;
         let is_owned = |topic: &TopicName| owned.as_ref().is_some_and(|owned| owned.matches(topic));
         if let Some((topic, _)) = (rows.drain(..)).find(|(topic, record)| record.alert().is_none() && !is_owned(topic))
         {

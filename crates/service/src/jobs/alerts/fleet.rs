@@ -16,7 +16,8 @@ use crate::objects::{Needs, ObjectRows, Roots};
 use crate::read::lists::Row;
 
 /// Topics that are read at a time, and their approximate size in bytes.
-const CHUNK: (usize, usize) = (128, 256 * 1024);
+const CHUNK_ROWS: usize = 128;
+const CHUNK_BYTES: usize = 256 * 1024;
 /// An object whose topics exceed this is not read further, and cannot be judged. Bytes.
 const READ_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// The memory of one doubt, bytes.
@@ -71,10 +72,12 @@ impl Gathered {
         needs: &Needs,
         mut is_apart: impl FnMut(&Row) -> bool,
     ) -> Result<Self, StoreError> {
-        let (mut scan, mut object) = (ObjectRows::scan(snapshot, root), Self::at(root));
-        let (mut chunk, mut has_more) = (Vec::new(), true);
+        let mut scan = ObjectRows::scan(snapshot, root);
+        let mut object = Self::at(root);
+        let mut chunk = Vec::new();
+        let mut has_more = true;
         while has_more && !object.is_cut() {
-            has_more = scan.next_chunk(usize::MAX, CHUNK.1, &mut chunk)?;
+            has_more = scan.next_chunk(usize::MAX, CHUNK_BYTES, &mut chunk)?;
             for row in chunk.drain(..).filter(|row| !is_apart(row)) {
                 object.rows.push(row, root.len(), needs);
             }
@@ -103,7 +106,7 @@ impl Fleet {
         }
     }
 
-    /// Its approximate memory.
+    /// The approximate memory of the fleet, in bytes.
     pub fn bytes(&self) -> usize {
         let doubt_count: usize = self.judges.iter().map(|judge| judge.doubts.len()).sum();
         self.schedule.bytes() + DOUBT_BYTES * doubt_count
@@ -152,15 +155,20 @@ impl Fleet {
         };
         let scan = turn.snapshot.scan(selection, Direction::Ascending);
         let mut scan = scan.among(std::slice::from_ref(&self.roots.subtrees));
-        let (mut open, mut chunk, mut has_more) = (None::<Gathered>, Vec::new(), true);
-        let (mut count, mut next_us, mut rest) = (0, NEVER, end.filter(|end| range.end.as_ref() != Some(end)));
+        let mut open = None::<Gathered>;
+        let mut chunk = Vec::new();
+        let mut has_more = true;
+        let mut count = 0;
+        let mut next_us = NEVER;
+        let mut rest = end.filter(|end| range.end.as_ref() != Some(end));
         'scan: while has_more {
-            has_more = scan.next_chunk(CHUNK.0, CHUNK.1, &mut chunk)?;
+            has_more = scan.next_chunk(CHUNK_ROWS, CHUNK_BYTES, &mut chunk)?;
             for row in chunk.drain(..) {
                 let root = self.roots.root_of(&row.0);
                 if let Some(mut object) = open.take_if(|open| open.root != root) {
                     let may_have_rows = with_rows.remove(&key_of(&object.root)).is_some();
-                    (count, next_us) = (count + 1, next_us.min(self.judge(turn, &mut object, may_have_rows)?));
+                    next_us = next_us.min(self.judge(turn, &mut object, may_have_rows)?);
+                    count += 1;
                     if is_done(turn, object.rows.read_bytes) || count == RANGE_OBJECTS {
                         rest = Some(root.to_owned());
                         break 'scan;
@@ -174,14 +182,18 @@ impl Fleet {
                 }
             }
         }
+        if let Some(last) = &open {
+            with_rows.remove(&key_of(&last.root));
+        }
         // The rows that are left belong to objects without topics.
-        let last = open.inspect(|last| drop(with_rows.remove(&key_of(&last.root))));
         with_rows.retain(|key, _| rest.as_ref().is_none_or(|rest| *key < key_of(rest)));
-        for mut object in last
+        for mut object in open
             .into_iter()
             .chain(with_rows.values().map(|root| Gathered::at(root)))
         {
-            (count, next_us) = (count + 1, next_us.min(self.judge(turn, &mut object, true)?));
+            next_us = next_us.min(self.judge(turn, &mut object, true)?);
+            count += 1;
+            // These objects are judged in any case, but their work counts.
             is_done(turn, object.rows.read_bytes);
         }
         self.schedule.judged(range, rest.as_deref(), count, next_us);
@@ -194,7 +206,8 @@ impl Fleet {
         snapshot: &StateSnapshot,
         range: &Range,
     ) -> Result<(BTreeMap<String, String>, Option<String>), StoreError> {
-        let (mut roots, bounds) = (BTreeSet::new(), [&range.start, &range.end].map(Option::as_deref));
+        let mut roots = BTreeSet::new();
+        let bounds = [&range.start, &range.end].map(Option::as_deref);
         for judge in self.judges.iter().filter(|judge| has_objects(snapshot, judge)) {
             let found = snapshot.alert_roots(&judge.name, self.roots.levels.into(), bounds, RANGE_OBJECTS + 1)?;
             roots.extend(found.into_iter().map(|root| (key_of(&root), root)));
@@ -204,10 +217,14 @@ impl Fleet {
         Ok((first, roots.next().map(|(_, root)| root).or_else(|| range.end.clone())))
     }
 
-    /// Whether `row` is the topic of an alert, which conditions do not see. That of a judge is added to `written`.
+    /// Whether `row` is the topic of an alert, which conditions do not see. The topic of a judge is added to `written`.
     fn set_apart(&self, (topic, record): &Row, root: &str, written: &mut Vec<(usize, Written)>) -> bool {
         let own = self.by_topic.get(below(topic, root));
-        written.extend(own.and_then(|at| Some((*at, self.judges.get(*at)?.written(record)))));
+        if let Some(&at) = own
+            && let Some(judge) = self.judges.get(at)
+        {
+            written.push((at, judge.written(record)));
+        }
         own.is_some() || record.alert().is_some()
     }
 
@@ -215,10 +232,14 @@ impl Fleet {
     fn judge(&mut self, turn: &mut Turn, object: &mut Gathered, may_have_rows: bool) -> Result<u64, StoreError> {
         let root = &object.root;
         if object.is_cut() {
+            // The reading has ended early, perhaps before the topics of the alerts.
             object.written.clear();
             for (at, judge) in self.judges.iter().enumerate() {
-                let record = alert_topic(root, &judge.below).map(|topic| turn.snapshot.get(&topic));
-                (object.written).extend(record.transpose()?.flatten().map(|record| (at, judge.written(&record))));
+                if let Some(topic) = alert_topic(root, &judge.below)
+                    && let Some(record) = turn.snapshot.get(&topic)?
+                {
+                    object.written.push((at, judge.written(&record)));
+                }
             }
         }
         let read = |snapshot: &StateSnapshot, needs: &Needs| {
@@ -226,7 +247,7 @@ impl Fleet {
                 |(topic, record): &Row| record.alert().is_some() || self.by_topic.contains_key(below(topic, root));
             Gathered::read(snapshot, root, needs, is_apart)
         };
-        let decide = |turn: &mut Turn, (judge, at): (&mut Judge, usize), parsed: Option<&Folded>| {
+        let decide = |turn: &mut Turn, judge: &mut Judge, at: usize, parsed: Option<&Folded>| {
             let written = object.written.iter().find(|(own, _)| *own == at);
             let stored = Stored {
                 may_have_row: may_have_rows && has_objects(&turn.snapshot, judge),
@@ -238,17 +259,17 @@ impl Fleet {
         object.with_object(|whole| match whole {
             // The topics that one alert needs may be too large, and those of the others not.
             Some(whole) if whole.fit() != Fit::Needed && !object.is_cut() => {
-                judges.try_fold(NEVER, |next_us, judge| {
-                    let parser = Parser::of([&judge.0.rule].into_iter());
+                judges.try_fold(NEVER, |next_us, (judge, at)| {
+                    let parser = Parser::of([&judge.rule].into_iter());
                     let own = read(&turn.snapshot, &Needs::only(parser.children()))?;
                     let parsed = own.with_object(|own| own.map(|own| parser.parse(own)));
-                    Ok(next_us.min(decide(turn, judge, parsed.as_ref())?))
+                    Ok(next_us.min(decide(turn, judge, at, parsed.as_ref())?))
                 })
             }
             whole => {
                 let parsed = whole.map(|whole| self.parser.parse(whole));
-                judges.try_fold(NEVER, |next_us, judge| {
-                    Ok(next_us.min(decide(turn, judge, parsed.as_ref())?))
+                judges.try_fold(NEVER, |next_us, (judge, at)| {
+                    Ok(next_us.min(decide(turn, judge, at, parsed.as_ref())?))
                 })
             }
         })

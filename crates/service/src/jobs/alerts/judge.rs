@@ -23,9 +23,9 @@ pub(super) struct Turn {
     pub snapshot: StateSnapshot,
     /// The snapshot has all writes before this log time, microseconds.
     pub now_us: u64,
-    /// By alert and root. An object can be judged twice in a turn, with the same result.
+    /// The transitions, by alert and root. An object can be judged twice in a turn, with the same result.
     pub transitions: BTreeMap<String, BTreeMap<String, Transition>>,
-    /// Of `transitions`.
+    /// The size of `transitions`.
     pub bytes: usize,
 }
 
@@ -49,7 +49,7 @@ pub(super) struct Judge {
     begun_us: u64,
 }
 
-/// What is stored about one object of an alert.
+/// The stored facts about one object of an alert.
 pub(super) struct Stored {
     /// `false` if the object is known to have no row.
     pub may_have_row: bool,
@@ -122,7 +122,9 @@ impl Judge {
             Written::Other => planted(Bug::UnseenForgery),
         };
         if next != state || is_moved || !is_right {
-            let payload = match (raised.filter(|_| written != Written::Alert), self.rule.selected()) {
+            let payload = match (raised, self.rule.selected()) {
+                // A topic that the alert has written keeps its first values.
+                _ if written == Written::Alert => None,
                 (None, _) => None,
                 (Some(raised), None) => Some(self.rule.payload(raised.since_us, None)),
                 (Some(raised), Some(children)) => {
@@ -137,8 +139,10 @@ impl Judge {
             };
             turn.push(&self.name, transition);
         }
-        let due_us = next.and_then(|next| self.wait.due_us(next));
-        let due_us = due_us.filter(|_| verdict == Verdict::Holds);
+        let due_us = match next {
+            Some(next) if verdict == Verdict::Holds => self.wait.due_us(next),
+            _ => None,
+        };
         Ok(review_at_us.into_iter().chain(due_us).min().unwrap_or(NEVER))
     }
 
@@ -161,7 +165,8 @@ impl Judge {
             (Verdict::Holds, None) if alert_topic(root, &self.below).is_none() => judgement.verdict = Verdict::Doubt,
             (Verdict::Holds, _) if !is_raised && self.wait.outage_end_us > 0 => {
                 if let Some(at_us) = self.expiry_after_outage(turn, root, object)? {
-                    (judgement.verdict, judgement.review_at_us) = (Verdict::Ends, Some(at_us));
+                    judgement.verdict = Verdict::Ends;
+                    judgement.review_at_us = Some(at_us);
                 }
             }
             (Verdict::Ends | Verdict::Lingers, Some(state)) => {
@@ -181,7 +186,8 @@ impl Judge {
     /// A value that the conditions read may have expired because of the last outage. Its lifetime then counts from the end of that outage, as
     /// its age would. Returns the end of such a lifetime, if it is still to come.
     fn expiry_after_outage(&self, turn: &Turn, root: &str, object: &Folded) -> Result<Option<u64>, StoreError> {
-        let (end_us, mut latest_us) = (self.wait.outage_end_us, 0);
+        let end_us = self.wait.outage_end_us;
+        let mut latest_us = 0;
         for names in self.rule.missing_paths(object, false) {
             if let Some(tombstone) = turn.snapshot.last_deletion_at(root, &names)?
                 && (tombstone.timestamp_us..=tombstone.deleted_at_us).contains(&end_us)

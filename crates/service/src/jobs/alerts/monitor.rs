@@ -17,7 +17,8 @@ use crate::objects::Roots;
 use crate::read::record::weight;
 
 /// Changes that are read at a time, and their approximate size in bytes.
-const CHUNK: (usize, usize) = (512, 256 * 1024);
+const CHUNK_ROWS: usize = 512;
+const CHUNK_BYTES: usize = 256 * 1024;
 /// The objects that a turn judges because they have changed, and those that it judges because they are due. A kibibyte counts as one more.
 const CHANGED_WEIGHT: usize = 8_192;
 const DUE_WEIGHT: usize = 4_096;
@@ -37,7 +38,7 @@ pub(super) type Assigned = BTreeMap<String, AlertJob>;
 pub(super) struct Monitor {
     /// The revision and the end of the last outage, for each alert that it follows.
     followed: BTreeMap<String, (u64, u64)>,
-    /// By their filters, each with the time at which it was made.
+    /// The fleets by their filters, each with the time at which it was made.
     fleets: BTreeMap<TopicFilter, (Fleet, u64)>,
     /// The alerts that cannot run, with the reasons.
     errors: BTreeMap<String, String>,
@@ -47,7 +48,8 @@ pub(super) struct Monitor {
     position: MessagePosition,
     scan: ChangeScan,
     /// The revision and the time at which it last had no change left.
-    caught_up: (u64, u64),
+    caught_up_revision: u64,
+    caught_up_us: u64,
 }
 
 fn version_of(alert: &AlertJob) -> (u64, u64) {
@@ -66,10 +68,10 @@ impl Monitor {
 
     /// Records that there was no work at `now_us`.
     pub const fn rest(&mut self, now_us: u64) {
-        self.caught_up.1 = now_us;
+        self.caught_up_us = now_us;
     }
 
-    /// Its approximate memory.
+    /// The approximate memory of all fleets, in bytes.
     pub fn bytes(&self) -> usize {
         self.fleets().map(Fleet::bytes).sum()
     }
@@ -83,6 +85,7 @@ impl Monitor {
     /// # Errors
     /// The store cannot be read. The monitor must not be used afterwards.
     pub fn work(&mut self, assigned: &Assigned, turn: &mut Turn, may_judge: bool) -> Result<(), StoreError> {
+        // Without all deletions, the changes no longer lead to the present. New fleets judge all objects.
         if !turn.snapshot.has_deletions_after(self.position) {
             *self = Self::default();
         }
@@ -101,42 +104,49 @@ impl Monitor {
     /// The transitions of `roots` have not taken effect.
     pub fn retry(&mut self, alert: &AlertJob, roots: &[String], now_us: u64) {
         if let Some((fleet, _)) = self.fleets.get_mut(&alert.input.place.roots) {
-            roots.iter().for_each(|root| fleet.schedule.note(root, now_us));
+            for root in roots {
+                fleet.schedule.note(root, now_us);
+            }
         }
     }
 
     /// The progress of `alert`, whose last report is `reported`.
     pub fn progress(&self, name: &str, alert: &AlertJob, reported: &AlertProgress, now_us: u64) -> AlertProgress {
-        let Some((fleet, made_us)) = self
-            .fleets
-            .get(&alert.input.place.roots)
-            .filter(|_| !self.errors.contains_key(name))
-        else {
-            let error = self.errors.get(name).cloned();
+        if let Some(error) = self.errors.get(name) {
             return AlertProgress {
-                state: error.as_ref().map_or(JobState::Running, |_| JobState::Waiting),
-                error,
+                state: JobState::Waiting,
+                error: Some(error.clone()),
+                ..reported.clone()
+            };
+        }
+        let Some((fleet, made_us)) = self.fleets.get(&alert.input.place.roots) else {
+            return AlertProgress {
+                state: JobState::Running,
+                error: None,
                 ..reported.clone()
             };
         };
         let earliest_us = fleet.schedule.earliest_us();
-        let lag_us = now_us.saturating_sub(earliest_us.min(self.caught_up.1));
+        let lag_us = now_us.saturating_sub(earliest_us.min(self.caught_up_us));
         let judge = fleet.judges.iter().find(|judge| judge.name == name);
-        let has_judged_all = judge.filter(|_| earliest_us > *made_us);
+        // All objects were due when the fleet was made, so the doubts are complete once none of those is left.
+        let mismatched = match judge {
+            Some(judge) if earliest_us > *made_us => Some(judge.doubts.len() as u64),
+            _ => None,
+        };
         AlertProgress {
             state: JobState::Running,
             error: None,
-            starting: reported.starting && has_judged_all.is_none(),
-            mismatched: has_judged_all.map_or(reported.mismatched, |judge| judge.doubts.len() as u64),
+            starting: reported.starting && mismatched.is_none(),
+            mismatched: mismatched.unwrap_or(reported.mismatched),
             lag_s: if lag_us < LAG_MIN_US { 0 } else { lag_us / 1_000_000 },
         }
     }
 
     fn catch_up(&mut self, turn: &Turn) {
-        (self.position, self.caught_up) = (
-            MessagePosition::end_of(turn.snapshot.revision),
-            (turn.snapshot.revision, turn.now_us),
-        );
+        self.position = MessagePosition::end_of(turn.snapshot.revision);
+        self.caught_up_revision = turn.snapshot.revision;
+        self.caught_up_us = turn.now_us;
     }
 
     /// Makes the fleets again whose alerts have changed.
@@ -162,13 +172,17 @@ impl Monitor {
             if !alert.input.is_deleted && !self.fleets.contains_key(roots) && !self.errors.contains_key(name) {
                 match Judge::new(name, alert, now_us) {
                     Ok(judge) => missing.entry(roots).or_default().push(judge),
-                    Err(error) => drop(self.errors.insert(name.clone(), error)),
+                    Err(error) => {
+                        self.errors.insert(name.clone(), error);
+                    }
                 }
             }
         }
         for (filter, judges) in missing {
-            let fleet = Roots::of(filter.clone()).map(|roots| Fleet::new(roots, judges, now_us));
-            self.fleets.extend(fleet.map(|fleet| (filter.clone(), (fleet, now_us))));
+            if let Some(roots) = Roots::of(filter.clone()) {
+                self.fleets
+                    .insert(filter.clone(), (Fleet::new(roots, judges, now_us), now_us));
+            }
         }
         self.followed = (assigned.iter().map(|(name, alert)| (name.clone(), version_of(alert)))).collect();
     }
@@ -183,8 +197,12 @@ impl Monitor {
                 continue;
             }
             for root in roots {
-                let (state, payload) = (None, None);
-                turn.push(first.key(), Transition { root, state, payload });
+                let cleared = Transition {
+                    root,
+                    state: None,
+                    payload: None,
+                };
+                turn.push(first.key(), cleared);
             }
             break;
         }
@@ -193,16 +211,17 @@ impl Monitor {
 
     fn judge_changed(&mut self, turn: &mut Turn) -> Result<(), StoreError> {
         let filters = Vec::from_iter(self.fleets().map(|fleet| fleet.roots.subtrees.clone()));
-        let (mut judged, mut done) = (BTreeSet::new(), 0);
+        let mut judged = BTreeSet::new();
+        let mut done = 0;
         let bytes_max = turn.bytes + TRANSITION_BYTES;
         while self.position < MessagePosition::end_of(turn.snapshot.revision) && !filters.is_empty() {
             let changes = self
                 .scan
-                .read(&turn.snapshot, &filters, self.position, CHUNK.0, CHUNK.1)?;
+                .read(&turn.snapshot, &filters, self.position, CHUNK_ROWS, CHUNK_BYTES)?;
             done += 1 + changes.passed_count / 8;
             for change in &changes.rows {
                 for ((fleet, _), at) in self.fleets.values_mut().zip(0_usize..) {
-                    if let Some(root) = fleet.concerned(change, self.caught_up.0)
+                    if let Some(root) = fleet.concerned(change, self.caught_up_revision)
                         && judged.insert((at, root.to_owned()))
                     {
                         done += weight(1, fleet.judge_changed(turn, root)?);
@@ -227,9 +246,11 @@ impl Monitor {
         let mut fleets = Vec::from_iter(self.fleets.values_mut().map(|(fleet, _)| fleet));
         fleets.retain(|fleet| fleet.schedule.earliest_us() <= turn.now_us);
         // Each has its share, so that the start of a large fleet does not delay the others.
-        let (weight_max, share_bytes) = (DUE_WEIGHT / fleets.len().max(1), TRANSITION_BYTES / fleets.len().max(1));
+        let weight_max = DUE_WEIGHT / fleets.len().max(1);
+        let share_bytes = TRANSITION_BYTES / fleets.len().max(1);
         for fleet in fleets {
-            let (mut done, bytes_max) = (0, turn.bytes + share_bytes);
+            let mut done = 0;
+            let bytes_max = turn.bytes + share_bytes;
             let mut is_done = |turn: &Turn, read_bytes| {
                 done += weight(1, read_bytes);
                 done >= weight_max || turn.bytes >= bytes_max
@@ -238,7 +259,9 @@ impl Monitor {
             starts.reverse();
             while let Some(start) = starts.pop() {
                 let range = fleet.schedule.range(start);
-                starts.extend(fleet.judge_range(turn, &range, &mut is_done)?.map(Some));
+                if let Some(rest) = fleet.judge_range(turn, &range, &mut is_done)? {
+                    starts.push(Some(rest));
+                }
                 if is_done(turn, 0) {
                     break;
                 }

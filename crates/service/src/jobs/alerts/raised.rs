@@ -19,7 +19,8 @@ use crate::objects::QueryError;
 use crate::read::lists::ListError;
 
 /// Topics that are read with one permit, and their approximate size in bytes.
-const CHUNK: (usize, usize) = (2_048, 256 * 1024);
+const CHUNK_ROWS: usize = 2_048;
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// The payload of an alert topic.
 #[derive(Deserialize)]
@@ -50,10 +51,8 @@ impl Alerts {
             now: self.layers.replica.log_time_us(),
             ..RaisedAlerts::default()
         };
-        let (pages, mut oldest) = (
-            &self.layers.broker.budgets().pages,
-            BinaryHeap::<(String, TopicName)>::new(),
-        );
+        let pages = &self.layers.broker.budgets().pages;
+        let mut oldest = BinaryHeap::<(String, TopicName)>::new();
         let alerts = snapshot.definitions().alerts.iter();
         for (name, alert) in alerts.filter(|(name, _)| only.is_none_or(|only| only == *name)) {
             let Some(topics) = alert.input.place.topics() else {
@@ -65,11 +64,13 @@ impl Alerts {
             let mut scan = readable.narrow(snapshot.scan(Selection::Filter(topics), Direction::Ascending));
             let mut has_more = alert.input.raised > 0 && !filters.is_empty();
             while has_more {
-                let (permit, name) = (pages.take_soon(access).await?, name.clone());
+                let permit = pages.take_soon(access).await?;
+                let name = name.clone();
                 let found;
                 (found, scan) = blocking::run_in_background(move || {
-                    let (_permit, mut rows) = (permit, Vec::new());
-                    let read = scan.next_chunk(CHUNK.0, CHUNK.1, &mut rows);
+                    let _permit = permit;
+                    let mut rows = Vec::new();
+                    let read = scan.next_chunk(CHUNK_ROWS, CHUNK_BYTES, &mut rows);
                     rows.retain(|(_, record)| record.alert() == Some(&name));
                     let keys = (rows.iter())
                         .filter_map(|(topic, record)| Some((payload_of(record)?.since.to_owned(), topic.detach())));
@@ -80,6 +81,7 @@ impl Alerts {
                 (has_more, keys) = found.map_err(ListError::from)?;
                 answer.count += keys.len() as u64;
                 oldest.extend(keys);
+                // The top of the heap is the latest alert.
                 while oldest.len() > limit {
                     oldest.pop();
                 }
@@ -87,13 +89,13 @@ impl Alerts {
         }
         let permit = pages.take_soon(access).await?;
         blocking::run_in_background(move || {
-            let (_permit, mut bytes) = (permit, 0);
+            let _permit = permit;
+            let mut bytes = 0;
             for (_, topic) in oldest.into_sorted_vec() {
-                let Some(record) = snapshot
-                    .get(&topic)
-                    .map_err(ListError::from)?
-                    .filter(|_| bytes < RESULT_BYTES_MAX)
-                else {
+                if bytes >= RESULT_BYTES_MAX {
+                    break;
+                }
+                let Some(record) = snapshot.get(&topic).map_err(ListError::from)? else {
                     break;
                 };
                 bytes += 2 * topic.len() + record.payload_bytes().len();
@@ -106,7 +108,8 @@ impl Alerts {
 }
 
 fn item(snapshot: &StateSnapshot, topic: &TopicName, record: &TopicRecord) -> Option<RaisedAlert> {
-    let (name, payload) = (record.alert()?, payload_of(record)?);
+    let name = record.alert()?;
+    let payload = payload_of(record)?;
     let below = &snapshot.definitions().alerts.get(name)?.input.place.below;
     Some(RaisedAlert {
         alert: name.to_owned(),

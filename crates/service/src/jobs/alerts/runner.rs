@@ -33,7 +33,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The shortest time between two reports of the same alerts.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// The most transitions in one command, and their approximate size in bytes.
-const COMMAND_MAX: (usize, usize) = (512, 128 * 1024);
+const COMMAND_TRANSITIONS_MAX: usize = 512;
+const COMMAND_BYTES_MAX: usize = 128 * 1024;
 /// A clock that has gone back by less than this stands still, microseconds.
 const CLOCK_SLACK_US: u64 = 1_000_000;
 
@@ -84,12 +85,11 @@ impl Runner<'_> {
     async fn take_turn(&mut self) -> bool {
         self.advance_clock(self.layers.replica.log_time_us());
         let may_judge = self.follow_refusal();
-        let (assigned, revision) = (
-            self.assigned(&self.layers.replica.definitions()),
-            self.layers.replica.applied().revision,
-        );
+        let assigned = self.assigned(&self.layers.replica.definitions());
+        let revision = self.layers.replica.applied().revision;
         if assigned.is_empty() {
-            (self.monitor, self.error) = (Monitor::default(), None);
+            self.monitor = Monitor::default();
+            self.error = None;
             return false;
         }
         if !self.monitor.has_work(&assigned, revision, self.now_us) {
@@ -106,13 +106,15 @@ impl Runner<'_> {
         if snapshot.log_time_us > self.now_us || self.layers.replica.log_time_us() + CLOCK_SLACK_US < self.now_us {
             self.advance_clock(snapshot.log_time_us);
         }
-        let (assigned, revision) = (self.assigned(snapshot.definitions()), snapshot.revision);
+        let assigned = self.assigned(snapshot.definitions());
+        let revision = snapshot.revision;
         let mut turn = Turn {
             snapshot,
             now_us: self.now_us,
             transitions: BTreeMap::new(),
             bytes: 0,
         };
+        // After an error the monitor is void, and the next turn begins with a new one.
         let mut monitor = std::mem::take(&mut self.monitor);
         let (worked, assigned) = blocking::run(move || {
             let worked = monitor.work(&assigned, &mut turn, may_judge);
@@ -121,14 +123,16 @@ impl Runner<'_> {
         .await;
         match worked {
             Ok((monitor, transitions)) => {
-                (self.monitor, self.error) = (monitor, None);
+                self.monitor = monitor;
+                self.error = None;
                 let is_complete = self.commit(&assigned, transitions).await;
                 is_complete && may_judge && self.monitor.has_work(&assigned, revision, self.now_us)
             }
             Err(error) => {
-                if self.error.replace(error.to_string()).is_none() {
+                if self.error.is_none() {
                     tracing::error!(%error, "alerts cannot read the state");
                 }
+                self.error = Some(error.to_string());
                 false
             }
         }
@@ -137,7 +141,8 @@ impl Runner<'_> {
     /// After a reset of the cluster's time, the schedules are void.
     fn advance_clock(&mut self, now_us: u64) {
         if now_us + CLOCK_SLACK_US < self.now_us {
-            (self.monitor, self.now_us) = (Monitor::default(), now_us);
+            self.monitor = Monitor::default();
+            self.now_us = now_us;
             self.refused_until_us = self.refused_until_us.min(now_us);
         }
         self.now_us = self.now_us.max(now_us);
@@ -176,7 +181,8 @@ impl Runner<'_> {
         }
         let is_timely = self.is_time_logged();
         let mut writes = Vec::new();
-        let (mut is_complete, mut is_unknown) = (true, false);
+        let mut is_complete = true;
+        let mut is_unknown = false;
         for (name, objects) in transitions {
             let Some(alert) = assigned.get(&name) else { continue };
             for objects in commands_of(objects.into_values()) {
@@ -200,6 +206,7 @@ impl Runner<'_> {
             is_complete &= count > 0;
             is_unknown |= matches!(reply, Err(ProposeError::Unknown(_)));
         }
+        // A command with an unknown outcome must not take effect after the snapshot of the next turn.
         while is_unknown {
             sleep(INTERVAL).await;
             is_unknown = !self.pass_barrier(assigned).await;
@@ -238,7 +245,8 @@ impl Runner<'_> {
     /// Stores the reports that have changed. The end of a start is reported at once, and so is the end of a long refusal, which a
     /// restarted node does not know.
     async fn report(&mut self) {
-        let (is_due, mut writes) = (self.reported_at.elapsed() >= REPORT_INTERVAL, Vec::new());
+        let is_due = self.reported_at.elapsed() >= REPORT_INTERVAL;
+        let mut writes = Vec::new();
         let definitions = self.layers.replica.definitions();
         let assigned = self.assigned(&definitions);
         for (name, alert) in assigned.iter().filter(|(_, alert)| !alert.input.is_deleted) {
@@ -272,11 +280,12 @@ impl Runner<'_> {
 }
 
 fn commands_of(objects: impl Iterator<Item = Transition>) -> Vec<Vec<Transition>> {
-    let (mut commands, mut bytes) = (Vec::<Vec<_>>::new(), 0);
+    let mut commands = Vec::<Vec<_>>::new();
+    let mut bytes = 0;
     for object in objects {
         bytes += object.bytes();
         match commands.last_mut() {
-            Some(last) if last.len() < COMMAND_MAX.0 && bytes <= COMMAND_MAX.1 => last.push(object),
+            Some(last) if last.len() < COMMAND_TRANSITIONS_MAX && bytes <= COMMAND_BYTES_MAX => last.push(object),
             _ => {
                 bytes = object.bytes();
                 commands.push(vec![object]);

@@ -17,9 +17,9 @@ pub(super) const NEVER: u64 = u64::MAX;
 
 /// See the module. Times are log times, microseconds.
 pub(super) struct Schedule {
-    /// By the [key](key_of) at which each range begins. Invariant: it has the empty key.
+    /// The time at which each range is due, by the [key](key_of) at which it begins. Invariant: it has the empty key.
     due_us: BTreeMap<String, u64>,
-    /// No range is due earlier.
+    /// Invariant: no range is due earlier, except between [`judged`](Self::judged) and [`settle`](Self::settle).
     earliest_us: u64,
 }
 
@@ -53,7 +53,7 @@ impl Schedule {
         self.earliest_us
     }
 
-    /// Its approximate memory.
+    /// The approximate memory of the schedule, in bytes.
     pub fn bytes(&self) -> usize {
         self.due_us.len() * (RANGE_BYTES + self.due_us.keys().next_back().map_or(0, String::len))
     }
@@ -75,6 +75,12 @@ impl Schedule {
         }
         let mut due = Vec::from_iter(self.due_us.iter().filter(|(_, due_us)| **due_us <= now_us));
         due.sort_by_key(|(_, due_us)| **due_us);
+        if let Some((_, first_us)) = due.first() {
+            assert!(
+                **first_us >= self.earliest_us,
+                "no range is due before the earliest time"
+            );
+        }
         due.iter()
             .map(|(key, _)| (!key.is_empty()).then(|| root_of(key)))
             .collect()
@@ -95,13 +101,19 @@ impl Schedule {
         let start = range.start.as_deref().unwrap_or_default();
         let former_us = self.due_us.insert(key_of(start), next_us);
         match rest {
-            Some(rest) => self.due_us.extend(former_us.map(|due_us| (key_of(rest), due_us))),
+            Some(rest) => {
+                if let Some(former_us) = former_us {
+                    self.due_us.insert(key_of(rest), former_us);
+                }
+            }
             None if count < RANGE_OBJECTS_MIN && !start.is_empty() => {
+                // The range before takes over its objects, and their time.
                 self.due_us.remove(&key_of(start));
                 self.note(start, next_us);
             }
             None => {}
         }
+        assert!(self.due_us.contains_key(""), "each root is in a range");
     }
 
     /// Finds the earliest time again, after some ranges were [judged](Self::judged).
