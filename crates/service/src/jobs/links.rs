@@ -12,9 +12,9 @@ pub use crate::jobs::link_name::LinkName;
 use crate::jobs::sinks::{SinkDefinition, SinkKind};
 use crate::jobs::sources::{SourceDefinition, SourceKind};
 
-/// The Keep Alive of a new link that names none, seconds. That of a Mosquitto bridge is the same.
+/// The Keep Alive of a new link that names none, seconds. A Mosquitto bridge has the same.
 pub const KEEP_ALIVE_S: u16 = 60;
-/// The same for a link that version 0.5 has added.
+/// The Keep Alive of such a link that version 0.5 has added.
 const KEEP_ALIVE_OF_0_5_S: u16 = 30;
 
 /// A client identifier of 22 letters and digits, which every broker must accept [MQTT-3.1.3-5]. `hex` is random.
@@ -26,15 +26,15 @@ pub fn client_id_of(hex: &str) -> String {
 /// The facts about a link that concern its connection.
 #[derive(Debug, Clone)]
 pub struct Link {
-    /// Its kind and name.
+    /// The kind and the name of the link.
     pub name: LinkName,
-    /// Its broker.
+    /// The other broker.
     pub url: BrokerUrl,
-    /// Its identifier there.
+    /// The client identifier at that broker.
     pub client_id: String,
-    /// Its settings.
+    /// The settings of the connection.
     pub settings: LinkSettings,
-    /// Its Keep Alive if no link of its connection names one, seconds.
+    /// The Keep Alive if no link of its connection names one, seconds.
     pub default_keep_alive_s: u16,
     /// The node to which it is assigned, or 0.
     pub node_id: u64,
@@ -75,7 +75,8 @@ impl Link {
     }
 
     const fn in_row<I>(mut self, row: &Job<I>) -> Self {
-        (self.node_id, self.is_paused) = (row.node_id, row.is_paused);
+        self.node_id = row.node_id;
+        self.is_paused = row.is_paused;
         self
     }
 

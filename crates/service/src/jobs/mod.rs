@@ -110,7 +110,8 @@ pub trait JobKind: Sync + 'static {
     /// The command for `change` of `job`. It has no effect if the job was set meanwhile.
     #[must_use]
     fn command(name: &str, job: &Job<Self::Input>, change: JobChange) -> Self::Command {
-        let (name, revision) = (name.to_owned(), job.revision);
+        let name = name.to_owned();
+        let revision = job.revision;
         Self::complete(&job.input, ChangeJob { name, revision, change })
     }
 
@@ -141,7 +142,8 @@ pub trait JobKind: Sync + 'static {
             } else {
                 JobState::Running
             };
-            (*status.error, *status.next_try_at) = (None, None);
+            *status.error = None;
+            *status.next_try_at = None;
         }
         Self::refresh(&mut report, job, definition, is_former);
         report
@@ -185,7 +187,8 @@ impl JobStatus<'_> {
     /// Records that the job works. Returns whether it had failed before.
     #[must_use]
     pub fn recover(self) -> bool {
-        (*self.state, *self.next_try_at) = (JobState::Running, None);
+        *self.state = JobState::Running;
+        *self.next_try_at = None;
         self.error.take().is_some()
     }
 }
@@ -225,7 +228,8 @@ impl<K: JobKind> Assignment<K> {
     /// # Errors
     /// This node has no contact with a quorum.
     pub async fn confirm(&self) -> Result<Option<StateSnapshot>, ReadError> {
-        Ok(Some(self.node.read().await?).filter(|snapshot| self.is_valid_in(snapshot)))
+        let snapshot = self.node.read().await?;
+        Ok(self.is_valid_in(&snapshot).then_some(snapshot))
     }
 
     /// Waits until the reports of this node's earlier runner have taken effect or failed, and returns the row after them. `None` if that is
@@ -238,7 +242,10 @@ impl<K: JobKind> Assignment<K> {
         };
         let barrier = K::command(&self.name, &no_job, JobChange::Report(self.node.id(), Bytes::new()));
         self.node.write(barrier.into()).await.ok()?;
-        let snapshot = Some(self.node.snapshot()).filter(|snapshot| self.is_valid_in(snapshot))?;
+        let snapshot = self.node.snapshot();
+        if !self.is_valid_in(&snapshot) {
+            return None;
+        }
         K::all(snapshot.definitions()).get(&self.name).cloned()
     }
 

@@ -120,10 +120,13 @@ impl JobKind for SourceKind {
 
     fn refresh(report: &mut SourceReport, _: &SourceJob, definition: &SourceDefinition, is_former: bool) {
         if is_former {
-            (report.progress.connected, report.progress.failing_since) = (None, None);
+            report.progress.connected = None;
+            report.progress.failing_since = None;
             report.progress.displaced = None;
         }
-        if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
+        // An operator has run the source, which acknowledges its gap.
+        if report.runs != definition.runs {
+            report.runs = definition.runs;
             report.progress.gap = None;
         }
     }

@@ -33,7 +33,11 @@ pub fn describe(name: &str, job: &Job) -> api::Job {
             ..settings
         },
         restored: SyncKind::is_restored(job),
-        node: node_of(job).filter(|_| progress.state != JobState::Done),
+        node: if progress.state == JobState::Done {
+            None
+        } else {
+            node_of(job)
+        },
         progress,
         warnings: Vec::new(),
     }
@@ -74,7 +78,9 @@ impl JobKind for SyncKind {
 
     fn refresh(SyncReport { progress, .. }: &mut SyncReport, _: &Job, _: &JobSettings, is_former: bool) {
         if is_former {
-            (progress.in_sync, progress.push.pending, progress.pull.pending) = (None, None, None);
+            progress.in_sync = None;
+            progress.push.pending = None;
+            progress.pull.pending = None;
         }
     }
 

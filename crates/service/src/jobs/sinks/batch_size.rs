@@ -81,14 +81,13 @@ impl BatchSize {
     /// next batch is smaller.
     pub fn fail(&mut self, attempt: Attempt, is_refusal: bool) -> bool {
         let (first, last) = attempt.keys;
-        let is_repeated = self
-            .suspect_through
-            .replace(last)
-            .is_some_and(|suspect| first <= suspect);
+        let is_repeated = self.suspect_through.is_some_and(|suspect| first <= suspect);
+        self.suspect_through = Some(last);
         let probed = self.ceiling.filter(|ceiling| attempt.items >= ceiling.items);
         if attempt.items <= 1 {
             // The size was not the cause, so it may rise as soon as the target works again.
-            (self.items, self.ceiling) = (Some(1), None);
+            self.items = Some(1);
+            self.ceiling = None;
             return false;
         }
         if !(is_refusal || is_repeated || probed.is_some() || attempt.took >= SLOW) {
@@ -97,7 +96,8 @@ impl BatchSize {
         let patience = probed.map_or(PATIENCE_MIN, |probed| {
             (probed.patience * PATIENCE_FACTOR).min(PATIENCE_MAX)
         });
-        let (items, failed_after_ms) = (attempt.items, attempt.took.as_millis() as u64);
+        let items = attempt.items;
+        let failed_after_ms = attempt.took.as_millis() as u64;
         self.ceiling = Some(Ceiling {
             items: items - items % 2,
             failed_after_ms,

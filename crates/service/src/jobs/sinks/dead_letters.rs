@@ -55,11 +55,13 @@ pub fn find(
     through: u64,
     count_max: usize,
 ) -> Result<Vec<TopicName>, StoreError> {
-    let (mut dead_letters, mut other_count) = (BTreeMap::new(), 0);
+    let mut dead_letters = BTreeMap::new();
+    let mut other_count = 0;
     let subtrees = subtrees_of(snapshot, owner).into_iter();
     // No dead letter fits beneath a subtree that is no valid filter.
     for filter in subtrees.filter_map(|subtree| TopicFilter::parse(&format!("{subtree}/#")).ok()) {
-        let (mut scan, mut has_more) = (snapshot.scan(Selection::Filter(filter), Direction::Ascending), true);
+        let mut scan = snapshot.scan(Selection::Filter(filter), Direction::Ascending);
+        let mut has_more = true;
         while has_more && dead_letters.len() < count_max && other_count < OTHERS_MAX {
             let mut rows = Vec::new();
             has_more = scan.next_chunk((count_max - dead_letters.len()).min(CHUNK_ROWS), CHUNK_BYTES, &mut rows)?;

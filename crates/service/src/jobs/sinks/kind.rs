@@ -69,15 +69,20 @@ impl JobKind for SinkKind {
         report.was_run_by_0_5.get_or_insert_with(|| is_since_0_5(&sink.report));
         let progress = &mut report.progress;
         if is_former {
-            (progress.refused, progress.displaced, progress.route) = (None, None, definition.route);
+            progress.refused = None;
+            progress.displaced = None;
+            progress.route = definition.route;
             progress.loop_at = None;
             progress
                 .failing
                 .take_if(|item| !sink.is_paused || definition.skip.as_ref() == Some(&item.cursor));
         }
-        if std::mem::replace(&mut report.runs, definition.runs) != definition.runs {
+        // An operator has run the sink, which acknowledges its gap.
+        if report.runs != definition.runs {
+            report.runs = definition.runs;
             progress.gap = None;
-            if !std::mem::take(&mut report.convergence.refused).is_empty() {
+            if !report.convergence.refused.is_empty() {
+                report.convergence.refused.clear();
                 report.convergence.runs.clear();
             }
         }

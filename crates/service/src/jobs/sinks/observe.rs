@@ -103,17 +103,16 @@ impl Sinks {
         let of_sink = |(name, sink): (&String, &Sink)| {
             let sink = &self.up_to_date(name, sink);
             let (mut described, mut offset) = describe_in(snapshot, name, sink);
-            let (reader, mut oldest_at) = (
-                ItemReader::new(&self.layers.broker, name, sink, &described.settings),
-                None,
-            );
+            let reader = ItemReader::new(&self.layers.broker, name, sink, &described.settings);
+            let mut oldest_at = None;
             for _ in 0..batches {
                 let batch = reader.read(snapshot, offset, BATCH_ITEMS_MAX, ages.now_us, ages)?;
                 described.waiting += match described.settings.mode {
                     SinkMode::Messages => waiting_count(snapshot, name, sink, &batch)?,
                     SinkMode::State => batch.items.len() as u64,
                 };
-                (offset, described.waiting_is_partial) = (batch.next, batch.has_more);
+                offset = batch.next;
+                described.waiting_is_partial = batch.has_more;
                 oldest_at = oldest_at.or(batch.oldest_at_us);
                 if !batch.has_more {
                     break;
@@ -121,7 +120,10 @@ impl Sinks {
             }
             described.letters_topic = dead_letters::subtree_of_sink(snapshot, name);
             let progress = &mut described.progress;
-            progress.oldest_at = oldest_at.or(progress.oldest_at.filter(|_| described.waiting_is_partial));
+            // The reported time stays only if the batches have ended before the first waiting item.
+            if oldest_at.is_some() || !described.waiting_is_partial {
+                progress.oldest_at = oldest_at;
+            }
             let oldest_s = progress.oldest_s(ages.now_us);
             if described.settings.mode == SinkMode::Messages && oldest_s >= ESTIMATE_S {
                 described.left_s = Some(self.left_s(snapshot, name, sink, oldest_s));
@@ -148,7 +150,9 @@ impl Sinks {
         tokio::time::sleep(FIRST_COUNT_DELAY).await;
         loop {
             if !replica.definitions().sinks.is_empty() {
-                let (sinks, snapshot, ages) = (Arc::clone(&self), replica.snapshot(), groups.ages());
+                let sinks = Arc::clone(&self);
+                let snapshot = replica.snapshot();
+                let ages = groups.ages();
                 let described = blocking::run(move || sinks.with_waiting(&snapshot, None, &ages)).await;
                 let counts = described.into_iter().flatten().map(|sink| (sink.name, sink.waiting));
                 *self.waiting_counts.lock() = counts.collect();
@@ -181,7 +185,8 @@ impl Sinks {
                 let count = counts.dropped.get(cause.name()).copied().unwrap_or(0);
                 counter("banyan_sink_dropped", count, "Messages that a sink will never send.").label("cause", cause.name())
             });
-            let samples = of_progress.into_iter().filter(|_| !sink.is_paused).chain(of_counts).chain(dropped);
+            let of_progress = if sink.is_paused { Vec::new() } else { of_progress.into() };
+            let samples = of_progress.into_iter().chain(of_counts).chain(dropped);
             families.add(samples.map(|sample| sample.label("sink", name.as_str())));
         }
     }

@@ -60,8 +60,11 @@ impl SinkOffset {
 
     /// Records that the target has everything up to `key`.
     pub fn confirm(&mut self, key: ItemKey) {
-        self.is_complete &= key.pass == self.read.pass;
-        (self.confirmed, self.read) = (key, self.read.max(key));
+        if key.pass != self.read.pass {
+            self.is_complete = false;
+        }
+        self.confirmed = key;
+        self.read = self.read.max(key);
         self.dropped.take_if(|dropped| *dropped <= key);
     }
 

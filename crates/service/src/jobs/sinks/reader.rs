@@ -127,7 +127,10 @@ impl ItemReader {
         };
         // The offset may be that of a runner with a newer state. Older values must not become a part of its pass.
         let is_reached = snapshot.revision >= offset.read.pass.max(offset.read.revision);
-        let Some(sink) = snapshot.sinks().get(&self.name).filter(|_| is_reached) else {
+        if !is_reached {
+            return Ok(batch);
+        }
+        let Some(sink) = snapshot.sinks().get(&self.name) else {
             return Ok(batch);
         };
         let queue = &sink.input;
@@ -154,7 +157,8 @@ impl ItemReader {
         now_us: u64,
     ) -> Result<(Vec<Item>, MessagePosition), StoreError> {
         let changes = snapshot.changes_of(&self.present, after, CHUNK_ROWS, bytes_max.clamp(1, CHUNK_BYTES))?;
-        let (mut items, mut passed) = (Vec::new(), after);
+        let mut items = Vec::new();
+        let mut passed = after;
         for row in changes.rows.into_iter().take_while(|row| row.position <= through) {
             if items.len() == items_max {
                 return Ok((items, passed));
@@ -186,16 +190,24 @@ impl ItemReader {
         batch.next.dropped = batch.next.dropped.or(mark.filter(|mark| *mark > unread));
         batch.gap = batch.next.gap();
         self.fill(snapshot, queue, batch, ages)?;
-        let (has_room, next) = (batch.has_room(), &mut batch.next);
+        let has_room = batch.has_room();
+        let next = &mut batch.next;
         match next.dropped.zip(batch.gap) {
             None => next.whole = next.read,
             Some((dropped, _)) if next.read < dropped => {}
             // The batch ends here, because retention may have dropped later messages since.
             Some((dropped, gap)) if has_room => {
-                (next.read, next.whole, next.dropped, batch.has_more) = (dropped, dropped, None, true);
+                next.read = dropped;
+                next.whole = dropped;
+                next.dropped = None;
+                batch.has_more = true;
                 batch.push(dropped, Content::Gap(gap));
             }
-            Some((dropped, _)) => (next.read, batch.has_more) = (ItemKey::new(0, dropped.position().previous()), true),
+            // The gap begins the next batch.
+            Some((dropped, _)) => {
+                next.read = ItemKey::new(0, dropped.position().previous());
+                batch.has_more = true;
+            }
         }
         Ok(())
     }
@@ -242,7 +254,8 @@ impl ItemReader {
         batch: &mut Batch,
         ages: &Ages,
     ) -> Result<(), StoreError> {
-        let (pass, end) = (batch.next.read.pass, MessagePosition::end_of(snapshot.revision));
+        let pass = batch.next.read.pass;
+        let end = MessagePosition::end_of(snapshot.revision);
         let mut scan = self.scan();
         batch.has_more = true;
         for _ in 0..CHUNKS_MAX {
@@ -262,10 +275,10 @@ impl ItemReader {
                     return Ok(());
                 }
                 if self.is_its_message(&row, queue, pass) {
-                    match self.has_expired(&row.change, batch.expiry_time_us) {
-                        true => batch.expired.push(key.position()),
-                        false if batch.add(key, &row, ages) => {}
-                        false => return Ok(()),
+                    if self.has_expired(&row.change, batch.expiry_time_us) {
+                        batch.expired.push(key.position());
+                    } else if !batch.add(key, &row, ages) {
+                        return Ok(());
                     }
                 }
                 batch.next.read = key;
@@ -309,12 +322,12 @@ impl ItemReader {
 
     /// The latest change of a topic as a message. For a broker, the deletion by a source has its publisher, so that it is not sent back.
     fn waiting(&self, snapshot: &StateSnapshot, row: ChangeRow) -> WaitingRow {
-        let source = row
-            .tombstone
-            .and_then(|tombstone| tombstone.source)
-            .filter(|_| self.is_broker);
+        let source = row.tombstone.and_then(|tombstone| tombstone.source);
         let mut waiting = WaitingRow::from(row);
-        if let (Some(_), ChangeKind::Delete(deletion)) = (source, &mut waiting.change.kind) {
+        if self.is_broker
+            && source.is_some()
+            && let ChangeKind::Delete(deletion) = &mut waiting.change.kind
+        {
             let mut publishers = snapshot
                 .definitions()
                 .sources
@@ -348,7 +361,11 @@ impl ItemReader {
     /// Advances `read` over the changes that the watch excludes. The watch has no positions of addressed messages.
     fn advance(&self, scan: &mut ChangeScan, snapshot: &StateSnapshot, queue: &SinkQueue, read: &mut ItemKey) {
         let mut after = read.position();
-        let upcoming = self.watch.after(after).filter(|_| after >= queue.addressed_through);
+        let upcoming = if after >= queue.addressed_through {
+            self.watch.after(after)
+        } else {
+            None
+        };
         scan.skip_unmatched(snapshot, &mut after, upcoming);
         *read = ItemKey::new(read.pass, after);
     }

@@ -23,7 +23,8 @@ impl Repetition {
     /// The repetition for a broker that may have lost the values up to `sent`, while `former` was under way.
     #[must_use]
     pub fn begin(former: Option<Self>, sent: MessagePosition) -> Option<Self> {
-        let (after, sent) = (former.unwrap_or_default().after, ItemKey::new(0, sent));
+        let after = former.unwrap_or_default().after;
+        let sent = ItemKey::new(0, sent);
         let through = former.map_or(sent, |former| former.through.max(sent));
         (through > ItemKey::default()).then_some(Self {
             after,

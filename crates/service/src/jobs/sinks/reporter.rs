@@ -48,7 +48,8 @@ impl Reporter {
     /// Continues the stored report of a sink that this node begins to run.
     #[must_use]
     pub fn new(job: &Assignment<SinkKind>, definition: &SinkDefinition) -> Self {
-        let (report, passed) = (SinkKind::report(&job.row, definition), Vec::new());
+        let report = SinkKind::report(&job.row, definition);
+        let passed = Vec::new();
         Self {
             node: Arc::clone(&job.node),
             name: job.name.clone(),
@@ -104,20 +105,20 @@ impl Reporter {
         }
         let row = self.node.definitions().sinks.get(&self.name).cloned();
         let row = row.filter(|row| (row.revision, row.node_id) == (self.sink.revision, self.node.id()))?;
-        if self
-            .postponed
-            .lock()
-            .take_if(|(_, former)| *former != row.report)
-            .is_some()
-        {
+        // Only this node reports, so a changed row has the postponed report.
+        let arrived = self.postponed.lock().take_if(|(_, former)| *former != row.report);
+        if arrived.is_some() {
             *stored = serde_json::from_slice(&row.report).ok();
-            stored.iter().for_each(|stored| self.release(stored));
+            if let Some(stored) = stored {
+                self.release(stored);
+            }
         }
         Some(row)
     }
 
     fn postpone(&self, stored: Option<&SinkReport>, row: &Sink) -> bool {
-        let (Current { report, passed }, mut postponed) = (self.current.lock().clone(), self.postponed.lock());
+        let Current { report, passed } = self.current.lock().clone();
+        let mut postponed = self.postponed.lock();
         let since = postponed.as_ref().map_or_else(Instant::now, |(since, _)| *since);
         let is_postponed = since.elapsed() < POSTPONED_MAX
             && stored.is_some_and(|stored| *stored != report && report.has_only_advanced_from(stored))
@@ -155,7 +156,9 @@ impl Reporter {
         if is_stored {
             self.release(&report);
         }
-        (*stored, *self.postponed.lock()) = (is_stored.then_some(report), None);
+        // A command without an answer may have taken effect, so the stored report is unknown after a failure.
+        *stored = is_stored.then_some(report);
+        *self.postponed.lock() = None;
         is_stored
     }
 

@@ -147,13 +147,18 @@ impl SinkDefinition {
         self
     }
 
-    /// Its [`deletions_after`](Self::deletions_after) if `sink` begins a new pass to the same target now.
+    /// The [`deletions_after`](Self::deletions_after) if `sink` begins a new pass to the same target now.
     #[must_use]
     pub fn unsent_deletions(&self, sink: &Sink) -> Option<ItemKey> {
         let offset = SinkKind::shown(sink).1.offset;
         let sent = offset.position().max(MessagePosition::end_of(offset.read.pass));
         let own = (offset.read.pass > 0 && BrokerUrl::is_meant(&self.settings.to)).then(|| ItemKey::new(0, sent));
-        self.deletions_after.filter(|_| !offset.is_complete).or(own)
+        // A complete pass has sent the deletions that an earlier one owed.
+        if offset.is_complete {
+            own
+        } else {
+            self.deletions_after.or(own)
+        }
     }
 
     /// Whether the sink presents a client certificate to a broker.
@@ -180,23 +185,26 @@ impl SinkReport {
     /// Whether it differs from `former` only by items that were sent or passed over as usual. No alarm depends on such a difference.
     pub(super) fn has_only_advanced_from(&self, former: &Self) -> bool {
         let mut rest = self.clone();
-        (rest.offset, rest.size, rest.passed.delivered) = (former.offset, former.size, former.passed.delivered);
-        let (progress, before) = (&mut rest.progress, &former.progress);
-        (progress.sent, progress.qos0_sent, progress.oldest_at) = (before.sent, before.qos0_sent, before.oldest_at);
+        rest.offset = former.offset;
+        rest.size = former.size;
+        rest.passed.delivered = former.passed.delivered;
+        let progress = &mut rest.progress;
+        let before = &former.progress;
+        progress.sent = before.sent;
+        progress.qos0_sent = before.qos0_sent;
+        progress.oldest_at = before.oldest_at;
         progress.left_out = before.left_out;
         rest == *former
     }
 
     fn counts(&self, sink: &Sink) -> Counts {
-        let (
-            mut counters,
-            Passed {
-                delivered,
-                expired,
-                refused,
-                rescued,
-            },
-        ) = (sink.input.counters, self.passed);
+        let mut counters = sink.input.counters;
+        let Passed {
+            delivered,
+            expired,
+            refused,
+            rescued,
+        } = self.passed;
         counters.add(DeliveryOutcome::Delivered, delivered);
         counters.add(DeliveryOutcome::Dropped(DropCause::Expired), expired);
         counters.add(DeliveryOutcome::Dropped(DropCause::Refused), refused);
@@ -211,10 +219,8 @@ pub(super) fn describe(name: &str, sink: &Sink, level: FeatureLevel) -> (api::Si
     let (definition, mut report) = SinkKind::shown(sink);
     let definition = definition.effective(Some(sink), level);
     report.progress.route = definition.route;
-    let (counts, next_batch_items) = (
-        report.counts(sink),
-        report.size.items(definition.batch_items_max()) as u64,
-    );
+    let counts = report.counts(sink);
+    let next_batch_items = report.size.items(definition.batch_items_max()) as u64;
     let SinkReport { progress, offset, .. } = report;
     let described = api::Sink {
         name: name.to_owned(),
