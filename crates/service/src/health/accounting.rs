@@ -47,9 +47,13 @@ pub(crate) async fn keep_watching(layers: Layers) {
         alarms,
         ..
     } = &layers;
-    let (mut sinks, mut letters) = (None::<BTreeMap<String, SinkDrops>>, (0, None));
+    let mut sinks = None::<BTreeMap<String, SinkDrops>>;
+    // The detail of the alarm about dead letters, and the revision at which they were searched.
+    let mut letters = None;
+    let mut letters_revision = 0;
     loop {
-        let (now_us, is_leader) = (replica.log_time_us(), replica.is_leader());
+        let now_us = replica.log_time_us();
+        let is_leader = replica.is_leader();
         let mut former = sinks.take();
         for (name, sink) in &replica.definitions().sinks {
             let counts = counts_of(sink).dropped;
@@ -80,17 +84,19 @@ pub(crate) async fn keep_watching(layers: Layers) {
 
         let revision = replica.applied().revision;
         if !is_leader || !replica.has_groups() && !replica.has_defined_consumers() {
-            letters = (0, None);
-        } else if letters.0 != revision {
+            letters = None;
+            letters_revision = 0;
+        } else if letters_revision != revision {
             let snapshot = replica.snapshot();
             let owners = blocking::run(move || dead_letters::owners(&snapshot)).await;
             let texts = owners.iter().map(|owner| match owner {
                 LetterOwner::Group(name) => format!("the group {} has dead letters", quoted(name)),
                 LetterOwner::Sink(name) => format!("the sink {name} has dead letters"),
             });
-            letters = (revision, summary(&Vec::from_iter(texts)));
+            letters = summary(&Vec::from_iter(texts));
+            letters_revision = revision;
         }
-        alarms.set(AlarmKind::DeadLetters, replica.node_id(), letters.1.clone());
+        alarms.set(AlarmKind::DeadLetters, replica.node_id(), letters.clone());
         tokio::time::sleep(INTERVAL).await;
     }
 }

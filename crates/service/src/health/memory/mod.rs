@@ -167,6 +167,7 @@ impl MemoryLimiter {
                 && let Some(is_thrifty) = thrift.update(percent >= THRIFTY_PERCENT)
             {
                 blocking::run(move || allocator.return_freed_memory(is_thrifty)).await;
+                // The allocator may have returned much, so measure again.
                 continue;
             }
             let step = STEPS.into_iter().find(|(from, _)| percent >= *from);
@@ -210,7 +211,9 @@ impl MemoryLimiter {
                 })
                 .await;
             }
-            let has_changed = std::mem::replace(&mut applied, replica.applied().index) != applied;
+            let former_applied = applied;
+            applied = replica.applied().index;
+            let has_changed = applied != former_applied;
             let is_busy = has_changed && is_near_a_threshold(&usage, percent) || pressure > Pressure::None;
             sleep(if is_busy { BUSY_INTERVAL } else { IDLE_INTERVAL }).await;
         }

@@ -32,7 +32,7 @@ struct Status<'a> {
     clients_maximum: usize,
     memory_maximum: u64,
     last: [u64; LOADS.len()],
-    /// By load, then by [`LOAD_MINUTES`]: the average per minute.
+    /// The average per minute, by load and then by [`LOAD_MINUTES`].
     loads: [[f64; LOAD_MINUTES.len()]; LOADS.len()],
     is_first: bool,
 }

@@ -13,7 +13,8 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Updates the topics.
 pub(super) async fn run(layers: &Layers) {
-    let (mut databases, mut jobs) = (Databases::default(), Jobs::default());
+    let mut databases = Databases::default();
+    let mut jobs = Jobs::default();
     let publish = |rest: String, value: Option<String>| {
         if let Ok(topic) = TopicName::parse(&format!("$SYS/sync/{rest}")) {
             layers.broker.publish_status(&topic, value.unwrap_or_default().into());
