@@ -1,5 +1,7 @@
 //! Payloads, fields, errors and limits: the behaviour that the compliance suite does not cover.
 
+use std::assert_matches;
+
 use banyan_document::{Condition, Document, Fields, Path, Unreadable, Value, number};
 use proptest::prelude::*;
 
@@ -45,7 +47,7 @@ fn other_payloads_are_strings_or_errors() {
         assert!(Document::parse(FIELDS, text.as_bytes()).is_err(), "{text}");
     }
     assert_eq!(*document("\u{feff}21.5\n").payload, Value::Number(21.5));
-    assert!(matches!(Document::parse(FIELDS, b"{\xFF"), Err(Unreadable::Binary)));
+    assert_matches!(Document::parse(FIELDS, b"{\xFF"), Err(Unreadable::Binary));
 }
 
 /// In MessagePack, the byte of `5` is the number 53.

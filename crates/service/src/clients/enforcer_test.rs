@@ -1,5 +1,6 @@
 //! The clients that a change of the rules concerns.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use banyan_core::command::SecurityChange;
@@ -28,7 +29,7 @@ async fn only_the_clients_of_a_changed_account_compile_their_rights_again() {
         SecurityChange::DeleteUser("bob".into()),
     ] {
         lone.write(change).await;
-        assert!(matches!(bob.permissions(), Permissions::Ended(Ended::Revoked)));
+        assert_matches!(bob.permissions(), Permissions::Ended(Ended::Revoked));
         assert_eq!(bob.changed_after(position).now_or_never(), Some(lone.revision()));
         assert!(Arc::ptr_eq(&rights(&ann), &compiled));
         assert_eq!(

@@ -1,5 +1,6 @@
 //! Single answers: the scan, its rights and its limits.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
@@ -104,7 +105,7 @@ async fn long_queries_need_a_permit_and_short_ones_do_not() {
     let parties = (0..100).flat_map(|party| [party; 40]).map(Party::User);
     let taken = Vec::from_iter(parties.filter_map(|party| pool.try_take(&party)));
     let refused = count("many/+").await;
-    assert!(matches!(refused, Err(QueryError::Busy(_))), "{refused:?}");
+    assert_matches!(refused, Err(QueryError::Busy(_)));
     assert_eq!(count("few/+").await.unwrap(), Some(1));
     drop(taken);
     assert_eq!(count("many/+").await.unwrap(), Some(3_000));

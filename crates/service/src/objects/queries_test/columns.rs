@@ -1,5 +1,6 @@
 //! Columns change no answer, save the passes over the store, and stay within their memory.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use banyan_api::object::OBJECT_BYTES_MAX;
@@ -317,7 +318,7 @@ async fn lack_of_time_is_temporary_and_small_queries_go_on_meanwhile() {
     let (node, all) = (Node::with_fleet(3_000).await, Access::free());
     let passes = Vec::from_iter(std::iter::from_fn(|| node.service.budgets().passes.try_take()));
     let late = node.ask(&all, "d/+/+", query("$.state.n < 1", &[], Goal::Count)).await;
-    assert!(matches!(late, Err(QueryError::Time)), "{late:?}");
+    assert_matches!(late, Err(QueryError::Time));
     assert_eq!(node.count(&all, "d/1/+", "$.state.n == 1").await, 30);
     let page = node.ask(&all, "d/+/+", query("$.state.model == 1", &[], PAGE)).await;
     assert_eq!(page.unwrap().items.len(), 100);

@@ -1,5 +1,7 @@
 //! Results that stay current: what they contain, what they cost, and how they end.
 
+use std::assert_matches;
+
 use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
@@ -186,7 +188,7 @@ async fn a_result_follows_the_rights_of_its_user_and_ends_with_that_user() {
     node.write(banyan_core::command::SecurityChange::DeleteUser("ann".into()))
         .await;
     let ended = follower.try_next().await;
-    assert!(matches!(ended, Err(QueryError::Refused(_))), "{ended:?}");
+    assert_matches!(ended, Err(QueryError::Refused(_)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -227,5 +229,5 @@ async fn a_result_takes_memory_until_it_is_dropped_and_none_begins_without_room(
             .then_some(permit)
     }));
     let refused = node.try_follow(&ann, "d/+", query("", &[], PAGE)).err();
-    assert!(matches!(refused, Some(QueryError::Full)), "{refused:?}");
+    assert_matches!(refused, Some(QueryError::Full));
 }

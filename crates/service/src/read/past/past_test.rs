@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use banyan_api::past::{PastPage, RevertAnswer};
 use banyan_core::control::ControlNames;
 use banyan_core::state::HistoryError;
@@ -117,7 +119,7 @@ fn a_time_selects_the_last_revision_before_it() {
     let past = tree.snapshot().past(None).unwrap();
     let at = |time_s| Moment::Time(time_s * SECOND_US).state_in(&past, 21 * SECOND_US);
     assert_eq!(at(19).unwrap().revision, first);
-    assert!(matches!(at(9_999), Err(HistoryError::Future(_))));
+    assert_matches!(at(9_999).err(), Some(HistoryError::Future(_)));
 }
 
 /// Reverts a tree with one topic of each kind. Returns the topics of each step, and the answer.
