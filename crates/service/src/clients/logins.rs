@@ -106,8 +106,8 @@ impl Logins {
         (all, survey.silent)
     }
 
-    /// Replaces the outdated hashes of the users who log in at this node; never returns.
-    pub(crate) async fn replace_outdated_hashes(self: Arc<Self>) {
+    /// Replaces the outdated hashes of the users who log in at this node.
+    pub(crate) async fn replace_outdated_hashes(self: Arc<Self>) -> ! {
         loop {
             let change = SecurityChange::Rehash(self.authenticator.next_rehashes().await);
             if let Err(error) = self.writer.write(&Access::free(), Operation::from(change)).await {
@@ -120,8 +120,8 @@ impl Logins {
         self.authenticator.passwords().cache()
     }
 
-    /// Removes the checks of former passwords, and writes the others to their file if there is a key; never returns.
-    pub(crate) async fn maintain_password_cache(self: Arc<Self>) {
+    /// Removes the checks of former passwords, and writes the others to their file if there is a key.
+    pub(crate) async fn maintain_password_cache(self: Arc<Self>) -> ! {
         let mut file = self.password_file.lock().take();
         let log = LogLimit::fading();
         let interval = if file.is_some() { SAVE_INTERVAL } else { SWEEP_INTERVAL };
@@ -169,8 +169,8 @@ impl Logins {
         }
     }
 
-    /// Copies the password checks and login answers of the other members, while there are users; never returns.
-    pub(crate) async fn follow_password_checks(self: Arc<Self>) {
+    /// Copies the password checks and login answers of the other members, while there are users.
+    pub(crate) async fn follow_password_checks(self: Arc<Self>) -> ! {
         let mut cursors: BTreeMap<u64, (PasswordCacheCursor, AnswersCursor)> = BTreeMap::new();
         let mut tick = tokio::time::interval(PASSWORDS_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);

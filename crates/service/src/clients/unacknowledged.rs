@@ -32,8 +32,8 @@ type Survey = BTreeMap<Shed, BTreeSet<MessagePosition>>;
 /// The bytes that each message takes because it is held.
 type Sizes = BTreeMap<MessagePosition, u64>;
 
-/// Never returns. Only the leader acts.
-pub(crate) async fn keep_bounding(layers: Layers) {
+/// Only the leader acts.
+pub(crate) async fn keep_bounding(layers: Layers) -> ! {
     let replica = &layers.replica;
     let writer = Writer::new(&layers);
     let mut survey = Survey::new();

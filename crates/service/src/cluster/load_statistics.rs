@@ -74,8 +74,8 @@ impl LoadStatistics {
         }
     }
 
-    /// Records the status of all members; never returns.
-    pub(crate) async fn keep_recording(self: Arc<Self>) {
+    /// Records the status of all members.
+    pub(crate) async fn keep_recording(self: Arc<Self>) -> ! {
         // The first sample should have all origins: a console may connect only to those that are known when it is loaded.
         let deadline = Instant::now() + STEP;
         while Instant::now() < deadline && !self.all_answer().await {

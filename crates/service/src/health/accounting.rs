@@ -39,8 +39,8 @@ struct SinkDrops {
     last: Option<(String, u64)>,
 }
 
-/// Never returns. All nodes find the same, so only the leader raises the alarms.
-pub(crate) async fn keep_watching(layers: Layers) {
+/// All nodes find the same, so only the leader raises the alarms.
+pub(crate) async fn keep_watching(layers: Layers) -> ! {
     let Layers {
         replica,
         registry,

@@ -88,8 +88,8 @@ impl Scheduler {
         }
     }
 
-    /// Never returns. While this node leads, spreads the jobs of each kind over the nodes that are ready.
-    pub(crate) async fn keep_spreading(self: Arc<Self>) {
+    /// While this node leads, spreads the jobs of each kind over the nodes that are ready.
+    pub(crate) async fn keep_spreading(self: Arc<Self>) -> ! {
         let replica = &self.replica;
         // The applied index at each of the last checks. The first is `LAG_MAX` old.
         let mut applied = VecDeque::from(vec![0; LAG_MAX.div_duration_f64(SPREAD_INTERVAL) as usize]);
@@ -127,8 +127,8 @@ impl Scheduler {
         members.iter().map(|member| member.node_id).filter(is_ready).collect()
     }
 
-    /// Never returns. Raises and clears the alarms about jobs.
-    pub(crate) async fn keep_watching(self: Arc<Self>) {
+    /// Raises and clears the alarms about jobs.
+    pub(crate) async fn keep_watching(self: Arc<Self>) -> ! {
         loop {
             tokio::time::sleep(ALARM_INTERVAL).await;
             self.update_alarms();

@@ -139,9 +139,9 @@ impl Events {
         Ok(())
     }
 
-    /// Proposes the counts of the events that were not stored; never returns.
-    pub(crate) async fn report_unstored(self: Arc<Self>, layers: Layers) {
-        self.unstored.keep_proposing(&layers).await;
+    /// Proposes the counts of the events that were not stored.
+    pub(crate) async fn report_unstored(self: Arc<Self>, layers: Layers) -> ! {
+        self.unstored.keep_proposing(&layers).await
     }
 
     fn send(&self, event: Event, envelope: Envelope, is_for_sinks: bool) {
@@ -194,8 +194,8 @@ impl Events {
         self.last_receivers.lock().len()
     }
 
-    /// Removes the last receivers of ended shared groups; never returns.
-    pub(crate) async fn remove_ended_groups(self: Arc<Self>) {
+    /// Removes the last receivers of ended shared groups.
+    pub(crate) async fn remove_ended_groups(self: Arc<Self>) -> ! {
         loop {
             tokio::time::sleep(GROUPS_INTERVAL).await;
             if !self.last_receivers.lock().is_empty() {

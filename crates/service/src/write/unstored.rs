@@ -63,8 +63,8 @@ impl Unstored {
         Some(part).filter(|part| *part != CountUnstored::default())
     }
 
-    /// Never returns. Sums whose outcome is unknown are not proposed again, so no message counts twice.
-    pub(crate) async fn keep_proposing(&self, layers: &Layers) {
+    /// Sums whose outcome is unknown are not proposed again, so no message counts twice.
+    pub(crate) async fn keep_proposing(&self, layers: &Layers) -> ! {
         let replica = &layers.replica;
         let writer = Writer::new(layers);
         let access = Access::free();

@@ -113,8 +113,8 @@ impl Recorder {
         });
     }
 
-    /// Writes the log lines that had to wait, and raises the alarm about takeovers; never returns.
-    pub(crate) async fn keep_reporting(self: Arc<Self>, alarms: Alarms) {
+    /// Writes the log lines that had to wait, and raises the alarm about takeovers.
+    pub(crate) async fn keep_reporting(self: Arc<Self>, alarms: Alarms) -> ! {
         let mut tick = tokio::time::interval(Duration::from_secs(1));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

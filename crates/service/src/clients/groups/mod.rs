@@ -58,8 +58,7 @@ impl Groups {
         }
     }
 
-    /// Never returns.
-    pub(crate) async fn keep_watching(self: Arc<Self>) {
+    pub(crate) async fn keep_watching(self: Arc<Self>) -> ! {
         let Layers {
             replica,
             broker,

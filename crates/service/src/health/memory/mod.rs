@@ -146,8 +146,7 @@ impl MemoryLimiter {
         }
     }
 
-    /// Never returns.
-    pub(crate) async fn keep_bounding(self: Arc<Self>) {
+    pub(crate) async fn keep_bounding(self: Arc<Self>) -> ! {
         let Self { layers, settings, .. } = &*self;
         let replica = &layers.replica;
         let memory = &layers.broker.budgets().memory;

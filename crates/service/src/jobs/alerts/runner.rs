@@ -55,8 +55,7 @@ struct Runner<'a> {
 }
 
 impl Alerts {
-    /// Never returns.
-    pub(crate) async fn keep_running(self: Arc<Self>) {
+    pub(crate) async fn keep_running(self: Arc<Self>) -> ! {
         let mut runner = Runner {
             layers: &self.layers,
             reader: &self.reader,

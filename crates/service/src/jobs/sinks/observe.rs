@@ -144,8 +144,8 @@ impl Sinks {
         free_bytes.checked_div(bytes_per_s).unwrap_or(u64::MAX).min(by_age_s)
     }
 
-    /// Never returns. Counts the waiting messages for their metric.
-    pub(crate) async fn keep_counting(self: Arc<Self>, groups: Arc<Groups>) {
+    /// Counts the waiting messages for their metric.
+    pub(crate) async fn keep_counting(self: Arc<Self>, groups: Arc<Groups>) -> ! {
         let replica = &self.layers.replica;
         tokio::time::sleep(FIRST_COUNT_DELAY).await;
         loop {

@@ -24,8 +24,8 @@ const ESTIMATE_TIME: Duration = Duration::from_secs(60);
 const RANGES: u64 = 64;
 const SAMPLE_CHANGES: usize = 256;
 
-/// Never returns. All nodes have the same histories, so only the leader raises the notice.
-pub(crate) async fn keep_watching(layers: Layers) {
+/// All nodes have the same histories, so only the leader raises the notice.
+pub(crate) async fn keep_watching(layers: Layers) -> ! {
     let replica = &layers.replica;
     // The history that the notice names first, with its busiest subtree and the time of that estimate.
     let mut estimate: Option<(u64, String, Instant)> = None;

@@ -113,8 +113,8 @@ impl Keeps {
             .collect()
     }
 
-    /// Never returns. All nodes have the same counts, so only the leader raises the alarm.
-    pub(crate) async fn keep_watching(self) {
+    /// All nodes have the same counts, so only the leader raises the alarm.
+    pub(crate) async fn keep_watching(self) -> ! {
         let replica = &self.layers.replica;
         // The number of failures of each rule, and when it last rose.
         let mut seen: BTreeMap<String, (u64, Option<Instant>)> = BTreeMap::new();
