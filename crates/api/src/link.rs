@@ -54,19 +54,6 @@ pub struct LinkSettings {
     pub key: Option<String>,
 }
 
-impl LinkSettings {
-    /// The first setting of the connection that version 0.5 cannot read.
-    #[must_use]
-    pub fn option_since_0_6(&self) -> Option<&'static str> {
-        let options = [
-            (self.keep_alive_s.is_some(), "a link with `keep_alive_s`"),
-            (self.alpn.is_some(), "a link with `alpn`"),
-            (self.will.is_some(), "a link with a `will`"),
-        ];
-        options.into_iter().find_map(|(is_set, name)| is_set.then_some(name))
-    }
-}
-
 /// The will of a link, and the message that replaces it at each connect. Both are retained, and have QoS 1.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -118,12 +118,6 @@ impl Definition {
         })
     }
 
-    /// Whether version 0.5 cannot parse its `where`.
-    #[must_use]
-    pub fn has_extended_condition(&self) -> bool {
-        self.condition.as_ref().is_some_and(Condition::is_extended)
-    }
-
     /// Whether it has a `map`.
     #[must_use]
     pub const fn has_function(&self) -> bool {

@@ -91,18 +91,6 @@ impl Directory {
         self.default_login_service().map(|(name, issuer)| (name, issuer, user))
     }
 
-    /// Whether a service of the issuer `name` has the value `is_default` anyway while no routing is stored, at every feature level.
-    #[must_use]
-    pub fn implies_login_default(&self, name: &str, is_default: bool) -> bool {
-        let is_implied = match self.default_login_service() {
-            Some((default, oldest)) if **default != *name => {
-                !is_default && self.issuer(name).is_none_or(|issuer| issuer.created > oldest.created)
-            }
-            _ => is_default,
-        };
-        is_implied && self.login_routing().is_none()
-    }
-
     /// The routing once the issuer `name` has the service at `url`, or none. `None` if it has no service before or after.
     ///
     /// Without `is_default`, a service stays what it is, and only the first one of a cluster becomes the default.

@@ -79,11 +79,6 @@ impl Condition {
         self.parsed.needs.has_age
     }
 
-    /// Whether it uses something that version 0.5 cannot parse.
-    pub fn is_extended(&self) -> bool {
-        self.parsed.needs.is_extended
-    }
-
     /// Appends its inputs to `inputs`.
     pub(crate) fn bind(&self, parameters: &Parameters, inputs: &mut Vec<Input>) -> Result<Binding, String> {
         bind(&self.parsed.needs, parameters, inputs)

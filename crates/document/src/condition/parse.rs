@@ -58,8 +58,6 @@ pub(super) struct Needs {
     pub inputs: Vec<Input>,
     pub parameters: Vec<Use>,
     pub has_age: bool,
-    /// Whether it uses something that version 0.5 lacks.
-    pub is_extended: bool,
     /// The error of this condition outside a query.
     pub outside_queries: Option<SyntaxError>,
 }
@@ -187,7 +185,7 @@ impl Parser<'_> {
     /// `[?…]` or `in …` after `left`, if one of them comes next.
     fn filter_or_list(&mut self, left: &Operand, start: Scanner<'_>) -> Result<Option<Test>, SyntaxError> {
         if let Some(rest) = skip_filter(self.scanner).filter(|_| is_of_payload(left)) {
-            (self.scanner, self.needs.is_extended) = (rest, true);
+            self.scanner = rest;
             let was_in_filter = std::mem::replace(&mut self.is_in_filter, true);
             let condition = self.enclosed(Self::any, "]")?;
             self.is_in_filter = was_in_filter;
@@ -199,7 +197,7 @@ impl Parser<'_> {
             return Ok(None);
         }
         ahead.skip_blanks();
-        (self.scanner, self.needs.is_extended) = (ahead, true);
+        self.scanner = ahead;
         if left.is_time() || matches!(left, Operand::Age(_)) {
             return Err(start.error("`in` is not available for times and ages: write `<`, `>` or `==`"));
         }
@@ -245,7 +243,6 @@ impl Parser<'_> {
 
     fn contains_arguments(&mut self) -> Result<(Operand, Test), SyntaxError> {
         self.searches.spend(self.scanner)?;
-        self.needs.is_extended = true;
         let subject = self.subject()?;
         let start = self.scanner;
         match self.operand_of(Expected::String)? {
@@ -346,7 +343,6 @@ impl Parser<'_> {
     fn function(&mut self, name: &str, start: Scanner<'_>) -> Result<Operand, SyntaxError> {
         self.count_repeated()?;
         self.scanner.accept("(");
-        self.needs.is_extended |= !matches!(name, "length" | "age");
         let (function, count) = match name {
             "length" => (Function::Length, 1),
             "number" => (Function::Number, 1),

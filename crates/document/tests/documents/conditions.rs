@@ -301,13 +301,11 @@ fn filters_lists_and_functions() {
         ("distance($.lat, $.n, 0, 0) >= 0", false),
     ] {
         assert_eq!(is_met(condition, payload), expected, "{condition}");
-        assert!(Condition::parse(condition).unwrap().is_extended());
     }
-    assert!(
-        !Condition::parse("length($.in) == 1 && match($.a, 'in')")
-            .unwrap()
-            .is_extended()
-    );
+    assert!(is_met(
+        "length($.in) == 1 && match($.a, 'in')",
+        r#"{"in":[0],"a":"in"}"#
+    ));
 }
 
 /// XXH3 with 64 bits and without a seed, modulo 100.

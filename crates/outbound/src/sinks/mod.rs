@@ -27,7 +27,6 @@ mod target;
 mod unlogged;
 mod webhook;
 
-pub use self::postgres::PostgresUrl;
 pub(crate) use self::runner::run;
 pub use self::target::Target;
 pub use crate::connection::Permitted;

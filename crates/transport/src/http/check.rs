@@ -246,7 +246,7 @@ async fn plan_put(
             let policy = Some(policies::plan(http, &scope, JsonBody::of(http, body)).await?);
             ChangeGroup::SetPolicy { scope, policy }.into()
         }
-        Kind::Sink => sinks::plan(http, &job_name()?, &body, state).await?.change.into(),
+        Kind::Sink => sinks::Proposal::new(http, &job_name()?, &body, state)?.change.into(),
         Kind::Presence => SetPresence(Some(presence::plan(http, JsonBody::of(http, body), state).await?)).into(),
         Kind::Keep => {
             let rule = Some(keeps::plan(http, JsonBody::of(http, body)).await?);
@@ -256,8 +256,7 @@ async fn plan_put(
             }
             .into()
         }
-        Kind::Source => sources::plan(http, &job_name()?, sources::parse(&body)?, state)
-            .await?
+        Kind::Source => sources::plan(http, &job_name()?, sources::parse(&body)?, state)?
             .0
             .into(),
         Kind::Job => jobs::plan(&job_name()?, &body, state)?.into(),

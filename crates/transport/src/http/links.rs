@@ -1,14 +1,8 @@
 //! The checks that sinks and sources share.
 
 use banyan_api::link::LinkSettings;
-use banyan_core::feature::{HAS_LINK_WILLS, Need};
 
 use crate::http::respond::problem::Failure;
-
-/// The level that the settings of the connection need, if not every node with links can read them.
-pub(super) fn need_of_connection(link: &LinkSettings) -> Option<Need> {
-    link.option_since_0_6().map(|what| Need::of(HAS_LINK_WILLS, what))
-}
 
 /// Refuses a private key among certificates, which `name` stands for.
 pub(super) fn refuse_key_in(name: &str, certificates: Option<&String>) -> Result<(), Failure> {

@@ -8,8 +8,7 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_api::source::{self as api, SourceSettings};
-use banyan_core::command::{ChangeJob, ChangeSource, JobChange, OperationKind};
-use banyan_core::feature::Need;
+use banyan_core::command::{ChangeJob, ChangeSource, JobChange};
 use banyan_core::keyspace::job::SourceJob;
 use banyan_core::limits::{SINK_FILTERS_MAX, SOURCES_MAX};
 use banyan_core::state::StateSnapshot;
@@ -28,9 +27,8 @@ use crate::http::access::Caller;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::extract::{body, json};
 use crate::http::jobs::{self, ServedKind, answer_put, commit, find, latest};
-use crate::http::links::{need_of_connection, refuse_key_in, take_key};
+use crate::http::links::{refuse_key_in, take_key};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::require_level;
 
 /// Largest body, bytes.
 const BODY_BYTES_MAX: usize = 60 * 1024;
@@ -69,8 +67,7 @@ impl ServedKind for SourceKind {
 pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: Body) -> Answer {
     let (is_tried, name) = (target.query()?.flag("try", true)?, &target.name(&JOB_NAME)?);
     let settings = parse(&body::read_object(&http, &headers, body).await?)?;
-    require_level(&http.service, OperationKind::ChangeSource.need()).await?;
-    let (change, upstream) = plan(&http, name, settings, &latest(&http).await?).await?;
+    let (change, upstream) = plan(&http, name, settings, &latest(&http).await?)?;
     let is_tried = is_tried && matches!(change.0.change, JobChange::Put { is_paused: false, .. });
     let failed = |node_id, error| {
         Failure::new(
@@ -105,13 +102,12 @@ pub(super) fn parse(body: &[u8]) -> Result<SourceSettings, Failure> {
 }
 
 /// The change that a `PUT` requests in `state`, and the broker, which is not contacted yet.
-pub(super) async fn plan(
+pub(super) fn plan(
     http: &Caller,
     name: &str,
     settings: SourceSettings,
     state: &StateSnapshot,
 ) -> Result<(ChangeSource, Upstream), Failure> {
-    require_level(&http.service, Need::NONE.and(need_of_connection(&settings.mqtt))).await?;
     if let Some(detail) = conflicts::of_source(state.definitions(), &written_filters(&settings)) {
         return Err(Failure::new(ProblemKind::UnsafeChange, detail));
     }

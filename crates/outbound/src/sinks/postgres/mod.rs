@@ -32,7 +32,7 @@ use tokio_postgres::{Client, Row};
 use self::columns::Columns;
 use self::connect::{Connection, Servers};
 use self::statements::Statements;
-pub use self::url::PostgresUrl;
+pub(crate) use self::url::PostgresUrl;
 use self::url::SslMode;
 use super::Permitted;
 use super::target::{Blame, Sent, TargetError};

@@ -38,7 +38,7 @@ pub(super) enum SslMode {
 
 /// The address of a database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PostgresUrl {
+pub(crate) struct PostgresUrl {
     /// Names and ports, in the order of the attempts. An IPv6 address has its brackets.
     pub(super) hosts: Vec<(String, u16)>,
     pub(super) user: String,
@@ -53,20 +53,12 @@ pub struct PostgresUrl {
     pub(super) options: Option<String>,
     /// `load_balance_hosts=random`.
     pub(super) is_shuffled: bool,
-    /// Whether versions up to 0.4 cannot read it.
-    is_extended: bool,
 }
 
 impl PostgresUrl {
     /// Whether `text` has the scheme of PostgreSQL.
     pub(crate) fn is_meant(text: &str) -> bool {
         text.starts_with("postgres://") || text.starts_with("postgresql://")
-    }
-
-    /// Whether `text` is such a URL, and versions up to 0.4 cannot read it.
-    #[must_use]
-    pub fn is_extended(text: &str) -> bool {
-        Self::is_meant(text) && Self::parse(text).is_ok_and(|url| url.is_extended)
     }
 
     /// Errors say what to write. They repeat no value, which may be a password.
@@ -81,16 +73,6 @@ impl PostgresUrl {
         let mut url = Self {
             user: decoded(user)?,
             database: decoded(database.trim_start_matches('/'))?,
-            is_extended: hosts.contains(',')
-                || database.is_empty()
-                || ![
-                    "",
-                    "sslmode=disable",
-                    "sslmode=require",
-                    "sslmode=verify-ca",
-                    "sslmode=verify-full",
-                ]
-                .contains(&query),
             ..Self::default()
         };
         let (mut hosts, mut ports) = (hosts.to_owned(), String::new());
@@ -193,30 +175,27 @@ mod tests {
 
     #[test]
     fn the_urls_of_libpq_are_read() {
-        for (text, expected, is_extended) in [
-            ("a%40b@db/iot", "a@b iot db:5432 VerifyFull", false),
-            ("a@[::1]:80/x?sslmode=disable", "a x [::1]:80 Disable", false),
-            ("a@db", "a a db:5432 VerifyFull", true),
+        for (text, expected) in [
+            ("a%40b@db/iot", "a@b iot db:5432 VerifyFull"),
+            ("a@[::1]:80/x?sslmode=disable", "a x [::1]:80 Disable"),
+            ("a@db", "a a db:5432 VerifyFull"),
             (
                 "a@one:1,two/x?target_session_attrs=read-write&sslmode=prefer",
                 "a x one:1,two:5432 Prefer",
-                true,
             ),
             (
                 "/x?host=one,::1&port=7&user=a@b&ssl=true&keepalives=1",
                 "a@b x one:7,[::1]:7 Require",
-                true,
             ),
             (
                 "a@db/x?sslmode=require&channel_binding=require&connect_timeout=9",
                 "a x db:5432 Require",
-                true,
             ),
         ] {
             let url = PostgresUrl::parse(&format!("postgresql://{text}")).unwrap();
             let hosts = Vec::from_iter(url.hosts.iter().map(|(host, port)| format!("{host}:{port}"))).join(",");
             let parts = format!("{} {} {hosts} {:?}", url.user, url.database, url.ssl_mode);
-            assert_eq!((parts.as_str(), url.is_extended), (expected, is_extended));
+            assert_eq!(parts, expected);
         }
     }
 

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::alert::{self as api, AlertSettings};
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::{AlertPlace, ChangeAlert, ChangeJob, JobChange, OperationKind};
+use banyan_core::command::{AlertPlace, ChangeAlert, ChangeJob, JobChange};
 use banyan_core::keyspace::job::alert::AlertJob;
 use banyan_core::limits::{ALERTS_MAX, TOPIC_BYTES_MAX, TOPIC_LEVELS_MAX};
 use banyan_core::security::meet;
@@ -26,7 +26,6 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::jobs::{ServedKind, answer_put, commit, find, latest};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::require_level;
 
 /// Largest size of the stored settings, bytes.
 const SETTINGS_BYTES_MAX: usize = 32 * 1024;
@@ -88,7 +87,6 @@ pub(crate) async fn plan(
     settings: &AlertSettings,
     state: &StateSnapshot,
 ) -> Result<ChangeAlert, Failure> {
-    require_level(&http.service, OperationKind::ChangeAlert.need()).await?;
     let (place, topics) = place_of(name, settings)?;
     let definition = encode(settings);
     if definition.len() > SETTINGS_BYTES_MAX || settings.select.len() > SELECT_MAX {

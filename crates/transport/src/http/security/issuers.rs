@@ -72,10 +72,7 @@ pub(in crate::http) fn plan(
 ) -> Result<SecurityChange, Failure> {
     let former = directory.issuer(name).map(AsRef::as_ref);
     let login = service_of(&settings, former)?;
-    // A cluster that cannot store the choice yet accepts the value that it has anyway, so that its dump can be applied.
-    let login_default = settings
-        .login_default
-        .filter(|is_default| login.is_some() && !directory.implies_login_default(name, *is_default));
+    let login_default = settings.login_default.filter(|_| login.is_some());
     let (keys, ca) = trust_of(&settings)?;
     let claims = claims_of(&settings)?;
     let tenancy = tenancy_of(&settings, former)?;

@@ -8,7 +8,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeGroup, GroupPolicy, PolicyScope};
 use banyan_core::control::parse_cursor;
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::feature::{FeatureLevel, HAS_GROUP_POLICIES, Need};
+use banyan_core::feature::FeatureLevel;
 use banyan_core::limits::TOPIC_LEVELS_MAX;
 use banyan_core::meaning::Meaning;
 use banyan_core::position::MessagePosition;
@@ -27,7 +27,6 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
-use crate::request::require_level;
 
 const GROUP_NAME: NameRule = NameRule {
     is_encoded: true,
@@ -146,7 +145,6 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
             "write that of the message, such as 0.412.0. GET /v1/groups has that of the oldest.",
         )
     })?;
-    require_level(&http.service, Need::of(HAS_GROUP_POLICIES, "skipping a message")).await?;
     let snapshot = consistency::read(&http, &query).await?.snapshot;
     let search = http.service.inspector().run(&snapshot, move |snapshot| {
         let group = snapshot

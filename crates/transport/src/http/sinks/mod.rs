@@ -6,7 +6,6 @@ use axum::body::Body;
 use axum::http::HeaderMap;
 use banyan_api::problem::ProblemKind;
 use banyan_api::sink::{self as api, Route, SinkMode};
-use banyan_core::command::OperationKind;
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::limits::SINKS_MAX;
@@ -17,14 +16,13 @@ use banyan_service::jobs::links::{LinkName, Links};
 use banyan_service::jobs::sinks::{SinkDefinition, SinkKind};
 use banyan_service::jobs::{JobKind, encode};
 
-use self::settings::Proposal;
+pub(super) use self::settings::Proposal;
 use crate::http::access::Caller;
 use crate::http::dead_letters;
 use crate::http::extract::body;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::jobs::{self, ServedKind, answer_put, commit, find, latest};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::require_level;
 
 impl ServedKind for SinkKind {
     type Shown = api::Sink;
@@ -51,8 +49,7 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let is_tried = target.query()?.flag("try", true)?;
     let name = &target.name(&JOB_NAME)?;
     let body = body::read_object(&http, &headers, body).await?;
-    require_level(&http.service, OperationKind::ChangeSink.need()).await?;
-    let proposal = plan(&http, name, &body, &latest(&http).await?).await?;
+    let proposal = Proposal::new(&http, name, &body, &latest(&http).await?)?;
     let change = match is_tried && !proposal.is_paused {
         true => Box::pin(proposal.after_trial()).await.map_err(|error| {
             Failure::new(
@@ -65,13 +62,6 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, headers: HeaderMap,
     let revision = change.job.revision;
     commit::<SinkKind>(&http, change).await?;
     answer_put::<SinkKind>(&http, name, revision).await
-}
-
-/// The sink that a `PUT` requests in `state`. Its target is not contacted yet.
-pub(super) async fn plan(http: &Caller, name: &str, body: &[u8], state: &StateSnapshot) -> Result<Proposal, Failure> {
-    let proposal = Proposal::new(http, name, body, state)?;
-    require_level(&http.service, proposal.need).await?;
-    Ok(proposal)
 }
 
 pub(crate) async fn pause(http: Caller, target: RequestTarget) -> Answer {

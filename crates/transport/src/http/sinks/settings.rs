@@ -5,12 +5,11 @@ use banyan_api::sink::{SinkCredential, SinkMode, SinkSettings};
 use banyan_api::url::BrokerUrl;
 use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::feature::{ADDRESSES_SINKS, CHANGES_MEANINGS, CONVERGES_LINKS, HAS_LINKS, MARKS_MEANINGS, Need};
 use banyan_core::limits::{SINK_FILTERS_MAX, SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use banyan_core::position::MessagePosition;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_outbound::sinks::{PostgresUrl, Target};
+use banyan_outbound::sinks::Target;
 use banyan_runtime::blocking;
 use banyan_service::jobs::links::KEEP_ALIVE_S;
 use banyan_service::jobs::sinks::{BATCH_ITEMS_MAX, Secrets, SinkDefinition, SinkKind};
@@ -20,7 +19,7 @@ use super::refused;
 use crate::http::access::Caller;
 use crate::http::extract::json;
 use crate::http::jobs::ServedKind;
-use crate::http::links::{need_of_connection, refuse_key_in, take_key};
+use crate::http::links::{refuse_key_in, take_key};
 use crate::http::respond::problem::Failure;
 use crate::request::message::refuse_reserved;
 
@@ -35,33 +34,28 @@ pub(in crate::http) struct Proposal {
     definition: SinkDefinition,
     target: Target,
     pub(super) is_paused: bool,
-    /// Earlier versions cannot read the settings that they do not know.
-    pub(super) need: Need,
 }
 
 impl Proposal {
-    pub(super) fn new(http: &Caller, name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<Self, Failure> {
+    /// The sink that a `PUT` requests in `snapshot`. Its target is not contacted yet.
+    pub(in crate::http) fn new(
+        http: &Caller,
+        name: &str,
+        body: &[u8],
+        snapshot: &StateSnapshot,
+    ) -> Result<Self, Failure> {
         let mut settings: SinkSettings = json::parse_up_to(body, BODY_BYTES_MAX)?;
         let filters = filters_of(http, &settings)?;
         check_options(http, name, &settings)?;
-        let (sink, level, given) = (
-            snapshot.sinks().get(name),
-            snapshot.feature_level,
-            settings.meaning.take(),
-        );
-        // A node of version 0.5 would ignore it.
-        let need = match given == Some(Meaning::V0_4) && level >= CHANGES_MEANINGS {
-            true => Need::of(MARKS_MEANINGS, "a sink with this `meaning`"),
-            false => need_of(&settings),
-        };
-        let need = need.and(settings.mqtt.as_ref().and_then(need_of_connection));
+        let sink = snapshot.sinks().get(name);
+        let given = settings.meaning.take();
         let former = match sink {
             Some(sink) => SinkKind::definition(sink).map_err(refused)?,
             None if snapshot.sinks().len() >= SINKS_MAX => return Err(SinkKind::too_many()),
             None => SinkDefinition {
                 settings: settings.clone(),
                 id: format!("{:016x}{:016x}", http.service.random(), http.service.random()),
-                meaning: (level >= CHANGES_MEANINGS).then_some(Meaning::V0_5),
+                meaning: Some(Meaning::V0_5),
                 default_keep_alive_s: BrokerUrl::is_meant(&settings.to).then_some(KEEP_ALIVE_S),
                 ..SinkDefinition::default()
             },
@@ -88,7 +82,7 @@ impl Proposal {
         let starts_over = is_state && selection(&former.settings) != selection(&settings);
         let is_paused = settings.paused;
         settings.paused = SinkKind::stored_pause(sink, is_paused);
-        let known = former.clone().effective(sink, level);
+        let known = former.clone().effective(sink, snapshot.feature_level);
         let route = match given {
             Some(Meaning::V0_4) if known.settings.meaning != given => None,
             _ => known
@@ -113,7 +107,7 @@ impl Proposal {
             &http.service.handle_at(snapshot),
             &http.settings.sink_targets,
             name,
-            &definition.clone().effective(sink, level),
+            &definition.clone().effective(sink, snapshot.feature_level),
             secrets.clone(),
         );
         let job = ChangeJob {
@@ -141,7 +135,6 @@ impl Proposal {
                 sends_late: definition.settings.send_late,
                 ..ChangeSink::new(job, hold)
             },
-            need,
             target: target.map_err(|advice| Failure::body(format!("{advice}.")))?,
             is_paused,
             definition,
@@ -156,18 +149,6 @@ impl Proposal {
         }
         Ok(self.change)
     }
-}
-
-fn need_of(settings: &SinkSettings) -> Need {
-    if settings.mqtt.as_ref().is_some_and(|link| link.resend_values) {
-        return Need::of(CONVERGES_LINKS, "resend_values");
-    }
-    if BrokerUrl::is_meant(&settings.to) {
-        return Need::of(HAS_LINKS, "a sink to a broker");
-    }
-    let url = PostgresUrl::is_extended(&settings.to).then_some("this form of a URL");
-    let used = settings.option_since_0_5().or(url);
-    used.map_or(Need::NONE, |name| Need::of(ADDRESSES_SINKS, name))
 }
 
 fn check_options(http: &Caller, name: &str, settings: &SinkSettings) -> Result<(), Failure> {

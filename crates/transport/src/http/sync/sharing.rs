@@ -1,7 +1,6 @@
 //! Prepares a database for `shared_local`.
 
 use banyan_core::command::{ChangeSync, SyncChange};
-use banyan_core::feature::{HAS_LOCAL_KINDS, Need};
 use banyan_core::state::{Outcome, SyncRefusal};
 use banyan_core::sync::LocalKind;
 use banyan_core::topic::TopicName;
@@ -10,12 +9,10 @@ use banyan_runtime::blocking;
 
 use crate::http::access::Caller;
 use crate::http::respond::problem::Failure;
-use crate::request::require_level;
 
 /// Copies the `_local` documents of single users to the shared ones, or else the setting would hide them. Of several with one id, the
 /// one that was written first counts.
 pub(super) async fn prepare(http: &Caller, name: &TopicName) -> Result<(), Failure> {
-    require_level(&http.service, Need::of(HAS_LOCAL_KINDS, "sharing local documents")).await?;
     let snapshot = http.service.reader().local();
     let Some(database) = snapshot.databases().get(name) else {
         return Ok(());

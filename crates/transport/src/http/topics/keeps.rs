@@ -4,8 +4,7 @@ use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::keep::{CleanRequest, Cleaned, KeepChanged, KeepList, KeepSettings, LeftValues, UnkeptFilters};
 use banyan_api::problem::ProblemKind;
-use banyan_core::command::{OperationKind, SetKeep, Withdraw};
-use banyan_core::feature::MARKS_KEPT_VALUES;
+use banyan_core::command::{SetKeep, Withdraw};
 use banyan_core::keep::{FormerRule, KeepRule, KeptAs, TopicTemplate};
 use banyan_core::limits::KEEP_SKIPS_MAX;
 use banyan_core::security::{Placeholder, is_name, meet};
@@ -21,7 +20,6 @@ use crate::http::extract::consistency;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::require_level;
 
 /// The leftovers that the answer to a change names, and those that one request deletes.
 const NAMED_MAX: usize = 10;
@@ -58,7 +56,6 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<Keep
     let is_confirmed = target.query()?.flag("confirm", false)?;
     let rule = plan(&http, body).await?;
     let name = target.name(&JOB_NAME)?;
-    require_level(&http.service, OperationKind::SetKeep.need()).await?;
     let is_new = http.service.reader().local().definitions().keeps.rules.0.get(&name) != Some(&rule);
     if is_new && !is_confirmed && rule.to.is_none() && rule.form != KeptAs::Event {
         refuse_listeners(&http, &rule).await?;
@@ -81,7 +78,6 @@ async fn set(http: &Caller, name: String, rule: Option<KeepRule>) -> Answer {
     let before = before.unwrap_or_else(|_| http.service.reader().local());
     let former = before.definitions().keeps.table.get(&name);
     let former = former.filter(|row| row.rule.form != KeptAs::Event).cloned();
-    let has_marks = before.feature_level >= MARKS_KEPT_VALUES;
     drop(before);
     let change = SetKeep {
         name: name.clone(),
@@ -98,11 +94,7 @@ async fn set(http: &Caller, name: String, rule: Option<KeepRule>) -> Answer {
             filter: row.rule.filter.clone(),
             skip: row.rule.skip.clone(),
             to: row.rule.to.clone(),
-            unmarked_through: if has_marks {
-                row.unmarked_through
-            } else {
-                changed.revision
-            },
+            unmarked_through: row.unmarked_through,
         };
         answer.left = left_by(http, former).await?;
     }

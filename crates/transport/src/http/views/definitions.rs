@@ -8,7 +8,6 @@ use axum::response::IntoResponse;
 use banyan_api::view::{ViewDefined, ViewList, ViewState};
 use banyan_api::write::DeleteAnswer;
 use banyan_core::command::{ChangeView, ViewChange};
-use banyan_core::feature::{EXTENDS_QUERIES, HAS_DATABASE_VIEWS, INDEXES_ROOTS, Need};
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_index::{Definition, InvalidDefinition};
 use banyan_runtime::blocking;
@@ -23,7 +22,6 @@ use crate::http::extract::conditions::{Form, entity_tag};
 use crate::http::extract::target::RequestTarget;
 use crate::http::extract::{body, conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::require_level;
 
 pub(in crate::http) async fn list(http: Caller, target: RequestTarget) -> Answer {
     Ok(Json(read_all(&http, &target).await?).into_response())
@@ -105,20 +103,9 @@ pub(in crate::http) async fn plan(http: &Caller, body: Bytes, state: &StateSnaps
 
 async fn parse(http: &Caller, body: Bytes) -> Result<Definition, Failure> {
     let definition = blocking::compute(move || Definition::parse(&body)).await?;
-    if definition.has_extended_condition() {
-        require_level(
-            &http.service,
-            Need::of(EXTENDS_QUERIES, "a view with this kind of condition"),
-        )
-        .await?;
-    }
-    if definition.database.is_some() {
-        require_level(&http.service, Need::of(HAS_DATABASE_VIEWS, "a view of a database")).await?;
-    }
     if definition.filter.is_reserved() {
         let checked = http.service.ordinary_roots().check(definition.filter.as_str());
         checked.map_err(|reserved| InvalidDefinition::new("filter", reserved))?;
-        require_level(&http.service, Need::of(INDEXES_ROOTS, "a view of topics with $")).await?;
     }
     Ok(definition)
 }

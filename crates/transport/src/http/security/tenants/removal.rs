@@ -15,7 +15,6 @@ use banyan_core::command::{
     ChangeGroup, ChangeSync, Condition, Delete, DeleteFilter, DocumentWrite, GroupPolicy, Kick, Operation, SyncChange,
     TenantChange,
 };
-use banyan_core::feature::{MANAGES_TENANTS, Need};
 use banyan_core::limits::DELETE_FILTER_TOPICS_MAX;
 use banyan_core::metadata::Metadata;
 use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
@@ -33,7 +32,6 @@ use crate::http::jobs::latest;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
 use crate::request::query::Query;
-use crate::request::require_level;
 
 /// After this time, a request begins no further part of a long step, and answers with `more`.
 const REQUEST_TIME: Duration = Duration::from_secs(5);
@@ -47,7 +45,6 @@ const SUBTREES_MAX: usize = 16;
 pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget) -> Answer {
     let (name, query) = (target.name(&ACCOUNT_NAME)?, target.query()?);
     let is_dry_run = query.flag("dry_run", false)?;
-    require_level(&caller.service, Need::of(MANAGES_TENANTS, "removing a tenant")).await?;
     let (snapshot, tenants) = read(&caller, &target).await?;
     let subtrees = subtrees(&caller, &query, &name, &tenants)?;
     check_removable(&caller, &snapshot, &name, &tenants)?;
