@@ -290,20 +290,6 @@ impl SinkSettings {
     pub fn writes_letters(&self) -> bool {
         self.meaning != Some(Meaning::V0_4) || self.dead_letters.is_some()
     }
-
-    /// The name of the first option that is set, and that version 0.4 lacks.
-    #[must_use]
-    pub fn option_since_0_5(&self) -> Option<&'static str> {
-        let options = [
-            (self.send_late, "send_late"),
-            (self.dead_letters.is_some(), "dead_letters"),
-            (self.batch_items.is_some(), "batch_items"),
-            (self.single, "single"),
-            (!self.headers.is_empty(), "headers"),
-            (self.ca.is_some(), "ca"),
-        ];
-        options.into_iter().find_map(|(is_set, name)| is_set.then_some(name))
-    }
 }
 
 impl SinkGap {

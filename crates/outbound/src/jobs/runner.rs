@@ -8,7 +8,6 @@ use std::time::Duration;
 use banyan_api::job::{FlowProgress, JobDirection, JobProgress, JobSettings, JobState};
 use banyan_api::sink::Route;
 use banyan_api::url::RemoteUrl;
-use banyan_core::meaning::Meaning;
 use banyan_runtime::backoff::Backoff;
 use banyan_service::jobs::sync_jobs::{SyncKind, SyncReport};
 use banyan_service::jobs::{Assignment, JobKind};
@@ -50,16 +49,9 @@ pub(super) struct SyncRunner {
 /// Runs until the job is done, or until it is dropped. If two nodes run a job for a moment, revisions are sent twice, without effect.
 pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SyncKind>) {
     let (settings, report) = SyncKind::shown(&job.row);
-    // Version 0.4 used no proxy. The mark of the row and the level must be those of one state.
-    let meaning = {
-        let state = job.node.snapshot();
-        state
-            .jobs()
-            .get(&job.name)
-            .and_then(|row| row.meaning(state.feature_level))
-    };
     let runner = SyncRunner {
-        route: KeptRoute::new((meaning == Some(Meaning::V0_4)).then_some(Route::Direct)),
+        // Version 0.4 used no proxy.
+        route: KeptRoute::new(job.row.is_of_0_4.then_some(Route::Direct)),
         parts,
         job,
         settings,

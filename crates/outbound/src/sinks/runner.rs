@@ -44,11 +44,7 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SinkKind>) {
     let Ok(definition) = SinkKind::definition(&job.row) else {
         return;
     };
-    // The mark of the row and the level must be those of one state.
-    let definition = {
-        let state = job.node.snapshot();
-        definition.effective(state.sinks().get(&job.name), state.feature_level)
-    };
+    let definition = definition.effective(job.node.snapshot().sinks().get(&job.name));
     tracing::info!(sink = job.name, "sink started");
     let reporter = Reporter::new(&job, &definition);
     let keep_reporting = async {

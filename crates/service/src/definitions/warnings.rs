@@ -136,19 +136,13 @@ fn judge(state: &StateSnapshot, accounts: &Accounts<'_>, defined: Defined<'_>) -
             found.0.extend(scope.filter.and_then(of_filter));
             found.subtree("dead_letters", policy.dead_letters.as_ref().map(TopicName::as_str));
             let is_enforced = all.directory.mode() == Mode::Enforce;
-            found.0.extend(meanings::policy_warnings(
-                (scope, policy),
-                state.feature_level,
-                is_enforced,
-            ));
+            found.0.extend(meanings::policy_warnings(scope, policy, is_enforced));
         }
         Defined::Sink(name) => {
             let row = all.sinks.get(name)?;
-            let definition = SinkKind::definition(row)
-                .ok()?
-                .effective(Some(row), state.feature_level);
+            let definition = SinkKind::definition(row).ok()?.effective(Some(row));
             let sink = definition.settings;
-            found.0 = meanings::sink_warnings(&sink, definition.route, state.feature_level);
+            found.0 = meanings::sink_warnings(&sink, definition.route);
             found.filters("filters", sink.filters.iter().map(String::as_str));
             found.subtree("dead_letters", sink.dead_letters.as_deref());
             if let Some(link) = &sink.mqtt {

@@ -23,8 +23,6 @@ pub use self::sink::{Sink, SinkQueue, own_backlog};
 pub use self::source::{SourceJob, SourceOffset};
 use super::KeyKind;
 use super::sync::Row;
-use crate::feature::FeatureLevel;
-use crate::meaning::Meaning;
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_field, put_numbers};
 
@@ -50,14 +48,6 @@ pub struct Job<S = TopicName> {
     pub definition: Bytes,
     /// The progress as the node last reported it, as JSON; empty at the start of a pass.
     pub report: Bytes,
-}
-
-impl<S> Job<S> {
-    /// Its meaning in a state of `level`, as far as its row shows that.
-    #[must_use]
-    pub fn meaning(&self, level: FeatureLevel) -> Option<Meaning> {
-        Meaning::of_stored(self.is_of_0_4.then_some(Meaning::V0_4), level)
-    }
 }
 
 /// Key of the secret of the sink `name`. The name of a job contains no `/`.

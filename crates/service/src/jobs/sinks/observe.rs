@@ -44,7 +44,7 @@ const SINK_CAUSES: [DropCause; 6] = [
 
 /// A sink as the API shows it, also with a gap that its node has not seen.
 pub(super) fn describe_in(snapshot: &StateSnapshot, name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
-    let (mut described, offset) = describe(name, sink, snapshot.feature_level);
+    let (mut described, offset) = describe(name, sink);
     let dropped = snapshot.dropped_of(&sink.input).map(|mark| ItemKey::new(0, mark));
     // A sink that runs may have sent them since its report.
     if let Some(dropped) =
@@ -164,9 +164,9 @@ impl Sinks {
     /// Adds the samples of sinks, which are the same on all nodes.
     #[rustfmt::skip] // one line a row
     pub(crate) fn gather(&self, families: &mut Families) {
-        let (now_us, level) = (self.layers.replica.log_time_us(), self.layers.replica.feature_level());
+        let now_us = self.layers.replica.log_time_us();
         for (name, sink) in &self.layers.replica.definitions().sinks {
-            let api::Sink { progress, counts, .. } = describe(name, &self.up_to_date(name, sink), level).0;
+            let api::Sink { progress, counts, .. } = describe(name, &self.up_to_date(name, sink)).0;
             let waiting_count = self.waiting_counts.lock().get(name).copied().unwrap_or(0);
             let of_progress = [
                 gauge("banyan_sink_waiting", progress.state == JobState::Waiting, "1 while a sink waits after an error."),

@@ -5,9 +5,7 @@ use banyan_api::meaning::Meaning;
 use banyan_api::sink::{self as api, Route, SinkCredential, SinkGap, SinkProgress, SinkSettings};
 use banyan_api::url::BrokerUrl;
 use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
-use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::job::Sink;
-use banyan_core::meaning::Meaning as Mark;
 use banyan_core::position::MessagePosition;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -18,7 +16,6 @@ use super::offset::SinkOffset;
 use super::repetition::Convergence;
 use super::{BATCH_ITEMS_MAX, SinkKind};
 use crate::counts::counts;
-use crate::jobs::meanings;
 use crate::jobs::{JobKind, node_of};
 
 /// [`Sink::definition`].
@@ -131,14 +128,19 @@ pub struct Passed {
 }
 
 impl SinkDefinition {
-    /// Adds the meaning and the route that apply in a state of `level`, where the sink has `row`. The result is not for storing.
+    /// Adds the meaning and the route that apply to the sink with `row`, which is `None` for a new sink. The result is not for storing.
     #[must_use]
-    pub fn effective(mut self, row: Option<&Sink>, level: FeatureLevel) -> Self {
+    pub fn effective(mut self, row: Option<&Sink>) -> Self {
         let report = row.map(|row| SinkKind::shown(row).1).unwrap_or_default();
-        let mark = row.map_or(Some(Mark::of_new(level)), |row| row.meaning(level));
-        self.was_run_by_0_5 |= mark == Some(Mark::V0_4) && report.was_run_by_0_5 == Some(true);
-        let mark = mark.filter(|_| !self.was_run_by_0_5);
-        self.settings.meaning = self.meaning.or(mark.map(meanings::shown));
+        if row.is_some_and(|row| row.is_of_0_4) && report.was_run_by_0_5 == Some(true) {
+            self.was_run_by_0_5 = true;
+        }
+        let of_row = match row {
+            _ if self.was_run_by_0_5 => None,
+            Some(row) => row.is_of_0_4.then_some(Meaning::V0_4),
+            None => Some(Meaning::V0_5),
+        };
+        self.settings.meaning = self.meaning.or(of_row);
         let has_same_target =
             |row: &Sink| SinkKind::definition(row).is_ok_and(|own| own.settings.to == self.settings.to);
         let reported = || report.progress.route.filter(|_| row.is_some_and(has_same_target));
@@ -215,9 +217,9 @@ impl SinkReport {
 }
 
 /// A sink as the API shows it, without its waiting items, and its offset.
-pub(super) fn describe(name: &str, sink: &Sink, level: FeatureLevel) -> (api::Sink, SinkOffset) {
+pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
     let (definition, mut report) = SinkKind::shown(sink);
-    let definition = definition.effective(Some(sink), level);
+    let definition = definition.effective(Some(sink));
     report.progress.route = definition.route;
     let counts = report.counts(sink);
     let next_batch_items = report.size.items(definition.batch_items_max()) as u64;

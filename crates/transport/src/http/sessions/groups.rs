@@ -50,7 +50,7 @@ pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap
         let policies = snapshot
             .group_policies()
             .filter(|_| after.is_none())
-            .map(|entry| policies::render_scoped(entry, snapshot.feature_level));
+            .map(policies::render_scoped);
         let (scoped_policies, plain): (Vec<_>, Vec<_>) = policies
             .filter(|scoped| is_selected(scoped.tenant.as_deref()))
             .partition(|scoped| scoped.tenant.is_some() || scoped.filter.is_some());
@@ -86,18 +86,15 @@ pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
         if policy.is_none() && scoped.is_empty() && groups.is_empty() {
             return Err(policies::not_found());
         }
-        let (level, scopes) = (snapshot.feature_level, snapshot.policies_named(&name));
+        let scopes = snapshot.policies_named(&name);
         let named = NamedGroups {
             revision: snapshot.revision,
             policy: policy.map(policies::render),
-            meaning: policy.and_then(|policy| meanings::of_policy(policy, level)),
+            meaning: policy.and_then(meanings::of_policy),
             warnings: scopes
                 .flat_map(|(scope, _)| warnings::of(snapshot, Defined::Policy(scope)))
                 .collect(),
-            scoped_policies: scoped
-                .into_iter()
-                .map(|entry| policies::render_scoped(entry, level))
-                .collect(),
+            scoped_policies: scoped.into_iter().map(policies::render_scoped).collect(),
             dead_letters: policy.cloned().unwrap_or_default().dead_letters_of(&name),
             stored_letters: dead_letters::find(snapshot, &LetterOwner::Group(name.clone()), u64::MAX, DEAD_LETTERS_MAX)?
                 .len() as u64,

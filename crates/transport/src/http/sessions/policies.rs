@@ -8,7 +8,6 @@ use banyan_api::problem::ProblemKind;
 use banyan_core::command::{ChangeGroup, GroupPolicy, PolicyScope};
 use banyan_core::control::parse_cursor;
 use banyan_core::dead_letter::LetterOwner;
-use banyan_core::feature::FeatureLevel;
 use banyan_core::limits::TOPIC_LEVELS_MAX;
 use banyan_core::meaning::Meaning;
 use banyan_core::position::MessagePosition;
@@ -111,9 +110,7 @@ pub(in crate::http) async fn plan(
         dead_letters,
         idle_timeout_s: settings.idle_timeout_s,
         is_shared: settings.shared,
-        // Low levels have one meaning for all policies, and no mark.
-        meaning: (settings.meaning.map(meanings::stored))
-            .filter(|given| Some(*given) != Meaning::of_stored(None, http.service.levels().current())),
+        meaning: settings.meaning.map(meanings::stored),
     };
     dead_letter_topic(&policy, PolicyScope::of(scope).name, MessagePosition::END)?;
     Ok(policy)
@@ -207,14 +204,14 @@ pub(super) fn render(policy: &GroupPolicy) -> group::GroupPolicy {
     }
 }
 
-pub(super) fn render_scoped((scope, policy): (PolicyScope<'_>, &GroupPolicy), level: FeatureLevel) -> ScopedPolicy {
+pub(super) fn render_scoped((scope, policy): (PolicyScope<'_>, &GroupPolicy)) -> ScopedPolicy {
     let Qualified { tenant, name } = Qualified::of(scope.name);
     ScopedPolicy {
         group: name.to_owned(),
         tenant: tenant.map(str::to_owned),
         filter: scope.filter.map(str::to_owned),
         policy: render(policy),
-        meaning: meanings::of_policy(policy, level),
+        meaning: meanings::of_policy(policy),
     }
 }
 

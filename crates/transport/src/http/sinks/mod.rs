@@ -135,9 +135,7 @@ async fn restart(
         let mut definition = SinkKind::definition(sink).map_err(refused)?;
         definition.settings.paused = sink.is_paused;
         // A report does not outlast a new pass or a restore.
-        let known = definition
-            .clone()
-            .effective(Some(sink), http.service.levels().current());
+        let known = definition.clone().effective(Some(sink));
         (definition.route, definition.was_run_by_0_5) = (known.route, known.was_run_by_0_5);
         // Otherwise the sink may have yet to skip its item. It never returns to one that it has passed.
         definition.skip.take_if(|_| starts_over);

@@ -82,7 +82,7 @@ impl Proposal {
         let starts_over = is_state && selection(&former.settings) != selection(&settings);
         let is_paused = settings.paused;
         settings.paused = SinkKind::stored_pause(sink, is_paused);
-        let known = former.clone().effective(sink, snapshot.feature_level);
+        let known = former.clone().effective(sink);
         let route = match given {
             Some(Meaning::V0_4) if known.settings.meaning != given => None,
             _ => known
@@ -107,7 +107,7 @@ impl Proposal {
             &http.service.handle_at(snapshot),
             &http.settings.sink_targets,
             name,
-            &definition.clone().effective(sink, snapshot.feature_level),
+            &definition.clone().effective(sink),
             secrets.clone(),
         );
         let job = ChangeJob {
