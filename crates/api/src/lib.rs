@@ -35,6 +35,7 @@
 //! | [`counts`] | messages that were delivered, given up or dropped |
 //! | [`backlog`] | messages that wait for sessions and groups |
 //! | [`security`] | users, roles and tokens |
+//! | [`definition`] | the kinds of definitions |
 //! | [`check`] | refusals and warnings for changes of definitions |
 //! | [`meaning`] | the version whose rules apply to a sink or a policy |
 //! | [`problem`] | errors, RFC 9457 |
@@ -50,6 +51,7 @@ pub mod children;
 pub mod cluster;
 pub mod counts;
 pub mod defaults;
+pub mod definition;
 pub mod disconnect;
 pub mod drain;
 pub mod group;

@@ -9,7 +9,6 @@ use banyan_api::check::{
 };
 use banyan_api::problem::{Problem, ProblemKind};
 use banyan_api::url::encode;
-use clap::ValueEnum;
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::to_raw_value;
@@ -258,9 +257,9 @@ fn relevant(warnings: impl Iterator<Item = DefinitionWarning>, wanted: &Wanted) 
         |id: &Id| wanted.definitions.contains_key(id) || id.kind == Kind::Roles && roles.contains(id.name.as_str());
     let mut seen = BTreeSet::new();
     let identified = warnings.filter_map(|DefinitionWarning { kind, name, text }| {
-        let kind = Kind::value_variants().iter().find(|known| known.table() == kind)?;
+        let kind = Kind::of_table(&kind)?;
         Some(Warning {
-            id: kind.named(&name),
+            id: Id::new(kind, &name),
             text,
         })
         .filter(|found| is_relevant(&found.id) && seen.insert(found.clone()))

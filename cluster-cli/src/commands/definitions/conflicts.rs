@@ -57,13 +57,13 @@ impl Outcome<'_> {
     fn of(&self, kind: Kind) -> impl Iterator<Item = (&Id, &Value)> {
         let from_first = self
             .0
-            .range::<Id, _>(kind.named("")..)
+            .range::<Id, _>(Id::new(kind, "")..)
             .map(|(id, settings)| (*id, *settings));
         from_first.take_while(move |(id, _)| id.kind == kind)
     }
 
     fn has_administrator(&self, has_password: impl Fn(&Id) -> bool) -> bool {
-        let role = |name: &str| self.0.get(&Kind::Roles.named(name)).copied();
+        let role = |name: &str| self.0.get(&Id::new(Kind::Roles, name)).copied();
         self.of(Kind::Users)
             .any(|(id, user)| (has_password(id) || user["certificate"] == true) && is_administrator(user, role))
     }
@@ -90,7 +90,7 @@ impl Outcome<'_> {
                 Some((None, "this role cannot be changed; choose another name".to_owned()))
             }
             Kind::Users | Kind::Issuers => {
-                let name = role_names(settings).find(|name| !self.0.contains_key(&Kind::Roles.named(name)))?;
+                let name = role_names(settings).find(|name| !self.0.contains_key(&Id::new(Kind::Roles, name)))?;
                 let key = if texts(&settings["roles"]).any(|role| role == name) {
                     "roles"
                 } else {

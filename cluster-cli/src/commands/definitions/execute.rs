@@ -184,7 +184,7 @@ impl Run<'_> {
 
     fn is_administrator(&self, user: &Value) -> bool {
         risks::is_administrator(user, |name| {
-            let id = Kind::Roles.named(name);
+            let id = Id::new(Kind::Roles, name);
             let wanted = self.wanted.definitions.get(&id).map(|role| &role.settings);
             wanted.or_else(|| Some(&self.stored.get(&id)?.settings))
         })
@@ -194,8 +194,9 @@ impl Run<'_> {
     /// caller's access comes last.
     fn assess<'s>(&self, steps: Vec<Step<'s>>) -> Result<Assessed<'s>, CliError> {
         let me: Me = serde_json::from_value(self.session.send(&Call::get("/v1/security/me"))??)?;
-        let status: SecurityStatus = serde_json::from_value(self.session.send(&Call::get(Kind::Security.route()))??)?;
-        let own_id = me.user.as_deref().map(|name| Kind::Users.named(name));
+        let status: SecurityStatus =
+            serde_json::from_value(self.session.send(&Call::get(Kind::Security.list_path()))??)?;
+        let own_id = me.user.as_deref().map(|name| Id::new(Kind::Users, name));
         let caller = Caller {
             name: me.user.as_deref(),
             user: own_id.as_ref().and_then(|id| Some(&self.stored.get(id)?.settings)),

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use banyan_api::timestamp::parse_date;
-use clap::ValueEnum;
 use serde_json::{Map, Value};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -162,15 +161,15 @@ impl Reader<'_> {
     }
 
     fn read_kind(&mut self, key: &Spanned<impl AsRef<str>>, value: &Spanned<DeValue<'_>>) {
-        let (table, offset, kinds) = (key.get_ref().as_ref(), key.span().start, Kind::value_variants());
+        let (table, offset, kinds) = (key.get_ref().as_ref(), key.span().start, Kind::ALL);
         let Some(&kind) = kinds.iter().find(|kind| kind.table() == table) else {
             return self.note(offset, unknown("table", table, kinds.iter().map(|kind| kind.table())));
         };
         match value.get_ref() {
-            _ if kind.is_single() => self.read_definition(kind.named(""), offset, value),
+            _ if kind.is_single() => self.read_definition(Id::new(kind, ""), offset, value),
             DeValue::Table(named) => {
                 for (name, value) in named {
-                    self.read_definition(kind.named(name.get_ref()), name.span().start, value);
+                    self.read_definition(Id::new(kind, name.get_ref()), name.span().start, value);
                 }
             }
             _ => self.note(
@@ -182,7 +181,7 @@ impl Reader<'_> {
 
     fn read_definition(&mut self, id: Id, offset: usize, value: &Spanned<DeValue<'_>>) {
         if !matches!(value.get_ref(), DeValue::Table(_)) {
-            let header = id.kind.named("NAME");
+            let header = Id::new(id.kind, "NAME");
             return self.note(
                 offset,
                 format_args!("{id} is not a table: begin it with a line [{header}]"),

@@ -1,39 +1,17 @@
-//! The kinds of definitions, with their names and routes.
+//! The names of definitions, in files and in paths.
 
 use std::fmt;
 
+pub(super) use banyan_api::definition::Kind;
+use banyan_api::definition::policy_name;
 use banyan_api::url::encode;
 use banyan_api::view::is_view_name;
 use banyan_core::security::{is_name, is_user_name};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_security::is_reserved_name;
-use clap::ValueEnum;
 use serde::Serialize;
 
 use crate::client::Call;
-
-/// The tables of the file, in the order of their changes: what records messages comes before what brings them in, and the rules come
-/// last, because they can end the caller's access.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Kind {
-    Defaults,
-    Quotas,
-    Histories,
-    Databases,
-    Views,
-    Policies,
-    Sinks,
-    Presence,
-    Keeps,
-    Sources,
-    Jobs,
-    Alerts,
-    Roles,
-    Issuers,
-    Users,
-    Security,
-}
 
 /// One definition. It is shown as the header of its table.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -46,80 +24,14 @@ pub(super) struct Id {
 /// The keys that lead to a member of a definition.
 pub(super) type Member = Vec<String>;
 
-impl Kind {
-    /// The name of its table, and its route.
-    const fn names(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Defaults => ("defaults", "/v1/defaults"),
-            Self::Quotas => ("quotas", "/v1/quotas"),
-            Self::Histories => ("histories", "/v1/histories"),
-            Self::Databases => ("databases", "/v1/sync/databases"),
-            Self::Views => ("views", "/v1/views"),
-            Self::Policies => ("policies", "/v1/groups"),
-            Self::Sinks => ("sinks", "/v1/sinks"),
-            Self::Presence => ("presence", "/v1/presence"),
-            Self::Keeps => ("keeps", "/v1/keeps"),
-            Self::Sources => ("sources", "/v1/sources"),
-            Self::Jobs => ("jobs", "/v1/sync/jobs"),
-            Self::Alerts => ("alerts", "/v1/alerts"),
-            Self::Roles => ("roles", "/v1/security/roles"),
-            Self::Issuers => ("issuers", "/v1/security/issuers"),
-            Self::Users => ("users", "/v1/security/users"),
-            Self::Security => ("security", "/v1/security"),
-        }
-    }
-
-    pub(super) const fn table(self) -> &'static str {
-        self.names().0
-    }
-
-    pub(super) const fn route(self) -> &'static str {
-        self.names().1
-    }
-
-    /// Whether a cluster has at most one, which has no name.
-    pub(super) const fn is_single(self) -> bool {
-        matches!(self, Self::Presence | Self::Security)
-    }
-
-    /// Whether the cluster never shows this member.
-    pub(super) fn is_secret(self, member: &[String]) -> bool {
-        matches!(
-            (self, &Vec::from_iter(member.iter().map(String::as_str))[..]),
-            (Self::Users, ["password" | "password_hash"])
-                | (Self::Issuers, ["login_secret"])
-                | (
-                    Self::Sinks,
-                    ["secret" | "token" | "password"] | ["headers", _] | ["mqtt", "key"]
-                )
-                | (Self::Sources, ["password"] | ["mqtt", "key"])
-                | (Self::Jobs, ["password" | "token"])
-        )
-    }
-
-    /// The members that a secret is stored for, as JSON pointers. It must be given again if one of them changes.
-    pub(super) const fn recipient(self) -> &'static [&'static str] {
-        match self {
-            Self::Sinks => &["/to", "/mqtt/certificate"],
-            Self::Sources => &["/from", "/mqtt/certificate"],
-            Self::Jobs => &["/remote", "/user"],
-            Self::Issuers => &["/login_url"],
-            _ => &[],
-        }
-    }
-
-    pub(super) fn named(self, name: &str) -> Id {
-        let name = name.to_owned();
-        Id { kind: self, name }
-    }
-}
-
 impl Id {
-    /// The id of a policy: `TENANT+GROUP/FILTER`, where tenant and filter are optional. Neither a tenant nor a group contains `+` or `/`.
+    pub(super) fn new(kind: Kind, name: &str) -> Self {
+        let name = name.to_owned();
+        Self { kind, name }
+    }
+
     pub(super) fn of_policy(tenant: Option<&str>, group: &str, filter: Option<&str>) -> Self {
-        let tenant = tenant.map(|tenant| format!("{tenant}+")).unwrap_or_default();
-        let filter = filter.map(|filter| format!("/{filter}")).unwrap_or_default();
-        Kind::Policies.named(&format!("{tenant}{group}{filter}"))
+        Self::new(Kind::Policies, &policy_name(tenant, group, filter))
     }
 
     fn policy_scope(&self) -> (Option<&str>, &str, Option<&str>) {
@@ -169,13 +81,12 @@ impl Id {
     }
 
     pub(super) fn path(&self) -> String {
+        let name = match self.kind {
+            Kind::Policies => self.policy_scope().1,
+            _ => &self.name,
+        };
         // A client would resolve the segments `.` and `..`.
-        let segment = |name| encode(name).replace('.', "%2E");
-        match self.kind {
-            kind if kind.is_single() => kind.route().to_owned(),
-            Kind::Policies => format!("/v1/groups/{}/policy", segment(self.policy_scope().1)),
-            kind => format!("{}/{}", kind.route(), segment(&self.name)),
-        }
+        self.kind.path(&encode(name).replace('.', "%2E"))
     }
 
     /// A request for this definition, at its [`path`](Self::path).

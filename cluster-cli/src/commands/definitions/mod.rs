@@ -46,7 +46,8 @@ mod widening;
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use self::execute::{LeftOut, RunOptions};
 use self::kind::Kind;
@@ -60,13 +61,18 @@ use crate::output::Output;
 #[derive(Debug, Args)]
 struct Selection {
     /// Leave out this kind of definitions, in the files and in the cluster; can be repeated
-    #[arg(long, value_name = "KIND", value_delimiter = ',')]
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kind_parser())]
     except: Vec<Kind>,
     /// Leave out the cluster's users that this table of `user import` names; can be repeated
     #[arg(long, value_name = "TABLE")]
     imported: Vec<PathBuf>,
     #[command(flatten)]
     format: TableFormat,
+}
+
+fn kind_parser() -> impl TypedValueParser<Value = Kind> {
+    let tables = PossibleValuesParser::new(Kind::ALL.iter().map(|kind| kind.table()));
+    tables.try_map(|table| Kind::of_table(&table).ok_or("unknown kind"))
 }
 
 impl Selection {
@@ -87,7 +93,7 @@ impl Dump {
         if output.is_json() {
             return Err(CliError::Usage("the file is TOML: omit -o json".to_owned()));
         }
-        let kinds = Kind::value_variants().iter().copied();
+        let kinds = Kind::ALL.iter().copied();
         let imported = self.kinds.format.users_in(&self.kinds.imported)?;
         let mut stored = stored::read(&Session::new(client), kinds.filter(|kind| self.kinds.has(*kind)))?;
         stored.retain(|id, _| !imported.contains(id));
@@ -122,7 +128,7 @@ impl Apply {
         let imported = self.kinds.format.users_in(&self.kinds.imported)?;
         wanted.definitions.retain(|id, _| self.kinds.has(id.kind));
         let session = Session::new(client).with_administrators_of(&wanted);
-        let mut stored = stored::read(&session, Kind::value_variants().iter().copied())?;
+        let mut stored = stored::read(&session, Kind::ALL.iter().copied())?;
         login_default::skip_omitted(&wanted, &mut stored);
         let lacking = plan::lacking(&wanted, &stored).filter(|id| self.kinds.has(id.kind) && !imported.contains(id));
         let (pruned, lacking): (Vec<_>, _) = lacking.partition(|_| self.prune);
@@ -137,7 +143,7 @@ impl Apply {
 
     /// The name in `--secrets sinks.pager`, which counts as a file.
     fn misplaced_secret(&self) -> Option<&str> {
-        let is_table = |table: &str| Kind::value_variants().iter().any(|kind| kind.table() == table);
+        let is_table = |table: &str| Kind::of_table(table).is_some();
         let missing = self
             .files
             .iter()

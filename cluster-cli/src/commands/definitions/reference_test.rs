@@ -6,7 +6,6 @@
 //! BANYAN_WRITE=1 cargo test --workspace --bin banyanctl reference_test
 //! ```
 
-use clap::ValueEnum;
 use serde_json::Value;
 
 use super::kind::Kind;
@@ -104,7 +103,7 @@ fn keys(kind: Kind, path: &[String], object: &Value, root: &Value) -> String {
 
 #[test]
 fn page_lists_every_key() {
-    let mut kinds = Kind::value_variants().to_vec();
+    let mut kinds = Kind::ALL.to_vec();
     kinds.sort_by_key(|kind| kind.table());
     let mut text = INTRODUCTION.to_owned();
     for kind in kinds {

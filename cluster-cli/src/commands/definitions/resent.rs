@@ -1,7 +1,7 @@
 //! `--secrets`: selects the secrets that are sent although the cluster has them.
 
+use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, ValueEnum};
 
 use super::file::Wanted;
 use super::kind::{Id, Kind, Member};
@@ -44,7 +44,7 @@ impl Resent {
             let definitions = wanted.definitions.iter();
             definitions.flat_map(|(id, definition)| definition.secrets.keys().map(move |member| (id, member)))
         };
-        let is_general = |name: &str| name == ALL || Kind::value_variants().iter().any(|kind| kind.table() == name);
+        let is_general = |name: &str| name == ALL || Kind::of_table(name).is_some();
         let is_unknown = |name: &&String| !is_general(name) && !secrets().any(|(id, member)| selects(name, id, member));
         let mistakes = self.names.iter().filter(is_unknown).map(|name| {
             let mut known = Vec::from_iter(secrets().map(|(id, _)| id.to_string()));

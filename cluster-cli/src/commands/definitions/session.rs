@@ -11,7 +11,7 @@ use banyan_api::problem::{Problem, ProblemKind};
 use serde_json::Value;
 
 use super::file::Wanted;
-use super::kind::Kind;
+use super::kind::{Id, Kind};
 use super::risks::is_administrator;
 use super::secret::Reference;
 use crate::client::{Call, Client, Retrying};
@@ -37,7 +37,7 @@ impl<'a> Session<'a> {
     }
 
     pub(super) fn with_administrators_of(mut self, wanted: &'a Wanted) -> Self {
-        let role = |name: &str| Some(&wanted.definitions.get(&Kind::Roles.named(name))?.settings);
+        let role = |name: &str| Some(&wanted.definitions.get(&Id::new(Kind::Roles, name))?.settings);
         for (id, user) in &wanted.definitions {
             if id.kind == Kind::Users && is_administrator(&user.settings, role) {
                 let password = user.secrets.get(&["password".to_owned()][..]);
@@ -73,7 +73,10 @@ impl<'a> Session<'a> {
                 continue;
             };
             let client = self.given.logged_in(name, &password);
-            if Retrying::new(&client).send(&Call::get(Kind::Security.route()))?.is_ok() {
+            if Retrying::new(&client)
+                .send(&Call::get(Kind::Security.list_path()))?
+                .is_ok()
+            {
                 if self.logged_in.set(client).is_ok() {
                     complain(&format_args!(
                         "logged in as {name}, with the password that the file names"

@@ -60,7 +60,7 @@ pub(super) fn initial_settings(id: &Id) -> Option<Value> {
 }
 
 fn items(session: &Session<'_>, kind: Kind) -> Result<Vec<(Id, Value)>, CliError> {
-    let (mut items, mut call) = (Vec::new(), Call::get(kind.route()));
+    let (mut items, mut call) = (Vec::new(), Call::get(kind.list_path()));
     loop {
         let mut page = match session.send(&call)? {
             Err(problem) if problem.kind() == Some(ProblemKind::PresenceOff) => return Ok(items),
@@ -68,12 +68,12 @@ fn items(session: &Session<'_>, kind: Kind) -> Result<Vec<(Id, Value)>, CliError
         };
         match kind {
             Kind::Policies => return Ok(policies(&page)),
-            _ if kind.is_single() => return Ok(vec![(kind.named(""), page)]),
+            _ if kind.is_single() => return Ok(vec![(Id::new(kind, ""), page)]),
             _ => {}
         }
         for item in serde_json::from_value::<Vec<Value>>(page["items"].take())? {
             let name = item["name"].as_str().or_else(|| item["topic"].as_str());
-            items.push((kind.named(name.unwrap_or_default()), item));
+            items.push((Id::new(kind, name.unwrap_or_default()), item));
         }
         match page["next"].as_str() {
             Some(next) => call.query = vec![("cursor", Some(next.to_owned()))],

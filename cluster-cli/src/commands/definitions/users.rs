@@ -105,7 +105,7 @@ fn repeated_columns(rows: &[TextRow]) -> impl Iterator<Item = &str> {
 
 fn user_in(row: &TextRow, name_column: &str) -> Id {
     let name = row.cells.iter().find(|(column, _)| is_same(column, name_column));
-    Kind::Users.named(name.map_or("", |(_, name)| name))
+    Id::new(Kind::Users, name.map_or("", |(_, name)| name))
 }
 
 /// Arguments of `user import`.

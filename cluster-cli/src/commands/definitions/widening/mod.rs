@@ -111,11 +111,11 @@ impl<'a> Definitions<'a> {
     }
 
     fn get(&self, kind: Kind, name: &str) -> Option<&'a Value> {
-        self.settings.get(&kind.named(name)).copied()
+        self.settings.get(&Id::new(kind, name)).copied()
     }
 
     fn of(&self, kind: Kind) -> impl Iterator<Item = (&'a Id, &'a Value)> {
-        let from_first = self.settings.range::<Id, _>(kind.named("")..);
+        let from_first = self.settings.range::<Id, _>(Id::new(kind, "")..);
         let from_first = from_first.map(|(id, settings)| (*id, *settings));
         from_first.take_while(move |(id, _)| id.kind == kind)
     }

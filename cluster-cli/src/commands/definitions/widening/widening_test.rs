@@ -19,7 +19,7 @@ fn wanted(text: &str) -> Wanted {
 
 /// As `ID: TEXT`. Both files also contain `common`.
 fn widenings(common: &str, before: &str, after: &str) -> Vec<String> {
-    let initial = ["admin", "everyone"].map(|name| Kind::Roles.named(name));
+    let initial = ["admin", "everyone"].map(|name| Id::new(Kind::Roles, name));
     let initial = initial.map(|id| (id.clone(), initial_settings(&id).unwrap()));
     let defined = wanted(&format!("{common}\n{before}")).definitions.into_iter();
     let defined = defined.map(|(id, definition)| (id, definition.settings));
