@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::access::Access;
-use super::{Applied, AppliedId, ApplyError, OpenError, Outcome, State, StateSnapshot};
+use super::{Applied, AppliedId, ApplyError, Definitions, OpenError, Outcome, State, StateSnapshot};
 use crate::command::{BatchId, Operation};
 use crate::keyspace::KeyKind;
 use crate::keyspace::group::POLICY_PREFIX;
@@ -74,6 +74,15 @@ impl Trial {
 
 /// The rows of all definitions but the accounts, as they are once the work in the background has ended.
 fn rows_of(snapshot: &StateSnapshot) -> Result<WriteBatch, OpenError> {
+    // The pattern has no `..`, so that a new table cannot be left out.
+    #[rustfmt::skip]
+    let Definitions {
+        presence, databases,
+        // Their rows are copied as they are stored, below.
+        defaults: _, catalog: _, quotas: _, keeps: _, jobs: _, sinks: _, sources: _, alerts: _, histories: _,
+        // A trial shares the accounts, and has no members.
+        directory: _, members: _,
+    } = snapshot.definitions();
     let position = StatePosition {
         revision: snapshot.revision,
         log_time_us: snapshot.log_time_us,
@@ -81,14 +90,14 @@ fn rows_of(snapshot: &StateSnapshot) -> Result<WriteBatch, OpenError> {
         ..StatePosition::default()
     };
     let presence = PresenceRow {
-        setting: snapshot.presence().cloned(),
+        setting: presence.setting.clone(),
         ..PresenceRow::default()
     };
     let mut rows = vec![
         (Bytes::copy_from_slice(&POSITION_KEY), Some(position.encode())),
         (Bytes::from_static(PRESENCE_KEY), presence.encode()),
     ];
-    for database in snapshot.databases().iter() {
+    for database in databases.iter() {
         let without_documents = Database {
             sweep: None,
             local_count: 0,

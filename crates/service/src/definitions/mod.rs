@@ -1,7 +1,16 @@
 //! Definitions: the named rows with which an operator configures a cluster, such as views, sinks and roles.
 //!
+//! A definition is identified by its [`Kind`](banyan_api::definition::Kind) and its name. The name of defaults, a quota or a database is
+//! the root of its subtree, that of a policy is the text of its scope, and a single definition has the empty name.
+//!
 //! | module | responsibility |
 //! |---|---|
+//! | `kinds` | one description of each kind, which the other modules use |
 //! | [`warnings`] | definitions that do not do what they seem to do |
+//! | [`dry_run`] | applies changes to a copy of the definitions |
 
+pub mod dry_run;
+mod kinds;
 pub mod warnings;
+
+pub use self::kinds::deletion;

@@ -11,6 +11,7 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
 use axum::response::Response;
+use banyan_api::definition::Kind;
 use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
 use banyan_budget::{PermitPool, PoolPermit};
@@ -22,7 +23,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_runtime::net::Peer;
 use banyan_security::{Access, Credentials, Login, LoginError, Permissions};
 use banyan_service::Consistency;
-use banyan_service::definitions::warnings::{self, Defined};
+use banyan_service::definitions::warnings;
 use futures_util::StreamExt;
 
 use super::extract::target::TargetSyntax;
@@ -183,28 +184,29 @@ impl Caller {
     pub(super) async fn define(
         &self,
         operation: impl Into<Operation>,
-        defined: Defined<'_>,
+        kind: Kind,
+        name: &str,
         not_found: fn() -> Failure,
     ) -> Result<Json<SettingChanged>, Failure> {
         match self.write(operation).await? {
             Outcome::Applied { revision, .. }
             | Outcome::Deleted { revision }
             | Outcome::Unchanged { revision }
-            | Outcome::DefaultsChanged { revision } => Ok(self.changed(revision, defined)),
+            | Outcome::DefaultsChanged { revision } => Ok(self.changed(revision, kind, name)),
             Outcome::NotFound => Err(not_found()),
             other => Err(Failure::of_outcome(&other)),
         }
     }
 
-    /// The answer to a change of `defined` at `revision`.
-    pub(super) fn changed(&self, revision: u64, defined: Defined<'_>) -> Json<SettingChanged> {
-        let warnings = self.warnings(defined);
+    /// The answer to a change of the definition `name` at `revision`.
+    pub(super) fn changed(&self, revision: u64, kind: Kind, name: &str) -> Json<SettingChanged> {
+        let warnings = self.warnings(kind, name);
         Json(SettingChanged { revision, warnings })
     }
 
-    /// The warnings about `defined`, as this node has applied it.
-    pub(super) fn warnings(&self, defined: Defined<'_>) -> Vec<String> {
-        warnings::of(&self.service.reader().local(), defined)
+    /// The warnings about the definition `name`, as this node has applied it.
+    pub(super) fn warnings(&self, kind: Kind, name: &str) -> Vec<String> {
+        warnings::of(&self.service.reader().local(), kind, name)
     }
 
     /// As [`write`](Self::write), for one of several operations of a request.

@@ -1,37 +1,33 @@
 //! `POST /v1/definitions/check`: a dry run of changes of definitions.
 //!
-//! The handler of each `PUT` has a function `plan`, which checks the request and has no effect. The dry run calls these, and applies
-//! their operations to a [`Trial`].
+//! The handler of each `PUT` has a function `plan`, which parses and checks the request, and has no effect. This handler calls the same
+//! functions, and passes their operations to a [`DryRun`].
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::sync::Arc;
 
 use axum::Json;
-use axum::http::{Method, Uri};
+use axum::http::Method;
 use axum::response::IntoResponse;
 use banyan_api::check::{
     CHANGES_MAX, ChangeMethod, CheckDefinitions, CheckedDefinitions, DefinitionChange, REFUSALS_MAX, RefusedChange,
 };
+use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{
-    ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSync, ChangeView, Condition, HistoryDefinition, JobChange,
-    Operation, SecurityChange, SetDefaults, SetKeep, SetPresence, SetQuota, SyncChange, ViewChange,
+    ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSync, ChangeView, Condition, Operation, SecurityChange, SetKeep,
+    SetPresence, SyncChange,
 };
-use banyan_core::limits::SECURITY_USERS_MAX;
-use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal, Trial};
-use banyan_runtime::blocking;
-use banyan_service::definitions::warnings;
+use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
+use banyan_service::definitions::deletion;
+use banyan_service::definitions::dry_run::{DryRun, DryRunError};
 use banyan_service::jobs::alerts::AlertKind;
-use banyan_service::jobs::sinks::SinkKind;
 use banyan_service::jobs::sources::SourceKind;
-use banyan_service::jobs::sync_jobs::SyncKind;
 use bytes::Bytes;
 
 use super::access::Caller;
 use super::alerts::definitions as alerts;
 use super::extract::json::JsonBody;
-use super::extract::target::{JOB_NAME, RequestTarget, TargetSyntax};
+use super::extract::target::{JOB_NAME, RequestTarget};
 use super::history::definitions as histories;
 use super::jobs::{ServedKind, latest};
 use super::respond::problem::{Answer, Failure};
@@ -43,55 +39,6 @@ use super::views::{VIEW_NAME, definitions as views};
 use super::{routes, sinks, sources};
 use crate::request::{refuse_array, require_level};
 
-/// The kinds of definitions.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Defaults,
-    Quota,
-    History,
-    Database,
-    View,
-    Policy,
-    Sink,
-    Presence,
-    Keep,
-    Source,
-    Job,
-    Alert,
-    Role,
-    Issuer,
-    User,
-    Mode,
-}
-
-/// The route of each kind, as the table of routes writes it.
-const ROUTES: [(&str, Kind); 16] = [
-    ("/v1/defaults/{*topic}", Kind::Defaults),
-    ("/v1/quotas/{*topic}", Kind::Quota),
-    ("/v1/histories/{name}", Kind::History),
-    ("/v1/sync/databases/{*name}", Kind::Database),
-    ("/v1/views/{name}", Kind::View),
-    ("/v1/groups/{name}/policy", Kind::Policy),
-    ("/v1/sinks/{name}", Kind::Sink),
-    ("/v1/presence", Kind::Presence),
-    ("/v1/keeps/{name}", Kind::Keep),
-    ("/v1/sources/{name}", Kind::Source),
-    ("/v1/sync/jobs/{name}", Kind::Job),
-    ("/v1/alerts/{name}", Kind::Alert),
-    ("/v1/security/roles/{name}", Kind::Role),
-    ("/v1/security/issuers/{name}", Kind::Issuer),
-    ("/v1/security/users/{name}", Kind::User),
-    ("/v1/security", Kind::Mode),
-];
-
-/// A route that changes a definition.
-struct Route {
-    method: Method,
-    path: &'static str,
-    kind: Kind,
-    syntax: Arc<TargetSyntax>,
-}
-
 pub(super) async fn post(http: Caller, body: JsonBody<CheckDefinitions>) -> Answer {
     let CheckDefinitions { changes, earlier_users } = body.read_optional().await?;
     if changes.len() > CHANGES_MAX {
@@ -99,125 +46,90 @@ pub(super) async fn post(http: Caller, body: JsonBody<CheckDefinitions>) -> Answ
             "changes: write at most {CHANGES_MAX}, and the other users in further requests."
         )));
     }
-    let mut state = latest(&http).await?;
+    let state = latest(&http).await?;
     // Accounts are protected also while no other rules apply.
-    let of_accounts = http.access.require_administrator();
-    let (mut refusals, mut users) = (Vec::new(), BTreeSet::new());
-    if !changes.is_empty() {
-        let routes = routes_of_definitions();
-        // Adding them takes time, and matters only near the limit.
-        let most_users = earlier_users.saturating_add(state.directory().users().len() + changes.len());
-        let further_users = if most_users > SECURITY_USERS_MAX {
-            earlier_users
-        } else {
-            0
-        };
-        let copy = move |state: &StateSnapshot| Trial::of(state, further_users);
-        let mut trial = http.service.inspector().run(&state, copy).await.map_err(unreadable)?;
-        for (at, change) in changes.into_iter().enumerate() {
-            let (kind, target) = resolve(&routes, &change).map_err(|failure| failure.at("changes", at))?;
-            if let (Kind::Role | Kind::Issuer | Kind::User | Kind::Mode, Err(refused)) = (kind, &of_accounts) {
-                return Err(Failure::refused(&http.access, refused));
-            }
-            match try_change(&http, &mut trial, kind, &target, change).await {
-                Ok(()) if kind == Kind::User => users.extend(target.name(&user_request::USER_NAME)),
-                Ok(()) => {}
-                Err(failure) => refusals.push(RefusedChange {
-                    change: at,
-                    problem: failure.into_problem(),
-                }),
-            }
-            if refusals.len() == REFUSALS_MAX {
-                break;
-            }
-            tokio::task::yield_now().await;
+    let security_right = http.access.require_administrator();
+    let begun = DryRun::begin(http.service.inspector(), state, changes.len(), earlier_users);
+    let mut run = begun.await.map_err(unreadable)?;
+    let mut refusals = Vec::new();
+    for (at, change) in changes.into_iter().enumerate() {
+        let (kind, target) = resolve(&change).map_err(|failure| failure.at("changes", at))?;
+        if kind.is_security()
+            && let Err(refused) = &security_right
+        {
+            return Err(Failure::refused(&http.access, refused));
         }
-        state = trial.snapshot();
+        if let Err(failure) = try_change(&http, &mut run, kind, &target, change).await {
+            refusals.push(RefusedChange {
+                change: at,
+                problem: failure.into_problem(),
+            });
+        }
+        if refusals.len() == REFUSALS_MAX {
+            break;
+        }
+        tokio::task::yield_now().await;
     }
-    let judge = move |state: &StateSnapshot| warnings::of_all(state, users.iter().map(String::as_str));
-    let mut warnings = http.service.inspector().run(&state, judge).await;
-    warnings.retain(|warning| of_accounts.is_ok() || !["roles", "issuers"].contains(&warning.kind.as_str()));
+    let mut visible = Kind::ALL.to_vec();
+    if security_right.is_err() {
+        visible.retain(|kind| !kind.is_security());
+    }
+    let warnings = run.finish(visible).await;
     Ok(Json(CheckedDefinitions { refusals, warnings }).into_response())
 }
 
-fn routes_of_definitions() -> Vec<Route> {
-    let known = routes::syntaxes().filter_map(|(method, path, syntax)| {
-        let (_, kind) = ROUTES.into_iter().find(|(known, _)| *known == path)?;
-        let syntax = Arc::new(syntax);
-        Some(Route {
-            method,
-            path,
-            kind,
-            syntax,
-        })
-    });
-    known.collect()
-}
-
-fn resolve(routes: &[Route], change: &DefinitionChange) -> Result<(Kind, RequestTarget), Failure> {
+fn resolve(change: &DefinitionChange) -> Result<(Kind, RequestTarget), Failure> {
     let method = match change.method {
         ChangeMethod::Put => Method::PUT,
         ChangeMethod::Delete => Method::DELETE,
     };
-    let found = change.path.parse::<Uri>().ok().and_then(|uri| {
-        let is_its = |route: &&Route| route.method == method && is_path_of(route.path, uri.path());
-        let route = routes.iter().find(is_its)?;
-        Some((route.kind, RequestTarget::of(uri, Arc::clone(&route.syntax))))
-    });
-    found.ok_or_else(|| {
+    routes::definition_at(&method, &change.path).ok_or_else(|| {
         Failure::body(format!(
             "{method} of this path changes no definition; write a percent-encoded path such as /v1/security/roles/NAME."
         ))
     })
 }
 
-fn is_path_of(route: &str, path: &str) -> bool {
-    let Some((prefix, (placeholder, suffix))) = route
-        .split_once('{')
-        .and_then(|(prefix, rest)| Some((prefix, rest.split_once('}')?)))
-    else {
-        return route == path;
-    };
-    let name = path.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
-    name.is_some_and(|name| !name.is_empty() && (placeholder.starts_with('*') || !name.contains('/')))
-}
-
 async fn try_change(
     http: &Caller,
-    trial: &mut Trial,
+    run: &mut DryRun<'_>,
     kind: Kind,
     target: &RequestTarget,
     change: DefinitionChange,
 ) -> Result<(), Failure> {
     target.query()?;
-    let state = trial.snapshot();
+    let state = run.state();
     let body = change.body.map(|body| Bytes::copy_from_slice(body.get().as_bytes()));
     let operation = match change.method {
-        ChangeMethod::Put => Some(Box::pin(plan_put(http, kind, target, body.unwrap_or_default(), &state)).await?),
-        ChangeMethod::Delete => plan_delete(kind, target, &state)?,
+        ChangeMethod::Put => Some(Box::pin(plan(http, kind, target, body.unwrap_or_default(), &state)).await?),
+        ChangeMethod::Delete => deletion(&state, kind, &name_of(kind, target)?),
     };
     let Some(operation) = operation else {
         return Ok(());
     };
     require_level(&http.service, operation.need()).await?;
-    // The change of a role, and the deletion of an account, may read all users or tokens.
-    let is_slow = kind == Kind::Role || change.method == ChangeMethod::Delete;
-    match blocking::read(is_slow, || trial.apply(operation)).map_err(unreadable)? {
-        Outcome::Applied { .. }
-        | Outcome::Unchanged { .. }
-        | Outcome::Deleted { .. }
-        | Outcome::NotFound
-        | Outcome::DefaultsChanged { .. }
-        | Outcome::SecurityChanged { .. }
-        | Outcome::Synced => Ok(()),
-        Outcome::SecurityRefused(refusal) => Err(security::refused(refusal)),
-        Outcome::SyncRefused(SyncRefusal::TooManyJobs) if kind == Kind::Source => Err(SourceKind::too_many()),
-        Outcome::SyncRefused(SyncRefusal::TooManyJobs) if kind == Kind::Alert => Err(AlertKind::too_many()),
-        other => Err(Failure::of_outcome(&other)),
+    run.apply(operation).map_err(|error| match error {
+        DryRunError::Refused(outcome) => refusal(kind, &outcome),
+        DryRunError::Unreadable(error) => unreadable(error),
+    })
+}
+
+/// The name of the definition that `target` is about.
+fn name_of(kind: Kind, target: &RequestTarget) -> Result<String, Failure> {
+    match kind {
+        Kind::Defaults | Kind::Quotas | Kind::Databases => Ok(target.topic()?.to_string()),
+        Kind::Histories => target.name(&histories::HISTORY_NAME),
+        Kind::Views => target.name(&VIEW_NAME),
+        Kind::Policies => policies::scope(target),
+        Kind::Sinks | Kind::Keeps | Kind::Sources | Kind::Jobs | Kind::Alerts => target.name(&JOB_NAME),
+        Kind::Roles | Kind::Issuers => target.name(&ACCOUNT_NAME),
+        Kind::Users => target.name(&user_request::USER_NAME),
+        Kind::Presence | Kind::Security => Ok(String::new()),
     }
 }
 
-async fn plan_put(
+/// The operation that a `PUT` of `body` requests in `state`.
+async fn plan(
     http: &Caller,
     kind: Kind,
     target: &RequestTarget,
@@ -225,128 +137,71 @@ async fn plan_put(
     state: &StateSnapshot,
 ) -> Result<Operation, Failure> {
     refuse_array(&body)?;
-    let job_name = || target.name(&JOB_NAME);
+    let name = || name_of(kind, target);
+    let condition = Condition::None;
+    let of_security = |change: SecurityChange| Operation::from(ChangeSecurity { condition, change });
     Ok(match kind {
         Kind::Defaults => defaults::plan(http, target, JsonBody::of(http, body)).await?.into(),
-        Kind::Quota => quotas::plan(http, target, JsonBody::of(http, body)).await?.into(),
-        Kind::History => of_history(
-            target,
-            Some(histories::plan(http, target, JsonBody::of(http, body), state).await?),
-        )?,
-        Kind::Database => {
+        Kind::Quotas => quotas::plan(http, target, JsonBody::of(http, body)).await?.into(),
+        Kind::Histories => {
+            let definition = Some(histories::plan(http, target, JsonBody::of(http, body), state).await?);
+            Operation::from(ChangeHistory {
+                name: name()?,
+                condition,
+                definition,
+            })
+        }
+        Kind::Databases => {
             let topic = databases::name_of(target)?;
             let request = JsonBody::of(http, body).read_optional().await?;
             let (condition, settings) = databases::plan(&topic, &request, state)?;
             let change = SyncChange::PutDatabase { condition, settings };
             ChangeSync { topic, change }.into()
         }
-        Kind::View => of_view(target, views::plan(http, body, state).await?)?,
-        Kind::Policy => {
-            let scope = policies::scope(target)?;
+        Kind::Views => {
+            let change = views::plan(http, body, state).await?;
+            Operation::from(ChangeView {
+                name: name()?,
+                condition,
+                change,
+            })
+        }
+        Kind::Policies => {
+            let scope = name()?;
             let policy = Some(policies::plan(http, &scope, JsonBody::of(http, body)).await?);
             ChangeGroup::SetPolicy { scope, policy }.into()
         }
-        Kind::Sink => sinks::Proposal::new(http, &job_name()?, &body, state)?.change.into(),
+        Kind::Sinks => sinks::Proposal::new(http, &name()?, &body, state)?.change.into(),
         Kind::Presence => SetPresence(Some(presence::plan(http, JsonBody::of(http, body), state).await?)).into(),
-        Kind::Keep => {
+        Kind::Keeps => {
             let rule = Some(keeps::plan(http, JsonBody::of(http, body)).await?);
-            SetKeep {
-                name: job_name()?,
-                rule,
-            }
-            .into()
+            SetKeep { name: name()?, rule }.into()
         }
-        Kind::Source => sources::plan(http, &job_name()?, sources::parse(&body)?, state)?
-            .0
-            .into(),
-        Kind::Job => jobs::plan(&job_name()?, &body, state)?.into(),
-        Kind::Alert => {
+        Kind::Sources => sources::plan(http, &name()?, sources::parse(&body)?, state)?.0.into(),
+        Kind::Jobs => jobs::plan(&name()?, &body, state)?.into(),
+        Kind::Alerts => {
             let settings = JsonBody::of(http, body).read().await?;
-            alerts::plan(http, &job_name()?, &settings, state).await?.into()
+            alerts::plan(http, &name()?, &settings, state).await?.into()
         }
-        Kind::Role => of_security(roles::plan(target, JsonBody::of(http, body)).await?),
-        Kind::Issuer => {
-            let (name, settings) = (target.name(&ACCOUNT_NAME)?, JsonBody::of(http, body).read().await?);
+        Kind::Roles => of_security(roles::plan(target, JsonBody::of(http, body)).await?),
+        Kind::Issuers => {
+            let name = name()?;
+            let settings = JsonBody::of(http, body).read().await?;
             of_security(issuers::plan(&name, settings, state.directory())?)
         }
-        Kind::User => of_security(user_request::plan(target, JsonBody::of(http, body), state.directory()).await?),
-        Kind::Mode => of_security(security::plan_mode(JsonBody::of(http, body)).await?),
+        Kind::Users => of_security(user_request::plan(target, JsonBody::of(http, body), state.directory()).await?),
+        Kind::Security => of_security(security::plan_mode(JsonBody::of(http, body)).await?),
     })
 }
 
-/// `None` if there is nothing to delete.
-fn plan_delete(kind: Kind, target: &RequestTarget, state: &StateSnapshot) -> Result<Option<Operation>, Failure> {
-    let account = || target.name(&ACCOUNT_NAME).map(Arc::from);
-    Ok(Some(match kind {
-        Kind::Defaults => SetDefaults {
-            topic: target.topic()?,
-            defaults: None,
-        }
-        .into(),
-        Kind::Quota => SetQuota {
-            topic: target.topic()?,
-            quota: None,
-        }
-        .into(),
-        Kind::History => of_history(target, None)?,
-        Kind::Database => {
-            let database = state.databases().get(&target.topic()?);
-            return Ok(database.map(|database| databases::removal(database, false).into()));
-        }
-        Kind::View => of_view(target, ViewChange::Delete)?,
-        Kind::Policy => ChangeGroup::SetPolicy {
-            scope: policies::scope(target)?,
-            policy: None,
-        }
-        .into(),
-        Kind::Sink => return removal::<SinkKind>(target, state),
-        Kind::Presence => SetPresence(None).into(),
-        Kind::Keep => SetKeep {
-            name: target.name(&JOB_NAME)?,
-            rule: None,
-        }
-        .into(),
-        Kind::Source => return removal::<SourceKind>(target, state),
-        Kind::Job => return removal::<SyncKind>(target, state),
-        Kind::Alert => return removal::<AlertKind>(target, state),
-        Kind::Role => of_security(SecurityChange::DeleteRole(account()?)),
-        Kind::Issuer => of_security(SecurityChange::DeleteIssuer(account()?)),
-        Kind::User => of_security(SecurityChange::DeleteUser(
-            target.name(&user_request::USER_NAME)?.into(),
-        )),
-        Kind::Mode => return Ok(None),
-    }))
-}
-
-fn removal<K: ServedKind>(target: &RequestTarget, state: &StateSnapshot) -> Result<Option<Operation>, Failure> {
-    let name = target.name(&JOB_NAME)?;
-    let job = K::all(state.definitions()).get(&name);
-    Ok(job.map(|job| K::command(&name, job, JobChange::Delete).into()))
-}
-
-fn of_history(target: &RequestTarget, definition: Option<Box<HistoryDefinition>>) -> Result<Operation, Failure> {
-    let (name, condition) = (target.name(&histories::HISTORY_NAME)?, Condition::None);
-    Ok(ChangeHistory {
-        name,
-        condition,
-        definition,
+/// The answer that the route of `kind` gives to `outcome`.
+fn refusal(kind: Kind, outcome: &Outcome) -> Failure {
+    match (outcome, kind) {
+        (Outcome::SecurityRefused(refusal), _) => security::refused(*refusal),
+        (Outcome::SyncRefused(SyncRefusal::TooManyJobs), Kind::Sources) => SourceKind::too_many(),
+        (Outcome::SyncRefused(SyncRefusal::TooManyJobs), Kind::Alerts) => AlertKind::too_many(),
+        _ => Failure::of_outcome(outcome),
     }
-    .into())
-}
-
-fn of_view(target: &RequestTarget, change: ViewChange) -> Result<Operation, Failure> {
-    let (name, condition) = (target.name(&VIEW_NAME)?, Condition::None);
-    Ok(ChangeView {
-        name,
-        condition,
-        change,
-    }
-    .into())
-}
-
-fn of_security(change: SecurityChange) -> Operation {
-    let condition = Condition::None;
-    ChangeSecurity { condition, change }.into()
 }
 
 fn unreadable(error: impl Display) -> Failure {
@@ -358,6 +213,8 @@ fn unreadable(error: impl Display) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
@@ -366,7 +223,7 @@ mod tests {
         let setting = routes::routes().filter(|(method, path)| *method == Method::PUT && !is_data(path));
         assert_eq!(
             BTreeSet::from_iter(setting.map(|(_, path)| path)),
-            BTreeSet::from(ROUTES.map(|(path, _)| path))
+            BTreeSet::from_iter(Kind::ALL.iter().map(|kind| kind.route()))
         );
     }
 }

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_api::source::{self as api, SourceSettings};
 use banyan_core::command::{ChangeJob, ChangeSource, JobChange};
@@ -15,7 +16,7 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicFilter;
 use banyan_outbound::sources::{Upstream, random_client_id};
 use banyan_runtime::blocking;
-use banyan_service::definitions::warnings::{self, Defined};
+use banyan_service::definitions::warnings;
 use banyan_service::jobs::alerts::conflicts;
 use banyan_service::jobs::links::{KEEP_ALIVE_S, LinkName, Links};
 use banyan_service::jobs::local_node::LocalNode;
@@ -56,7 +57,7 @@ impl ServedKind for SourceKind {
         let warned = |(name, source): (&String, &SourceJob)| {
             let mut shown = shown(http, name, source);
             shown.shares_connection_with = links.partners(&LinkName::Source(name.clone()));
-            shown.warnings = warnings::of(snapshot, Defined::Source(name));
+            shown.warnings = warnings::of(snapshot, Kind::Sources, name);
             shown.warnings.extend(shown.progress.granted.warnings(source.is_paused));
             shown
         };

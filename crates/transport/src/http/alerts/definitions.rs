@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::alert::{self as api, AlertSettings};
+use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{AlertPlace, ChangeAlert, ChangeJob, JobChange};
 use banyan_core::keyspace::job::alert::AlertJob;
@@ -14,7 +15,7 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
 use banyan_document::alert::Rule;
-use banyan_service::definitions::warnings::{self, Defined};
+use banyan_service::definitions::warnings;
 use banyan_service::jobs::alerts::{AlertKind, conflicts, describe};
 use banyan_service::jobs::local_node::LocalNode;
 use banyan_service::jobs::{JobKind, encode};
@@ -52,7 +53,7 @@ impl ServedKind for AlertKind {
 
     async fn visible(_: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Alert>, Failure> {
         let warned = |(name, alert): (&String, &AlertJob)| api::Alert {
-            warnings: warnings::of(snapshot, Defined::Alert(name)),
+            warnings: warnings::of(snapshot, Kind::Alerts, name),
             ..describe(name, alert)
         };
         Ok(Self::select(snapshot.definitions(), only).map(warned).collect())

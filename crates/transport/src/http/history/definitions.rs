@@ -4,6 +4,7 @@ use axum::Json;
 use axum::http::HeaderMap;
 use axum::http::header::ETAG;
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::past::{HistoryList, HistorySettings, HistoryStatus, Horizon};
 use banyan_api::problem::ProblemKind;
 use banyan_api::view::is_view_name;
@@ -13,7 +14,6 @@ use banyan_core::limits::HISTORY_SKIPS_MAX;
 use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::TopicFilter;
-use banyan_service::definitions::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
@@ -94,7 +94,7 @@ async fn change(
     };
     match http.write(change).await? {
         Outcome::Applied { revision, .. } | Outcome::Unchanged { revision } | Outcome::Deleted { revision } => {
-            Ok(http.changed(revision, Defined::History(&name)).into_response())
+            Ok(http.changed(revision, Kind::Histories, &name).into_response())
         }
         Outcome::NotFound => Err(not_found()),
         Outcome::ConditionFailed { current } => Err(Failure::condition_failed("history", current)),

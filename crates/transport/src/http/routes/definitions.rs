@@ -1,11 +1,15 @@
 //! The route that checks definitions of all kinds.
 
-use axum::http::Method;
+use std::collections::HashMap;
+use std::sync::{Arc, LazyLock};
+
+use axum::http::{Method, Uri};
 use banyan_api::check::{CheckDefinitions, CheckedDefinitions};
+use banyan_api::definition::Kind;
 
 use super::{ADMIN, POST, Route, all, route};
 use crate::http::check;
-use crate::http::extract::target::TargetSyntax;
+use crate::http::extract::target::{RequestTarget, TargetSyntax};
 use crate::http::openapi::call;
 
 pub(super) fn routes() -> Vec<Route> {
@@ -21,7 +25,26 @@ pub(super) fn routes() -> Vec<Route> {
     vec![route(POST, "/v1/definitions/check", ADMIN, check::post).is(check)]
 }
 
-/// Method, path and syntax of every route.
-pub(in crate::http) fn syntaxes() -> impl Iterator<Item = (Method, &'static str, TargetSyntax)> {
-    all().map(|route| (route.method, route.path, route.syntax))
+/// The kind and the target of a request within a dry run; `None` unless the table has a route of a definition for `method` and `uri`.
+pub(in crate::http) fn definition_at(method: &Method, uri: &str) -> Option<(Kind, RequestTarget)> {
+    /// `matchit` is the matcher of `axum`, so a path leads to the same route as in a request of its own.
+    type Paths = matchit::Router<(Kind, Arc<TargetSyntax>)>;
+    static BY_METHOD: LazyLock<HashMap<Method, Paths>> = LazyLock::new(|| {
+        let mut by_method = HashMap::<Method, Paths>::new();
+        for route in all() {
+            if let Some(&kind) = Kind::ALL.iter().find(|kind| kind.route() == route.path) {
+                let paths = by_method.entry(route.method).or_default();
+                let inserted = paths.insert(route.path, (kind, Arc::new(route.syntax)));
+                assert!(inserted.is_ok(), "the table has each route once");
+            }
+        }
+        by_method
+    });
+    let uri = uri.parse::<Uri>().ok()?;
+    let found = BY_METHOD.get(method)?.at(uri.path()).ok()?;
+    if found.params.iter().any(|(_, name)| name.is_empty()) {
+        return None;
+    }
+    let (kind, syntax) = found.value.clone();
+    Some((kind, RequestTarget::of(uri, syntax)))
 }

@@ -35,7 +35,7 @@ use axum::response::IntoResponse;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use banyan_core::security::ClusterRight;
 
-pub(super) use self::definitions::syntaxes;
+pub(super) use self::definitions::definition_at;
 use super::Http;
 use super::access::{Needs, Streaming, authorize, token_in_url};
 use super::extract::headers::name_ignored;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::security as api;
 use banyan_api::url::RemoteUrl;
 use banyan_core::command::SecurityChange;
@@ -15,7 +16,6 @@ use banyan_core::state::StateSnapshot;
 use banyan_runtime::tasks;
 use banyan_security::{Cluster, usable_authorities, usable_keys};
 use banyan_service::Consistency;
-use banyan_service::definitions::warnings::Defined;
 
 use super::login_services::{lacks_default, service_of, try_service};
 use super::users::end_sessions;
@@ -54,7 +54,7 @@ pub(in crate::http) async fn put(
     let is_default_unstated =
         has_service && settings.login_default.is_none() && state.directory().login_service(&name).is_none();
     let changed = apply(&caller, &headers, plan(&name, settings, state.directory())?).await?;
-    let mut warnings = caller.warnings(Defined::Issuer(&name));
+    let mut warnings = caller.warnings(Kind::Issuers, &name);
     warnings.extend(match url {
         Some(url) => fetch_keys(&caller, Arc::clone(&name), &url).await,
         None if has_service => try_service(&caller, &name).await,

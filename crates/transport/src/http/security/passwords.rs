@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use axum::http::HeaderMap;
+use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Condition, SecurityChange};
 use banyan_core::security::User;
 use banyan_security::{NewPassword, Succession};
 use banyan_service::Consistency;
-use banyan_service::definitions::warnings::Defined;
 
 use super::{Changed, answer, apply_if};
 use crate::http::access::Caller;
@@ -109,6 +109,6 @@ impl<'a> PasswordChange<'a> {
             (condition, _) => condition,
         };
         let changed = self.apply_guarded(condition, change).await?;
-        answer(self.caller, &changed, self.caller.warnings(Defined::User(&self.name))).await
+        answer(self.caller, &changed, self.caller.warnings(Kind::Users, &self.name)).await
     }
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use axum::http::HeaderMap;
+use banyan_api::definition::Kind;
 use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
 use banyan_core::security::warnings::Accounts;
 use banyan_core::security::{Directory, Limits, Role};
 use banyan_runtime::blocking;
-use banyan_service::definitions::warnings::Defined;
 
 use super::{ACCOUNT_NAME, answer, apply, change, list_of, one_of, rules};
 use crate::http::access::Caller;
@@ -43,7 +43,7 @@ pub(in crate::http) async fn put(
     body: JsonBody<api::RoleSettings>,
 ) -> Answer {
     let changed = apply(&caller, &headers, plan(&target, body).await?).await?;
-    let warnings = caller.warnings(Defined::Role(&target.name(&ACCOUNT_NAME)?));
+    let warnings = caller.warnings(Kind::Roles, &target.name(&ACCOUNT_NAME)?);
     answer(&caller, &changed, warnings).await
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::group::{Group, GroupMember, Groups, MEMBERS_LISTED_MAX, NamedGroups, OldestMessage};
 use banyan_api::record::encode_base64url;
 use banyan_core::dead_letter::LetterOwner;
@@ -15,7 +16,7 @@ use banyan_security::Access;
 use banyan_service::clients::groups::Ages;
 use banyan_service::clients::sessions::{GroupLag, group_lags, message_at};
 use banyan_service::counts::counts;
-use banyan_service::definitions::warnings::{self, Defined};
+use banyan_service::definitions::warnings;
 use banyan_service::jobs::meanings;
 use banyan_service::jobs::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
 use bytes::Bytes;
@@ -92,7 +93,7 @@ pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
             policy: policy.map(policies::render),
             meaning: policy.and_then(meanings::of_policy),
             warnings: scopes
-                .flat_map(|(scope, _)| warnings::of(snapshot, Defined::Policy(scope)))
+                .flat_map(|(scope, _)| warnings::of(snapshot, Kind::Policies, &scope.text()))
                 .collect(),
             scoped_policies: scoped.into_iter().map(policies::render_scoped).collect(),
             dead_letters: policy.cloned().unwrap_or_default().dead_letters_of(&name),

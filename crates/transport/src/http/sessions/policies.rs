@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::group::{self, PolicyChanged, ScopedPolicy, Skipped};
 use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
@@ -16,7 +17,6 @@ use banyan_core::tenant::Qualified;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use banyan_service::Consistency;
 use banyan_service::clients::groups::reach;
-use banyan_service::definitions::warnings::Defined;
 use banyan_service::jobs::meanings;
 
 use crate::http::access::Caller;
@@ -129,8 +129,7 @@ async fn set(http: &Caller, scope: String, policy: Option<GroupPolicy>) -> Resul
         scope: scope.clone(),
         policy,
     };
-    http.define(change, Defined::Policy(PolicyScope::of(&scope)), not_found)
-        .await
+    http.define(change, Kind::Policies, &scope, not_found).await
 }
 
 /// Makes a dead letter of one message.

@@ -2,13 +2,13 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::presence::PresenceSettings;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Presence, SetPresence};
 use banyan_core::limits::{CLIENT_ID_BYTES_MAX, TOPIC_BYTES_MAX};
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::TopicName;
-use banyan_service::definitions::warnings::Defined;
 use banyan_service::jobs::alerts::conflicts;
 
 use crate::http::access::Caller;
@@ -73,7 +73,7 @@ pub(crate) async fn delete(http: Caller) -> Answer {
 
 async fn set(http: &Caller, presence: Option<Presence>) -> Answer {
     match http.write(SetPresence(presence)).await? {
-        Outcome::Applied { revision, .. } => Ok(http.changed(revision, Defined::Presence).into_response()),
+        Outcome::Applied { revision, .. } => Ok(http.changed(revision, Kind::Presence, "").into_response()),
         other => Err(Failure::of_outcome(&other)),
     }
 }

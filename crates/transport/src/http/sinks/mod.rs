@@ -4,6 +4,7 @@ mod settings;
 
 use axum::body::Body;
 use axum::http::HeaderMap;
+use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_api::sink::{self as api, Route, SinkMode};
 use banyan_core::dead_letter::LetterOwner;
@@ -11,7 +12,7 @@ use banyan_core::keyspace::job::Sink;
 use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::definitions::warnings::{self, Defined};
+use banyan_service::definitions::warnings;
 use banyan_service::jobs::links::{LinkName, Links};
 use banyan_service::jobs::sinks::{SinkDefinition, SinkKind};
 use banyan_service::jobs::{JobKind, encode};
@@ -170,7 +171,7 @@ async fn describe(http: &Caller, snapshot: &StateSnapshot, only: Option<String>)
     let links = Links::of(snapshot.definitions());
     for sink in &mut sinks {
         sink.shares_connection_with = links.partners(&LinkName::Sink(sink.name.clone()));
-        sink.warnings = warnings::of(snapshot, Defined::Sink(&sink.name));
+        sink.warnings = warnings::of(snapshot, Kind::Sinks, &sink.name);
         let progress = &mut sink.progress;
         // A batch has failed, which may have any item of the sink.
         let is_of_any = progress.failing.is_none()

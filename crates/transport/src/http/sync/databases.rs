@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_api::sync::{self as api, DatabaseList};
 use banyan_core::command::{ChangeSync, Condition, SyncChange};
@@ -11,7 +12,7 @@ use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::definitions::warnings::{self, Defined};
+use banyan_service::definitions::warnings;
 use banyan_service::jobs::alerts::conflicts;
 
 use super::sharing;
@@ -121,18 +122,13 @@ pub async fn store(
     http.change_sync(ChangeSync { topic, change }).await
 }
 
-/// The command that drops `database`.
-pub fn removal(database: &Database, deletes_topics: bool) -> ChangeSync {
-    let (topic, instance) = (database.name.clone(), database.instance);
+pub async fn remove(http: &Caller, database: &Database, deletes_topics: bool) -> Result<(), Failure> {
+    let topic = database.name.clone();
     let change = SyncChange::DropDatabase {
-        instance,
+        instance: database.instance,
         deletes_topics,
     };
-    ChangeSync { topic, change }
-}
-
-pub async fn remove(http: &Caller, database: &Database, deletes_topics: bool) -> Result<(), Failure> {
-    match http.change_sync(removal(database, deletes_topics)).await? {
+    match http.change_sync(ChangeSync { topic, change }).await? {
         Outcome::Synced => Ok(()),
         other => Err(Failure::of_outcome(&other)),
     }
@@ -192,6 +188,6 @@ fn render(snapshot: &StateSnapshot, database: &Database) -> Result<api::Database
         conflicts: database.conflict_count,
         discarded: database.discarded_count,
         bytes: totals.bytes,
-        warnings: warnings::of(snapshot, Defined::Database(&database.name)),
+        warnings: warnings::of(snapshot, Kind::Databases, database.name.as_str()),
     })
 }

@@ -2,6 +2,7 @@
 
 use axum::body::Body;
 use axum::http::HeaderMap;
+use banyan_api::definition::Kind;
 use banyan_api::job::{self as api, JobSettings};
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::encode_base64;
@@ -10,7 +11,7 @@ use banyan_core::command::{ChangeJob, ChangeSync, JobChange};
 use banyan_core::keyspace::job::Job;
 use banyan_core::state::{StateSnapshot, SyncRefusal};
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::definitions::warnings::{self, Defined};
+use banyan_service::definitions::warnings;
 use banyan_service::jobs::sync_jobs::{SyncKind, describe};
 use banyan_service::jobs::{JobKind, encode};
 use bytes::Bytes;
@@ -41,7 +42,7 @@ impl ServedKind for SyncKind {
     async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Job>, Failure> {
         let jobs = Self::select(snapshot.definitions(), only);
         let warned = |(name, job): (&String, _)| api::Job {
-            warnings: warnings::of(snapshot, Defined::Job(name)),
+            warnings: warnings::of(snapshot, Kind::Jobs, name),
             ..visible(http, name, job)
         };
         Ok(jobs.map(warned).collect())

@@ -5,9 +5,9 @@ use std::num::NonZeroU32;
 use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::defaults::{self as api, DefaultsList, SubtreeDefaults};
+use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Defaults, SetDefaults};
-use banyan_service::definitions::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -68,7 +68,7 @@ fn change_of(http: &Caller, target: &RequestTarget, defaults: Option<Defaults>) 
 
 async fn set(http: &Caller, change: SetDefaults) -> Answer {
     let topic = change.topic.clone();
-    let changed = http.define(change, Defined::Defaults(topic.as_str()), not_found);
+    let changed = http.define(change, Kind::Defaults, topic.as_str(), not_found);
     Ok(changed.await?.into_response())
 }
 

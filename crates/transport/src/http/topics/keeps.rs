@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::keep::{CleanRequest, Cleaned, KeepChanged, KeepList, KeepSettings, LeftValues, UnkeptFilters};
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{SetKeep, Withdraw};
@@ -10,7 +11,6 @@ use banyan_core::limits::KEEP_SKIPS_MAX;
 use banyan_core::security::{Placeholder, is_name, meet};
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::definitions::warnings::Defined;
 use banyan_service::read::reader::Consistency;
 use banyan_service::write::keeps::describe;
 use banyan_service::write::keeps::leftovers::{self, Search};
@@ -83,7 +83,7 @@ async fn set(http: &Caller, name: String, rule: Option<KeepRule>) -> Answer {
         name: name.clone(),
         rule,
     };
-    let Json(changed) = http.define(change, Defined::Keep(&name), not_found).await?;
+    let Json(changed) = http.define(change, Kind::Keeps, &name, not_found).await?;
     let mut answer = KeepChanged {
         revision: changed.revision,
         warnings: changed.warnings,

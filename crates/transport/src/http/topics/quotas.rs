@@ -2,11 +2,11 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_api::quota::{self as api, Quotas, SubtreeQuota};
 use banyan_core::command::{Quota, SetQuota};
 use banyan_core::keyspace::quota::QuotaRow;
-use banyan_service::definitions::warnings::Defined;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -68,7 +68,7 @@ fn change_of(http: &Caller, target: &RequestTarget, quota: Option<Quota>) -> Res
 
 async fn set(http: &Caller, change: SetQuota) -> Answer {
     let topic = change.topic.clone();
-    let changed = http.define(change, Defined::Quota(topic.as_str()), not_found);
+    let changed = http.define(change, Kind::Quotas, topic.as_str(), not_found);
     Ok(changed.await?.into_response())
 }
 

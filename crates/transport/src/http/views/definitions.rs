@@ -5,6 +5,7 @@ use axum::body::Body;
 use axum::http::header::ETAG;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
+use banyan_api::definition::Kind;
 use banyan_api::view::{ViewDefined, ViewList, ViewState};
 use banyan_api::write::DeleteAnswer;
 use banyan_core::command::{ChangeView, ViewChange};
@@ -12,7 +13,6 @@ use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_index::{Definition, InvalidDefinition};
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
-use banyan_service::definitions::warnings::Defined;
 use banyan_views::ViewError;
 use bytes::Bytes;
 
@@ -69,7 +69,7 @@ pub(in crate::http) async fn put(http: Caller, target: RequestTarget, headers: H
     } else {
         ViewState::Building
     };
-    let warnings = http.warnings(Defined::View(&name));
+    let warnings = http.warnings(Kind::Views, &name);
     Ok((
         status,
         [(ETAG, entity_tag(revision, Form::Payload))],

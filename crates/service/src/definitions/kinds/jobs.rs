@@ -1,0 +1,108 @@
+//! The kinds of definitions that are [jobs](crate::jobs).
+
+use banyan_api::link::LinkSettings;
+use banyan_core::command::{JobChange, Operation};
+use banyan_core::state::StateSnapshot;
+
+use super::{Description, Extent, Stage, WithTenant, about, about_filters, about_subtree};
+use crate::jobs::alerts::{AlertKind, conflicts};
+use crate::jobs::links::{LinkName, Links};
+use crate::jobs::sinks::SinkKind;
+use crate::jobs::sources::{SourceKind, written_filters};
+use crate::jobs::sync_jobs::{self, SyncKind};
+use crate::jobs::{JobKind, meanings};
+
+pub(super) const SINKS: Description = Description {
+    deletion: deletion::<SinkKind>,
+    warnings: |state, _, name| {
+        let row = state.sinks().get(name)?;
+        let definition = SinkKind::definition(row).ok()?.effective(Some(row));
+        let sink = &definition.settings;
+        let mut warnings = meanings::sink_warnings(sink, definition.route);
+        warnings.extend(about_filters("filters", sink.filters.iter().map(String::as_str)));
+        warnings.extend(about_subtree("dead_letters", sink.dead_letters.as_deref()));
+        if let Some(link) = &sink.mqtt {
+            warnings.extend(about_link(state, link, &LinkName::Sink(name.to_owned())));
+        }
+        Some(warnings)
+    },
+    with_tenant: Some(WithTenant {
+        stage: Stage::BeforeValues(1),
+        label: |name| format!("sink {name}"),
+        extent: |state, name| {
+            let sink = SinkKind::definition(state.sinks().get(name)?).ok()?;
+            Some(Extent::Filters(sink.settings.filters))
+        },
+        advice_if_shared: Some("Delete at its target what it has sent."),
+    }),
+};
+
+pub(super) const SOURCES: Description = Description {
+    deletion: deletion::<SourceKind>,
+    warnings: |state, _, name| {
+        let row = state.definitions().sources.get(name)?;
+        let source = SourceKind::definition(row).ok()?.settings;
+        let mut warnings = about_filters("filters", source.filters.iter().map(String::as_str));
+        warnings.extend(about_link(state, &source.mqtt, &LinkName::Source(name.to_owned())));
+        Some(warnings)
+    },
+    with_tenant: Some(WithTenant {
+        stage: Stage::BeforeValues(2),
+        label: |name| format!("source {name}"),
+        extent: |state, name| {
+            let source = SourceKind::definition(state.definitions().sources.get(name)?).ok()?;
+            Some(Extent::Filters(written_filters(&source.settings)))
+        },
+        advice_if_shared: Some("Narrow its filters, or it may write the subtree again."),
+    }),
+};
+
+pub(super) const SYNC_JOBS: Description = Description {
+    deletion: deletion::<SyncKind>,
+    warnings: |state, _, name| {
+        let job = sync_jobs::describe(name, state.jobs().get(name)?).settings;
+        Some(about_filters("filter", job.filter.as_deref()))
+    },
+    with_tenant: Some(WithTenant {
+        stage: Stage::BeforeValues(4),
+        label: |name| format!("sync job {name}"),
+        extent: |state, name| Some(Extent::Subtree(state.jobs().get(name)?.input.clone())),
+        // Its database has the warning.
+        advice_if_shared: None,
+    }),
+};
+
+pub(super) const ALERTS: Description = Description {
+    deletion: deletion::<AlertKind>,
+    warnings: |state, _, name| {
+        let row = state.definitions().alerts.get(name)?;
+        let alert = AlertKind::definition(row).ok()?;
+        let disclosure = conflicts::disclosure(state.definitions(), &alert, &row.input.place);
+        let mut warnings = about_filters("filter", [alert.filter.as_str()]);
+        warnings.extend(about_subtree("topic", alert.topic.as_deref()));
+        warnings.extend(about("select", disclosure));
+        Some(warnings)
+    },
+    with_tenant: Some(WithTenant {
+        stage: Stage::BeforeValues(3),
+        label: |name| format!("alert {name}"),
+        extent: |state, name| {
+            let roots = &state.definitions().alerts.get(name)?.input.place.roots;
+            Some(Extent::Filters(vec![roots.to_string()]))
+        },
+        advice_if_shared: None,
+    }),
+};
+
+fn deletion<K: JobKind>(state: &StateSnapshot, name: &str) -> Option<Operation> {
+    let job = K::all(state.definitions()).get(name)?;
+    Some(K::command(name, job, JobChange::Delete).into())
+}
+
+/// The warnings about the member `mqtt` of the sink or source `name`.
+fn about_link(state: &StateSnapshot, link: &LinkSettings, name: &LinkName) -> Vec<String> {
+    let prefix = link.prefix.as_deref().map(|prefix| prefix.trim_end_matches('/'));
+    let mut warnings = about_subtree("mqtt", prefix);
+    warnings.extend(about("mqtt", Links::of(state.definitions()).warnings(name)));
+    warnings
+}
