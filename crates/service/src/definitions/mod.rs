@@ -8,9 +8,13 @@
 //! | `kinds` | one description of each kind, which the other modules use |
 //! | [`warnings`] | definitions that do not do what they seem to do |
 //! | [`dry_run`] | applies changes to a copy of the definitions |
+//! | [`tenants`] | lists tenants, and removes one with its definitions and values |
+//! | [`erasure`] | waits until earlier values can be erased |
 
 pub mod dry_run;
+pub mod erasure;
 mod kinds;
+pub mod tenants;
 pub mod warnings;
 
 pub use self::kinds::deletion;

@@ -8,7 +8,7 @@ use super::{DELETE, GET, POST, Route, route};
 use crate::http::access::Needs::Security;
 use crate::http::openapi::Values::{Flag, Text};
 use crate::http::openapi::{Parameter, call, path, query};
-use crate::http::security::tenants::{self, removal};
+use crate::http::security::tenants;
 
 const NAME: Parameter = path(
     "name",
@@ -59,7 +59,7 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         route(GET, "/v1/security/tenants", Security, tenants::list).is(list),
         route(GET, ONE, Security, tenants::get).is(get),
-        route(DELETE, ONE, Security, removal::delete).is(delete),
+        route(DELETE, ONE, Security, tenants::delete).is(delete),
         route(POST, "/v1/security/tenants/{name}/suspend", Security, tenants::suspend).is(suspend),
         route(POST, "/v1/security/tenants/{name}/resume", Security, tenants::resume).is(resume),
     ]

@@ -1,31 +1,26 @@
-//! Finds what belongs to a tenant: all that has its name, and all that lies wholly within the subtrees that the operator has named.
+//! Finds the definitions and values of a tenant: those that have its name, and those that lie wholly within the subtrees that the
+//! operator has named.
 //!
 //! The functions that read values block.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
+use banyan_api::definition::Kind;
 use banyan_api::security::{COUNTED_VALUES_MAX, TenantRemoval};
-use banyan_core::command::{
-    ChangeGroup, ChangeSync, GroupPolicy, JobChange, Operation, PolicyScope, SecurityChange, SetDefaults, SetQuota,
-    SyncChange,
-};
+use banyan_core::command::{GroupPolicy, Operation, PolicyScope};
 use banyan_core::dead_letter::{DEFAULT_ROOT, LetterOwner};
 use banyan_core::keyspace::history::Stamp;
 use banyan_core::keyspace::{Selection, TopicRecord};
 use banyan_core::security::{Directory, is_covered, meet};
-use banyan_core::state::StateSnapshot;
+use banyan_core::state::{HistoryError, StateSnapshot};
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::jobs::JobKind;
-use banyan_service::jobs::alerts::AlertKind;
-use banyan_service::jobs::sinks::{SinkKind, dead_letters};
-use banyan_service::jobs::sources::{SourceKind, written_filters};
-use banyan_service::jobs::sync_jobs::SyncKind;
 
 use super::ownership;
-use crate::http::respond::problem::Failure;
+use crate::definitions::kinds::{self, Extent, Stage, WithTenant};
+use crate::jobs::sinks::dead_letters;
 
 /// Values of one read, and their approximate size.
 const CHUNK_ROWS: usize = 1_024;
@@ -37,7 +32,7 @@ pub(super) struct Scope {
     pub(super) tenant: String,
     /// The filters of the named subtrees.
     subtrees: Vec<TopicFilter>,
-    /// Those, and the filters of its own dead letters and presence. None covers another.
+    /// The named subtrees, and the filters of its own dead letters and presence. None covers another.
     pub(super) filters: Vec<TopicFilter>,
     /// The places where its dead letters may lie among other values.
     letter_places: Vec<TopicFilter>,
@@ -52,17 +47,42 @@ pub(super) struct Definition {
     pub(super) deletion: Operation,
 }
 
-fn definition(label: String, deletion: impl Into<Operation>) -> Definition {
-    let deletion = deletion.into();
-    Definition { label, deletion }
+/// A definition of a kind that takes part in the removal of tenants.
+struct Candidate {
+    kind: Kind,
+    part: &'static WithTenant,
+    name: String,
+    extent: Extent,
+}
+
+/// The definitions that may belong to a tenant, in the order of their deletion.
+fn candidates(snapshot: &StateSnapshot) -> Vec<Candidate> {
+    let mut found = Vec::new();
+    for &kind in Kind::ALL {
+        let Some(part) = &kinds::of(kind).with_tenant else {
+            continue;
+        };
+        for name in kinds::names(snapshot, kind) {
+            if let Some(extent) = (part.extent)(snapshot, &name) {
+                found.push(Candidate {
+                    kind,
+                    part,
+                    name,
+                    extent,
+                });
+            }
+        }
+    }
+    found.sort_by_key(|candidate| candidate.part.stage);
+    found
 }
 
 /// The filter of `root` and all topics beneath it.
-pub(super) fn beneath(root: &str) -> Option<TopicFilter> {
+fn beneath(root: &str) -> Option<TopicFilter> {
     TopicFilter::parse(&format!("{root}/#")).ok()
 }
 
-/// Those of `filters` that neither another one of them nor one of `known` covers.
+/// The `filters` that neither another one of them nor one of `known` covers.
 fn widest(filters: impl IntoIterator<Item = TopicFilter>, known: &[TopicFilter]) -> Vec<TopicFilter> {
     let mut widest = Vec::new();
     for filter in filters {
@@ -110,15 +130,25 @@ impl Scope {
         self.subtrees.iter().any(|subtree| subtree.matches(topic))
     }
 
-    /// Whether there are `filters`, and all lie in the named subtrees.
-    fn covers(&self, filters: &[String]) -> bool {
+    /// Whether a definition with `extent` belongs to the tenant alone.
+    fn covers(&self, extent: &Extent) -> bool {
         let is_within =
             |text: &String| TopicFilter::parse(text).is_ok_and(|filter| is_covered(&filter, &self.subtrees));
-        !filters.is_empty() && filters.iter().all(is_within)
+        match extent {
+            Extent::Tenant(tenant) => *tenant == self.tenant,
+            Extent::Subtree(root) => self.contains(root),
+            Extent::Filters(filters) => !filters.is_empty() && filters.iter().all(is_within),
+        }
     }
 
-    fn meets(&self, filter: &TopicFilter) -> bool {
-        self.subtrees.iter().any(|subtree| meet(subtree, filter).is_some())
+    /// Whether a definition with `extent` has any topic of the named subtrees.
+    fn meets(&self, extent: &Extent) -> bool {
+        let is_met = |filter: TopicFilter| self.subtrees.iter().any(|subtree| meet(subtree, &filter).is_some());
+        match extent {
+            Extent::Tenant(_) => false,
+            Extent::Subtree(root) => beneath(root.as_str()).is_some_and(is_met),
+            Extent::Filters(filters) => filters.iter().any(|text| TopicFilter::parse(text).is_ok_and(is_met)),
+        }
     }
 
     fn owns(&self, qualified: &str) -> bool {
@@ -127,11 +157,15 @@ impl Scope {
 
     /// The numbers of its users and of their tokens.
     pub(super) fn account_counts(&self, directory: &Directory) -> (u64, u64) {
-        let users = directory.users().iter();
-        let users = users.filter(|(_, user)| user.tenant.as_deref() == Some(&self.tenant));
-        users.fold((0, 0), |(users, tokens), (name, _)| {
-            (users + 1, tokens + directory.tokens_of(name).count() as u64)
-        })
+        let mut user_count = 0;
+        let mut token_count = 0;
+        for (name, user) in directory.users() {
+            if user.tenant.as_deref() == Some(&self.tenant) {
+                user_count += 1;
+                token_count += directory.tokens_of(name).count() as u64;
+            }
+        }
+        (user_count, token_count)
     }
 
     pub(super) fn group_count(&self, snapshot: &StateSnapshot) -> u64 {
@@ -146,70 +180,22 @@ impl Scope {
         snapshot.group_policies().filter(|(scope, _)| self.owns(scope.name))
     }
 
-    /// The sinks, sources, alerts, sync jobs and databases. They end before the values, or they would pass the deletions on to the tenant's own
-    /// servers, and bring values back.
-    pub(super) fn connections(&self, snapshot: &StateSnapshot) -> Vec<Definition> {
+    /// Its definitions whose stage `is_wanted`, in the order of their deletion.
+    pub(super) fn definitions(&self, snapshot: &StateSnapshot, is_wanted: fn(Stage) -> bool) -> Vec<Definition> {
         let mut found = Vec::new();
-        for (name, sink) in snapshot.sinks() {
-            if SinkKind::definition(sink).is_ok_and(|definition| self.covers(&definition.settings.filters)) {
-                let deletion = SinkKind::command(name, sink, JobChange::Delete);
-                found.push(definition(format!("sink {name}"), deletion));
-            }
-        }
-        for (name, source) in &snapshot.definitions().sources {
-            if self.covers(&written_filters(&SourceKind::shown(source).0.settings)) {
-                let deletion = SourceKind::command(name, source, JobChange::Delete);
-                found.push(definition(format!("source {name}"), deletion));
-            }
-        }
-        for (name, alert) in AlertKind::select(snapshot.definitions(), None) {
-            if is_covered(&alert.input.place.roots, &self.subtrees) {
-                let deletion = AlertKind::command(name, alert, JobChange::Delete);
-                found.push(definition(format!("alert {name}"), deletion));
-            }
-        }
-        for (name, job) in snapshot.jobs().iter().filter(|(_, job)| self.contains(&job.input)) {
-            let deletion = SyncKind::command(name, job, JobChange::Delete);
-            found.push(definition(format!("sync job {name}"), deletion));
-        }
-        for database in snapshot
-            .databases()
-            .iter()
-            .filter(|database| self.contains(&database.name))
+        for Candidate {
+            kind,
+            part,
+            name,
+            extent,
+        } in candidates(snapshot)
         {
-            let change = SyncChange::DropDatabase {
-                instance: database.instance,
-                deletes_topics: false,
-            };
-            let topic = database.name.clone();
-            found.push(definition(format!("database {topic}"), ChangeSync { topic, change }));
-        }
-        found
-    }
-
-    /// The policies, quotas, defaults and issuers.
-    pub(super) fn settings(&self, snapshot: &StateSnapshot) -> Vec<Definition> {
-        let within = |root: &String| TopicName::parse(root).ok().filter(|topic| self.contains(topic));
-        let mut found = Vec::new();
-        for (scope, _) in self.policies(snapshot) {
-            let (label, scope, policy) = (format!("policy of group {scope}"), scope.text(), None);
-            found.push(definition(label, ChangeGroup::SetPolicy { scope, policy }));
-        }
-        for topic in snapshot.definitions().quotas.keys().filter_map(within) {
-            found.push(definition(format!("quota {topic}"), SetQuota { topic, quota: None }));
-        }
-        for topic in snapshot.defaults().keys().filter_map(within) {
-            found.push(definition(
-                format!("defaults {topic}"),
-                SetDefaults { topic, defaults: None },
-            ));
-        }
-        for (name, issuer) in snapshot.directory().issuers() {
-            if issuer.fixed_tenant().is_some_and(|tenant| **tenant == *self.tenant) {
-                found.push(definition(
-                    format!("issuer {name}"),
-                    SecurityChange::DeleteIssuer(name.clone()),
-                ));
+            if is_wanted(part.stage)
+                && self.covers(&extent)
+                && let Some(deletion) = kinds::deletion(snapshot, kind, &name)
+            {
+                let label = (part.label)(&name);
+                found.push(Definition { label, deletion });
             }
         }
         found
@@ -246,8 +232,8 @@ impl Scope {
         Ok(found)
     }
 
-    /// What a removal would delete.
-    pub(super) fn preview(&self, snapshot: &StateSnapshot) -> Result<TenantRemoval, Failure> {
+    /// The answer to a dry run: everything that a removal would delete.
+    pub(super) fn preview(&self, snapshot: &StateSnapshot) -> Result<TenantRemoval, HistoryError> {
         let mut values = self.scattered_values(snapshot)?.len() as u64;
         for filter in &self.filters {
             visit(snapshot, filter, |_, _| {
@@ -259,7 +245,7 @@ impl Scope {
             })?;
         }
         let (users, tokens) = self.account_counts(snapshot.directory());
-        let definitions = self.connections(snapshot).into_iter().chain(self.settings(snapshot));
+        let definitions = self.definitions(snapshot, |_| true).into_iter();
         Ok(TenantRemoval {
             users,
             tokens,
@@ -272,7 +258,7 @@ impl Scope {
     }
 
     /// The answer to a request that has deleted nothing yet.
-    pub(super) fn outline(&self, snapshot: &StateSnapshot) -> Result<TenantRemoval, Failure> {
+    pub(super) fn outline(&self, snapshot: &StateSnapshot) -> Result<TenantRemoval, HistoryError> {
         let mut warnings = self.values_left(snapshot)?;
         warnings.extend(ownership::outsiders(snapshot.directory(), &self.tenant));
         warnings.extend(self.warnings(snapshot));
@@ -285,13 +271,14 @@ impl Scope {
     }
 
     /// A warning for each subtree in which the rules give the tenant a value or an earlier value that the removal would leave.
-    fn values_left(&self, snapshot: &StateSnapshot) -> Result<Vec<String>, Failure> {
+    fn values_left(&self, snapshot: &StateSnapshot) -> Result<Vec<String>, HistoryError> {
         let mut own = ownership::filters_of(snapshot.directory(), &self.tenant);
         own.retain(|filter, _| !filter.is_reserved() && !is_covered(filter, &self.filters));
         if own.is_empty() {
             return Ok(Vec::new());
         }
-        let (scattered, mut by_root) = (self.scattered_values(snapshot)?, BTreeMap::new());
+        let scattered = self.scattered_values(snapshot)?;
+        let mut by_root = BTreeMap::new();
         let is_outside = |topic: &TopicName| !self.filters.iter().any(|filter| filter.matches(topic));
         for (filter, index) in own {
             let mut left = None;
@@ -318,40 +305,25 @@ impl Scope {
 
     fn warnings(&self, snapshot: &StateSnapshot) -> Vec<String> {
         let mut warnings = Vec::from_iter(super::unenforced(snapshot.directory()));
-        let meets = |filters: &[String]| {
-            let mut parsed = filters.iter().filter_map(|text| TopicFilter::parse(text).ok());
-            !self.covers(filters) && parsed.any(|filter| self.meets(&filter))
-        };
         let mut letters_of_sinks = Vec::new();
-        for (name, sink) in snapshot.sinks() {
-            let filters = SinkKind::definition(sink).map(|definition| definition.settings.filters);
-            let filters = filters.unwrap_or_default();
-            if meets(&filters) || self.covers(&filters) {
-                letters_of_sinks.extend(beneath(&dead_letters::subtree_of_sink(snapshot, name)));
-            }
-            if meets(&filters) {
-                warnings.push(format!(
-                    "The sink {name} stays, because it also has other topics. Delete at its target what it has sent."
-                ));
-            }
-        }
-        for (name, source) in &snapshot.definitions().sources {
-            if meets(&written_filters(&SourceKind::shown(source).0.settings)) {
-                warnings.push(format!(
-                    "The source {name} stays, because it also has other topics. Narrow its filters, or it may write the subtree again."
-                ));
-            }
-        }
-        for database in snapshot
-            .databases()
-            .iter()
-            .filter(|database| !self.contains(&database.name))
+        for Candidate {
+            kind,
+            part,
+            name,
+            extent,
+        } in candidates(snapshot)
         {
-            if beneath(database.name.as_str()).is_some_and(|filter| self.meets(&filter)) {
-                warnings.push(format!(
-                    "The database {} stays, because it also has other topics. Its clients get the names of the deleted documents.",
-                    database.name
-                ));
+            if !self.meets(&extent) {
+                continue;
+            }
+            if kind == Kind::Sinks {
+                letters_of_sinks.extend(beneath(&dead_letters::subtree_of_sink(snapshot, &name)));
+            }
+            if !self.covers(&extent)
+                && let Some(advice) = part.advice_if_shared
+            {
+                let label = (part.label)(&name);
+                warnings.push(format!("The {label} stays, because it also has other topics. {advice}"));
             }
         }
         let letters = self
@@ -376,7 +348,7 @@ fn first_in_history(
     snapshot: &StateSnapshot,
     filter: &TopicFilter,
     is_wanted: impl Fn(&TopicName) -> bool,
-) -> Result<Option<TopicName>, Failure> {
+) -> Result<Option<TopicName>, HistoryError> {
     let Ok(past) = snapshot.past(Some(std::slice::from_ref(filter))) else {
         return Ok(None);
     };
@@ -407,12 +379,12 @@ fn visit(
     loop {
         let mut rows = Vec::new();
         let has_more = scan.next_chunk(CHUNK_ROWS, CHUNK_BYTES, &mut rows)?;
-        if rows
-            .iter()
-            .try_for_each(|(topic, record)| each(topic, record))
-            .is_break()
-            || !has_more
-        {
+        for (topic, record) in &rows {
+            if each(topic, record).is_break() {
+                return Ok(());
+            }
+        }
+        if !has_more {
             return Ok(());
         }
     }

@@ -1,4 +1,4 @@
-//! Tells from the rules with `%{tenant}` whose topics a subtree has, and which users reach a tenant's topics without belonging to it.
+//! Derives from the rules with `%{tenant}` which tenant a subtree belongs to, and which users reach a tenant's topics without belonging to it.
 //!
 //! The functions that pass over the users block.
 
@@ -106,7 +106,8 @@ impl<'a> Holders<'a> {
 }
 
 /// The warning about the users whose attribute fills `%{tenant}` with the name of `tenant`.
-pub(super) fn outsiders(directory: &Directory, tenant: &str) -> Option<String> {
+#[must_use]
+pub fn outsiders(directory: &Directory, tenant: &str) -> Option<String> {
     let users = directory.users().iter();
     let mut names = users
         .filter(|(_, user)| user.tenant_attribute() == Some(tenant))
