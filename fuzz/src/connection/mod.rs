@@ -27,15 +27,16 @@ const RECEIVE_MAXIMUM: u16 = 4;
 const INFLIGHT_MAX: u16 = 3;
 const SUBSCRIPTIONS_MAX: usize = 3;
 const VERSIONS: [ProtocolVersion; 2] = [ProtocolVersion::V5, ProtocolVersion::V3];
-const USER_PROPERTIES: [(&str, &str); 16] = [
+const USER_PROPERTIES: [(&str, &str); 17] = [
     ("k", "v"),
     ("timestamp", "12.5"),
-    ("timestamp", "-1"),
+    ("banyan-timestamp", "-1"),
     ("timestamp", "99999999999999999999"),
     ("banyan-if-absent", "on"),
     ("banyan-if-present", "on"),
     ("banyan-if-revision", "3"),
     ("banyan-if-revision", "x"),
+    ("if-revision", "3"),
     ("banyan-since", "1"),
     ("banyan-since", "x"),
     ("banyan-marker", "on"),

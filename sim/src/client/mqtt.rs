@@ -60,7 +60,7 @@ pub struct Message {
     pub retain: bool,
     /// User property `timestamp`.
     pub timestamp_us: Option<u64>,
-    /// User property `if-…`.
+    /// User property `banyan-if-…`.
     pub condition: Condition,
     /// Message Expiry Interval.
     pub expiry_s: Option<u32>,

@@ -34,7 +34,7 @@ pub struct Subscription {
     pub deliveries: Vec<Delivery>,
     /// When the connection ended.
     pub ended_at: Option<Time>,
-    /// SUBSCRIBE user property `since`.
+    /// SUBSCRIBE user property `banyan-since`.
     pub since: Option<u64>,
     /// Whether SUBSCRIBE requested `consistency=local`: then R may be old.
     pub local: bool,
