@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use banyan_api::counts::Counts;
-use banyan_core::feature::COUNTS_MESSAGES;
 use serde_json::Value;
 
 use super::Breach;
@@ -51,15 +50,13 @@ pub(super) struct Account {
 struct Book {
     /// Whether the consumer existed before the next entry.
     is_open: bool,
-    /// Whether the feature level had counts before the next entry.
-    has_counts: bool,
     messages: BTreeMap<Key, Fates>,
     /// The revision in the SUBACK of a session. Its node need not send an event that was committed before.
     subscribed_at: u64,
     /// The revision of each message that the cluster may have counted, and whether it must have.
     counted: Vec<(u64, bool)>,
-    /// The fewest and the most dead letters that the cluster has counted.
-    counted_letters: [u64; 2],
+    /// The number of dead letters in the log.
+    letter_count: u64,
     /// The keys in the order of their first receipt.
     arrivals: Vec<Key>,
     gaps: Vec<RangeInclusive<u64>>,
@@ -115,8 +112,7 @@ impl Account {
                     .entry((topic.clone(), change.number()))
                     .or_default()
                     .letter_count += 1;
-                book.counted_letters[0] += u64::from(book.has_counts);
-                book.counted_letters[1] += 1;
+                book.letter_count += 1;
                 world.count(LETTERS, 1);
             } else if let Some(letter) = journal.value_at(&change.topic, change.revision - 1) {
                 // Only a retry deletes a letter. Its message takes the revision before.
@@ -129,7 +125,7 @@ impl Account {
                 world.count(RETRIES, 1);
             }
         }
-        (book.is_open, book.has_counts) = (exists, journal.state().feature_level() >= COUNTS_MESSAGES);
+        book.is_open = exists;
     }
 
     fn add(&self, book: &mut Book, message: &Logged) {
@@ -145,7 +141,7 @@ impl Account {
         }
         fates.expires |= expires;
         if message.qos > 0 || self.consumer != Consumer::Session {
-            book.counted.push((message.revision, book.is_open && book.has_counts));
+            book.counted.push((message.revision, book.is_open));
         }
     }
 
@@ -204,11 +200,13 @@ impl Account {
     }
 
     fn check_fates(&self, world: &World, book: &Book, counts: &Counts) -> Result<(), Breach> {
-        let [fewest, most] = book.counted_letters;
-        if !(fewest..=most).contains(&counts.dead_letters) {
+        if counts.dead_letters != book.letter_count {
             return Err((
                 "I-35",
-                format!("counts {} dead letters, and has written {most}", counts.dead_letters),
+                format!(
+                    "counts {} dead letters, and has written {}",
+                    counts.dead_letters, book.letter_count
+                ),
             ));
         }
         let unlogged_count = book.check_receipts(world)?;

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 
-use banyan_core::feature::HAS_TENANTS;
 use banyan_core::tenant::qualify;
 use serde_json::json;
 
@@ -19,9 +18,8 @@ pub(super) const RESTRICTED: &str = "/v1/security/roles/restricted";
 pub(super) struct Customer {
     /// The root of its subtree, and the name of its tenant.
     pub(super) name: &'static str,
-    pub(super) is_tenant: bool,
-    /// Whether both customers use the same client identifiers and names of groups.
-    shares_names: bool,
+    /// Whether it has a tenant. Both customers then use the same client identifiers and names of groups.
+    is_tenant: bool,
     /// The user that reads and writes the subtree and [`COMMON`].
     pub(super) backend: Login,
     /// The user that writes both too, but may not read [`COMMON`].
@@ -61,13 +59,11 @@ pub(super) async fn log_in(operator: &mut Client<'_>, user: &str, login: &Login)
 }
 
 impl Customer {
-    /// In a cluster that begins below the level of tenants, `a` has none, and `b` arrives as a tenant after the upgrade.
     pub(super) fn both(plan: &Plan) -> [Self; 2] {
-        let shares_names = features::is_chosen(&tenants::KIND, plan);
+        let is_tenant = features::is_chosen(&tenants::KIND, plan);
         ["a", "b"].map(|name| Self {
             name,
-            is_tenant: shares_names && (name == "b" || plan.knobs.first_level_max >= HAS_TENANTS),
-            shares_names,
+            is_tenant,
             backend: Login::default(),
             device: Login::default(),
             exists: Cell::new(false),
@@ -113,7 +109,7 @@ impl Customer {
 
     /// The client identifier, or the name of a group, that this customer uses for `purpose`.
     pub(super) fn id(&self, purpose: &str) -> String {
-        match self.shares_names {
+        match self.is_tenant {
             true => purpose.to_owned(),
             false => format!("{purpose}-{}", self.name),
         }

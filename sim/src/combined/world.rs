@@ -244,7 +244,7 @@ impl Client<'_> {
         (status == 200).then_some(answer)
     }
 
-    /// Repeats a request until it succeeds, and returns the answer. A feature of a higher level begins in this way once the level rises.
+    /// Repeats a request until it succeeds, and returns the answer.
     pub(super) async fn insist(&mut self, method: &str, target: &str, body: &Value) -> Value {
         let (world, request) = (self.world, format!("{method} {target}"));
         world

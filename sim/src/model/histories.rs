@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use banyan_core::command::{ChangeHistory, Condition, Delete, HistoryDefinition, Operation, Put, Revert};
-use banyan_core::feature::STORES_USERS;
 use banyan_core::metadata::Metadata;
 use banyan_core::topic::TopicName;
 
@@ -52,7 +51,7 @@ impl Replay {
     /// The user that a value of `topic` contains.
     pub(super) fn user_for(&self, topic: &TopicName, publisher: &[u8]) -> Option<String> {
         let mut definitions = self.histories.definitions.values();
-        let is_stored = self.feature_level >= STORES_USERS && definitions.any(|definition| definition.covers(topic));
+        let is_stored = definitions.any(|definition| definition.covers(topic));
         let of_request = || Some(String::from_utf8_lossy(publisher).into_owned()).filter(|user| user != ANONYMOUS);
         let user = self.histories.session_user.clone().unwrap_or_else(of_request);
         // A publisher with a zero byte names its user itself.

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use banyan_core::command::{
     Batch, BatchId, ChangeSecurity, Command, Entry, Item, MemberChange, MemberGoal, Operation, Sender,
 };
-use banyan_core::feature::{FeatureLevel, MARKS_EXPIRIES, RESTARTS_REVISIONS};
+use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::origin::{OriginRow, origin_key};
 use banyan_core::keyspace::tombstone::tombstone_key;
 use banyan_core::keyspace::{RecordFields, Tombstone, topic_key};
@@ -44,6 +44,9 @@ pub enum ReplayError {
         /// The decoding error.
         error: DecodeError,
     },
+    /// An entry does more than raise the feature level, which is still below the floor. The model lacks the rules of such levels.
+    #[error("the entry at log index {0} takes effect below feature level {floor}", floor = FeatureLevel::FLOOR)]
+    BelowFloor(u64),
 }
 
 /// Position and digest of the state after an entry.
@@ -68,7 +71,7 @@ pub struct Replay {
     pub(super) histories: Histories,
     pub(super) revision: u64,
     pub(super) log_time_us: u64,
-    pub(super) feature_level: FeatureLevel,
+    feature_level: FeatureLevel,
     pub(super) digests: Vec<StateDigest>,
     pub(super) changes: Vec<Change>,
     pub(super) decisions: Vec<Decision>,
@@ -102,7 +105,7 @@ impl Replay {
     /// Replays the log from index 0.
     ///
     /// # Errors
-    /// An entry is missing or malformed.
+    /// See [`ReplayError`].
     pub fn of(committed: &CommittedLog) -> Result<Self, ReplayError> {
         Self::under(committed, &RunSettings::default())
     }
@@ -110,15 +113,11 @@ impl Replay {
     /// As [`of`](Self::of), for a cluster with these settings.
     ///
     /// # Errors
-    /// An entry is missing or malformed.
+    /// See [`ReplayError`].
     pub fn under(committed: &CommittedLog, settings: &RunSettings) -> Result<Self, ReplayError> {
         let mut replay = Self {
             tombstone_bounds: settings.tombstone_bounds,
             is_founding: settings.begins_restored,
-            feature_level: match settings.begins_restored {
-                true => RESTARTS_REVISIONS,
-                false => FeatureLevel::FIRST,
-            },
             ..Self::default()
         };
         for (expected, (index, entry)) in (0_u64..).zip(committed) {
@@ -126,9 +125,7 @@ impl Replay {
                 return Err(ReplayError::Missing(expected));
             }
             if let Some(payload) = &entry.payload {
-                replay
-                    .apply(*index, payload)
-                    .map_err(|error| ReplayError::Malformed { index: *index, error })?;
+                replay.apply(*index, payload)?;
             }
             replay.digests.push(StateDigest {
                 revision: replay.revision,
@@ -139,15 +136,21 @@ impl Replay {
         Ok(replay)
     }
 
-    fn apply(&mut self, index: u64, payload: &Bytes) -> Result<(), DecodeError> {
-        let entry = Entry::parse(payload.clone())?;
+    fn apply(&mut self, index: u64, payload: &Bytes) -> Result<(), ReplayError> {
+        let malformed = |error| ReplayError::Malformed { index, error };
+        let entry = Entry::parse(payload.clone()).map_err(malformed)?;
         self.log_time_us = self.log_time_us.max(entry.time_us());
         if std::mem::take(&mut self.is_founding) {
             self.revision = self.log_time_us;
         }
         for item in entry.items() {
-            match item? {
-                Item::Batch(bytes) => self.batch(index, &Batch::parse(bytes)?)?,
+            match item.map_err(malformed)? {
+                Item::RaiseLevel(level) => self.feature_level = self.feature_level.max(level),
+                _ if self.feature_level < FeatureLevel::FLOOR => return Err(ReplayError::BelowFloor(index)),
+                Item::Batch(bytes) => {
+                    let batch = Batch::parse(bytes).map_err(malformed)?;
+                    self.batch(index, &batch).map_err(malformed)?;
+                }
                 Item::OpenOrigin { node_id, .. } if self.gone.contains(&node_id) => {}
                 Item::OpenOrigin { node_id, nonce } => {
                     self.open_origin(node_id, nonce);
@@ -173,7 +176,6 @@ impl Replay {
                 | Item::Resume { .. }
                 | Item::SweepPresence => {}
                 Item::ResetTime => unreachable!("no simulated operator resets the time"),
-                Item::RaiseLevel(level) => self.feature_level = self.feature_level.max(level),
             }
         }
         Ok(())
@@ -355,10 +357,7 @@ impl Replay {
 
     /// Applies a change of users, roles, tokens or the mode.
     pub(super) fn change_rules(&mut self, change: &ChangeSecurity) {
-        if let Some(rules) = self
-            .current_rules()
-            .changed(change, self.revision + 1, self.feature_level)
-        {
+        if let Some(rules) = self.current_rules().changed(change, self.revision + 1) {
             self.revision += 1;
             self.rules.push((self.revision, rules));
         }
@@ -538,8 +537,7 @@ impl Replay {
         self.revision += 1;
         for (ordinal, (expired_at_us, key, timestamp_us)) in (0..).zip(due) {
             self.change(index, ordinal, &topic_of(&key), What::Expired { timestamp_us });
-            let expired_at_us = (self.feature_level >= MARKS_EXPIRIES).then_some(expired_at_us);
-            self.bury(key, ordinal, timestamp_us, expired_at_us);
+            self.bury(key, ordinal, timestamp_us, Some(expired_at_us));
         }
     }
 

@@ -151,6 +151,15 @@ fn gaps_and_damage_are_reported() {
     ));
 }
 
+#[test]
+fn a_write_below_the_floor_is_an_error() {
+    let mut log = LogBuilder::new();
+    let index = log.batch(&[put("a", 1).into_operation()]);
+    let raise = log.log.get_mut(&1).unwrap();
+    raise.payload = None;
+    assert_eq!(Replay::of(&log.log).unwrap_err(), ReplayError::BelowFloor(index));
+}
+
 /// For random logs, the model and the production state agree on every revision and digest.
 #[test]
 fn agrees_with_the_production_state() {

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_core::command::{ChangeSecurity, Condition, SecurityChange, TenantChange};
-use banyan_core::feature::{ENDS_LOGINS, FeatureLevel, MANAGES_TENANTS};
 use banyan_core::security::{Bounds, Credential, Mode, Rule, password_series};
 
 use super::filter::matches;
@@ -190,7 +189,7 @@ impl Rules {
     }
 
     /// Applies a change that would take `revision`. Returns `None` if it is refused, because then it takes none.
-    pub(crate) fn changed(&self, request: &ChangeSecurity, revision: u64, level: FeatureLevel) -> Option<Self> {
+    pub(crate) fn changed(&self, request: &ChangeSecurity, revision: u64) -> Option<Self> {
         let (mut next, change) = (self.clone(), &request.change);
         if self.revision == 0 {
             next.roles.entry("everyone".to_owned()).or_default();
@@ -221,13 +220,12 @@ impl Rules {
             Condition::Present => current.is_some(),
         };
         let revokes = next.take(change, revision).filter(|_| is_met)?;
-        let revokes = revokes || level >= ENDS_LOGINS && next.ends_logins_of(self);
+        let revokes = revokes || next.ends_logins_of(self);
         let has_moved = |name: &String| {
             let users = self.users.get(name).zip(next.users.get(name));
             users.is_some_and(|(was, is)| was.tenant.is_some() && was.tenant != is.tenant)
         };
-        next.tokens
-            .retain(|_, token| level < MANAGES_TENANTS || !has_moved(&token.user));
+        next.tokens.retain(|_, token| !has_moved(&token.user));
         let (was, is) = (self.is_enforced, next.is_enforced);
         let had_administrator = self.has_administrator();
         if (is || had_administrator) && !next.has_administrator() {

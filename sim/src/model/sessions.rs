@@ -7,8 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_core::cause::Cause;
 use banyan_core::command::{BatchId, Condition, Connect, Delete, Disconnect, Event, Operation, Put, Sender, Will};
-use banyan_core::feature::DELIVERS_EMPTY_RETAINED;
-use banyan_core::feature::SIGNS_MESSAGES;
 use banyan_core::limits;
 use banyan_core::publisher;
 use bytes::Bytes;
@@ -63,7 +61,7 @@ pub enum SessionWhat {
     Left {
         /// The connection.
         fence: u64,
-        /// `None` below the feature level of causes.
+        /// `None` if the command names no cause.
         cause: Option<Cause>,
     },
     /// The connection ended.
@@ -458,10 +456,7 @@ impl Replay {
             });
         }
         self.step(index, client, SessionWhat::Will { serial });
-        let publisher = match self.feature_level >= SIGNS_MESSAGES {
-            true => publisher::sign(client, who.map(|who| who.user.as_str())),
-            false => client.clone(),
-        };
+        let publisher = publisher::sign(client, who.map(|who| who.user.as_str()));
         let operation = if !will.retain {
             Operation::Event(Event {
                 topic: will.topic,
@@ -479,7 +474,7 @@ impl Replay {
                 condition: Condition::None,
                 metadata: will.metadata,
                 qos: will.qos,
-                is_publish: self.feature_level >= DELIVERS_EMPTY_RETAINED,
+                is_publish: true,
             })
         } else {
             Operation::Put(Put {

@@ -3,6 +3,7 @@
 use banyan_core::command::{
     BatchBuilder, BatchId, Command, Condition, Delete, DeleteFilter, EntryBuilder, Event, Item, Operation, Put,
 };
+use banyan_core::feature::FeatureLevel;
 use banyan_core::metadata::Metadata;
 use banyan_core::topic::{TopicFilter, TopicName};
 use bytes::Bytes;
@@ -82,7 +83,7 @@ pub(crate) struct LogBuilder {
 }
 
 impl LogBuilder {
-    /// Starts with a blank entry and one that opens the origin: the next index is 2.
+    /// Starts with a blank entry and one that raises the feature level and opens the origin: the next index is 2.
     pub(crate) fn new() -> Self {
         let mut log = Self {
             log: CommittedLog::new(),
@@ -93,10 +94,11 @@ impl LogBuilder {
             term: 1,
         };
         log.push(None);
-        log.items(&[Item::OpenOrigin {
+        let open = Item::OpenOrigin {
             node_id: ORIGIN,
             nonce: 7,
-        }]);
+        };
+        log.items(&[Item::RaiseLevel(FeatureLevel::FLOOR), open]);
         log
     }
 

@@ -3,8 +3,6 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use banyan_core::feature::FeatureLevel;
-
 use super::{FAULTS_US, OBSERVE_US, Run};
 use crate::faults::plan::ClientSet;
 use crate::fleet::{Fleet, Kind, Phase};
@@ -44,7 +42,7 @@ pub(super) fn whole(run: &mut Run<'_>) -> Result<(), Violation> {
 }
 
 fn phases(run: &mut Run<'_>, fleet: &Fleet) -> Result<(), Violation> {
-    while fleet.unsubscribed.get() > 0 || !is_at_latest_level(run) {
+    while fleet.unsubscribed.get() > 0 || !run.cluster.is_founded() {
         run.check_time(0, "I-61", "the fleet is not set up")?;
         run.step()?;
     }
@@ -92,9 +90,4 @@ fn imbalance(run: &Run<'_>, fleet: &Fleet) -> Option<String> {
 fn check(run: &Run<'_>, fleet: &Fleet) -> Result<(), Violation> {
     let failure = fleet.ledger.borrow_mut().failure.take();
     failure.map_or(Ok(()), |(invariant, message)| Err(run.violation(invariant, message)))
-}
-
-fn is_at_latest_level(run: &Run<'_>) -> bool {
-    let mut servers = run.cluster.nodes().values().map(|node| node.server());
-    servers.all(|server| server.is_some_and(|server| server.service().levels().current() == FeatureLevel::KNOWN))
 }

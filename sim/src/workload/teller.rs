@@ -35,7 +35,7 @@ pub(super) async fn run(client: u32, pause: Duration, context: Context, rng: Std
         .collect();
     let opening = json!({ "if": [{ "topic": topic(0), "absent": true }], "then": opening });
     let stop = teller.context.stop.requests.clone();
-    // A member that is down from the start holds back the feature level of transactions, and may never return.
+    // Faults may delay the opening until the clients stop.
     if stop.run_until_cancelled(teller.transact(opening)).await.is_none() {
         return;
     }

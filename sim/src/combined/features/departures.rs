@@ -5,7 +5,6 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use banyan_core::command::{Operation, SecurityChange, TenantChange};
-use banyan_core::feature::MANAGES_TENANTS;
 use banyan_core::metadata::Metadata;
 use banyan_core::state::Outcome;
 use banyan_mqtt::QoS;
@@ -45,7 +44,6 @@ struct Departures {
 impl Feature for Departures {
     fn run<'a>(&'a self, world: &'a World) -> LocalBoxFuture<'a, ()> {
         Box::pin(async {
-            world.until(|| world.level() >= MANAGES_TENANTS).await;
             let mut operator = world.operator("departures");
             let role = json!({ "rules": [format!("allow read,write {ROOT}/%{{tenant}}/#")] });
             operator.insist("PUT", "/v1/security/roles/guest", &role).await;

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 
-use banyan_core::feature::COUNTS_UNSTORED;
 use rand::RngExt;
 
 use super::{Feature, Kind};
@@ -39,7 +38,7 @@ struct FullDisks(Cell<Stage>);
 impl Feature for FullDisks {
     fn act_on(&self, cluster: &mut Cluster, world: &World) {
         let (next, note) = match self.0.get() {
-            Stage::Before(at) if cluster.now() >= at && world.has_traffic() && world.level() >= COUNTS_UNSTORED => {
+            Stage::Before(at) if cluster.now() >= at && world.has_traffic() => {
                 (Stage::Full(cluster.now() + FULL_US), "all disks are nearly full")
             }
             Stage::Full(until) if cluster.now() >= until => (Stage::After, "the disks have room again"),

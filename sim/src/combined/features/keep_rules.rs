@@ -5,7 +5,6 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use banyan_core::command::Operation;
-use banyan_core::feature::MARKS_KEPT_VALUES;
 use banyan_core::state::Outcome;
 use futures_util::future::LocalBoxFuture;
 use rand::RngExt;
@@ -82,7 +81,7 @@ impl Feature for KeepRules {
                         Effect::Event => rule["events"] = true.into(),
                         Effect::Twin => {
                             rule["merge"] = true.into();
-                            rule["follow_deletes"] = (world.level() >= MARKS_KEPT_VALUES).into();
+                            rule["follow_deletes"] = true.into();
                         }
                         Effect::Value | Effect::ByUser => {}
                     }

@@ -1,10 +1,9 @@
 //! The customers exist, and the rules hold on every way by which their users write (I-52) and read (I-50).
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use banyan_core::command::{Command, Operation, Step};
-use banyan_core::feature::DENIES_KEEPING;
 use banyan_core::publisher;
 use banyan_core::state::Outcome;
 use banyan_mqtt::QoS;
@@ -38,8 +37,6 @@ pub(super) const KIND: Kind = Kind {
 struct Rights {
     /// The model of the rules, by the revision from which they apply.
     versions: RefCell<BTreeMap<u64, Rules>>,
-    /// The last revision at which the feature level let keep rules ignore a `deny`.
-    lenient_through: Cell<u64>,
 }
 
 impl Rights {
@@ -48,12 +45,8 @@ impl Rights {
         let Logged { topic, revision, .. } = change;
         let is_of_cluster = change.dead_topic.is_some() || topic.ends_with("/twin") || topic.ends_with("/last");
         let versions = self.versions.borrow();
-        // A node may seal a batch before it has applied the new level, but not after a later loss of rights.
         let rules = versions.range(..revision).next_back().map(|(_, rules)| rules);
-        match rules
-            .filter(|rules| rules.revoked() > self.lenient_through.get())
-            .zip(change.user.as_ref())
-        {
+        match rules.zip(change.user.as_ref()) {
             Some((rules, user)) if !is_of_cluster && rules.deny(user, "put", topic) => Err((
                 "I-52",
                 format!("revision {revision} has a value of {user}, although a rule denies it to put {topic}"),
@@ -79,9 +72,6 @@ impl Feature for Rights {
         let journal = world.journal.borrow();
         let latest = self.versions.borrow().values().next_back().cloned();
         let mut rules = latest.unwrap_or_default();
-        if world.level() < DENIES_KEEPING {
-            self.lenient_through.set(*entry.effects.revisions.end());
-        }
         for (command, outcome) in entry
             .effects
             .commands
@@ -90,7 +80,7 @@ impl Feature for Rights {
         {
             if let (Operation::Security(change), Outcome::SecurityChanged { revision, .. }) =
                 (&command.operation, outcome)
-                && let Some(changed) = rules.changed(change, *revision, world.level())
+                && let Some(changed) = rules.changed(change, *revision)
             {
                 self.versions.borrow_mut().insert(*revision, changed.clone());
                 rules = changed;

@@ -1,8 +1,8 @@
-//! The nodes begin at an earlier feature level, and restart one after the other with the latest, while the traffic goes on.
+//! The nodes begin at the lowest feature level that serves clients, and restart one after the other with the latest, while the traffic goes on.
 
 use std::cell::Cell;
 
-use banyan_core::feature::{FeatureLevel, HAS_SINKS};
+use banyan_core::feature::FeatureLevel;
 use rand::RngExt;
 
 use super::{Feature, Kind};
@@ -16,8 +16,6 @@ use crate::fleet::Phase;
 use crate::history::Time;
 
 const RISES: &str = "levels raised under load";
-/// The earliest level at which a cluster begins.
-const LEVEL_MIN: FeatureLevel = HAS_SINKS;
 /// Time between the restarts of two nodes.
 const RESTART_US: Time = 800_000;
 
@@ -36,8 +34,7 @@ pub(super) const KIND: Kind = Kind {
 };
 
 fn adapt(plan: &mut Plan) {
-    let number = stream(plan.seed, "first level").random_range(LEVEL_MIN.number()..FeatureLevel::KNOWN.number());
-    plan.knobs.first_level_max = FeatureLevel::new(number).expect("a level");
+    plan.knobs.first_level_max = FeatureLevel::FLOOR;
     // The level rises only when every member answers.
     plan.classes.retain(|class| !class.is_permanent());
     plan.healing = Healing::AllNodes;

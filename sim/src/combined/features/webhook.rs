@@ -61,8 +61,7 @@ pub(super) fn account_of(consumer: Consumer, target: &str) -> Account {
 /// Sets the sink at `target`. After the traffic, ends the pause in which it may wait after its failures.
 pub(super) async fn operate(world: &World, target: &str, account: &Account, to: String) {
     let mut operator = world.operator(name_of(target));
-    // Otherwise a sink that is set before an upgrade would never write dead letters.
-    let sink = json!({ "filters": account.filters(), "to": to, "skip_refused": true, "meaning": "0.5" });
+    let sink = json!({ "filters": account.filters(), "to": to, "skip_refused": true });
     operator.insist("PUT", &format!("{target}?try=false"), &sink).await;
     world.until(|| !world.has_traffic()).await;
     operator.insist("POST", &format!("{target}/run"), &Value::Null).await;

@@ -25,7 +25,7 @@ impl Platform<'_, '_> {
             self.wanted.insert(host);
             self.disturb()?;
         }
-        // Possibly before the cluster has reached the feature level of membership changes.
+        // Possibly before the cluster has reached the lowest feature level at which it serves.
         if self.random.random_ratio(1, 3) {
             self.empty(self.size);
         }

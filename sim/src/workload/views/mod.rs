@@ -37,7 +37,7 @@ pub async fn run(context: &Context, mut rng: StdRng) {
         Client::new(number, context.clone(), StdRng::from_rng(&mut rng))
     };
     let stop = &context.stop.requests;
-    // A member that is down from the start holds back the feature level of views, and may never return.
+    // Faults may delay the opening until the clients stop.
     let opening = join(
         writer::fill(client()),
         join_all(VIEWS.map(|view| writer::create(client(), view))),

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use banyan_api::timestamp::format_utc_seconds;
 use banyan_core::command::{AlertState, JobChange, Operation, Transition};
-use banyan_core::feature::HAS_ALERTS;
 use banyan_core::state::{Change, ChangeKind, Outcome};
 use serde_json::Value;
 
@@ -105,7 +104,8 @@ impl Model {
     pub fn follow(&mut self, world: &World, entry: &Entry) -> Result<(), Breach> {
         let now_us = world.journal.borrow().state().log_time_us();
         self.is_time_reset |= now_us < self.log_time_us;
-        if now_us >= self.log_time_us + OUTAGE_US && world.level() >= HAS_ALERTS {
+        // The first entry with a time ends no outage.
+        if self.log_time_us > 0 && now_us >= self.log_time_us + OUTAGE_US {
             self.outage_end_us = now_us;
             world.count(ALERT_OUTAGES, 1);
         }
