@@ -278,9 +278,6 @@ pub const ISSUER_DENIED_MAX: usize = 4_000;
 /// Maximum number of histories.
 pub const HISTORIES_MAX: usize = 1_000;
 
-/// Maximum number of histories below [`HAS_MANY_HISTORIES`](crate::feature::HAS_MANY_HISTORIES).
-pub const FEW_HISTORIES_MAX: usize = 64;
-
 /// Maximum number of histories that one trim changes. Each costs a search in the store.
 pub const HISTORIES_TRIMMED_MAX: usize = 64;
 

@@ -1,6 +1,6 @@
 //! The `publisher` of commands, records and messages: a [qualified](crate::tenant) client identifier, or over HTTP the name of a user.
 //!
-//! A client chooses its identifier, so from [`SIGNS_MESSAGES`](crate::feature::SIGNS_MESSAGES) on the node adds the user after U+0000,
+//! A client chooses its identifier, so the node adds the user after U+0000,
 //! which neither name can contain:
 //!
 //! | field | user |

@@ -42,7 +42,7 @@ const EVENT: u8 = 3;
 const QOS: u8 = 0b0011;
 /// Flag of a delete caused by expiry, or of an event with an expiry.
 const EXPIRY: u8 = 0b0100;
-/// Flag of an event with RETAIN; from [`DELIVERS_EMPTY_RETAINED`](crate::feature::DELIVERS_EMPTY_RETAINED) on.
+/// Flag of an event with RETAIN; from feature level 3 on.
 const RETAIN: u8 = 0b1000;
 
 /// The first bit of the number of backlogs.

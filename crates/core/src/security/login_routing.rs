@@ -10,7 +10,7 @@ const RETIRED_MAX: usize = 1_000;
 
 /// Decides about the user names that begin with no name of a login service.
 ///
-/// It is stored by the first change of a service at [`HAS_DEFAULT_LOGIN_SERVICE`](crate::feature::HAS_DEFAULT_LOGIN_SERVICE). Until then,
+/// A state from before feature level 7 lacks it until a service changes. Meanwhile
 /// the oldest issuer with a service is the default.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LoginRouting {

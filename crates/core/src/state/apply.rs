@@ -12,9 +12,7 @@ use super::{
     State, invariants,
 };
 use crate::command::{Batch, BatchId, Command, Entry, Item, Operation, Sender};
-use crate::feature::{
-    CHANGES_MEANINGS, FeatureLevel, MARKS_KEPT_VALUES, MARKS_MEANINGS, TELLS_COPIES_APART, UnknownLevel,
-};
+use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::FormatError;
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::planted::{Bug, planted};
@@ -142,20 +140,7 @@ impl State {
                     level.check(FeatureLevel::KNOWN)?;
                     let former = self.rows.level();
                     self.rows.raise_level(level);
-                    self.consumers.follow_level(&mut self.rows, former);
-                    self.topics.begin_names(&mut self.rows);
-                    if former < MARKS_KEPT_VALUES && level >= MARKS_KEPT_VALUES {
-                        self.subtrees.begin_marks(self.rows.revision());
-                    }
-                    if former < TELLS_COPIES_APART {
-                        let id = self.cluster.origins().values().fold(0, |id, row| id ^ row.nonce);
-                        self.consumers.begin_epoch_of_sinks(&mut self.rows, id);
-                    }
-                    if former < CHANGES_MEANINGS && level >= MARKS_MEANINGS {
-                        self.consumers.mark_policies_of_0_4(&mut self.rows)?;
-                        self.consumers.mark_sinks_of_0_4(&mut self.rows);
-                        self.jobs.mark_jobs_of_0_4(&mut self.rows);
-                    }
+                    self.migrate_from(former)?;
                 }
                 Item::MemberChange(change) => self.cluster.change_members(&mut writer!(self), &change, &mut applied)?,
             }

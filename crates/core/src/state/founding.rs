@@ -9,9 +9,9 @@
 //! The entry contains the log time, so all members compute the same revision, although each was restored separately.
 
 use super::{AppliedId, State};
-use crate::feature::{RESETS_TIME, RESTARTS_REVISIONS};
 use crate::keyspace::group::RevisionGap;
 use crate::keyspace::meta::StatePosition;
+use crate::state::former::{RESETS_TIME, RESTARTS_REVISIONS};
 
 /// The log id of a state that did not result from its cluster's log: it is lower than any that a leader may write, and
 /// the log continues at the following index.

@@ -24,6 +24,7 @@
 //! | `snapshot` | queries on a frozen state |
 //! | `definitions`, `definition_table` | all definitions as one value; the table of a simple kind |
 //! | `trial` | a copy of the definitions, for dry runs |
+//! | `former` | the rules of the feature levels below the floor, for old entries of the log |
 //! | `founding` | starting a cluster with the state of another one |
 //! | `time_reset` | setting log time back, and its effect on stored times |
 //! | `alter` | planted bugs in entries |
@@ -82,6 +83,7 @@ mod cluster;
 mod consumers;
 mod definition_table;
 mod definitions;
+mod former;
 mod founding;
 mod history;
 mod invariants;

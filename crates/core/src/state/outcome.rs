@@ -7,9 +7,10 @@ use bytes::Bytes;
 
 use super::{HistoryRefusal, PatchError, Reverted, SecurityRefusal, SyncRefusal, Transacted};
 use crate::command::{BatchId, Event};
-use crate::feature::{FeatureLevel, HAS_VERDICTS};
+use crate::feature::FeatureLevel;
 use crate::keyspace::{DefinitionKind, TopicRecord};
 use crate::metadata::Metadata;
+use crate::state::former::HAS_VERDICTS;
 use crate::topic::TopicName;
 
 /// The outcome of an operation. It is the same on every node.
@@ -287,7 +288,7 @@ pub enum DeleteCause {
     Client,
     /// The value expired.
     Expired {
-        /// The time of that, microseconds since the Unix epoch. Below [`MARKS_EXPIRIES`](crate::feature::MARKS_EXPIRIES), the time of
+        /// The time of that, microseconds since the Unix epoch. Below feature level 6, the time of
         /// the deletion.
         at_us: u64,
     },
@@ -388,8 +389,7 @@ pub struct Assigned {
 
 impl Assignment {
     /// This assignment at the feature `level`, below which a member cannot report a failure.
-    #[must_use]
-    pub fn at(self, level: FeatureLevel) -> Self {
+    pub(super) fn at(self, level: FeatureLevel) -> Self {
         Self {
             delivery: self.delivery.filter(|_| level >= HAS_VERDICTS),
             ..self

@@ -12,8 +12,8 @@
 use super::State;
 use super::rows::Rows;
 use super::topics::Current;
-use crate::feature::RESETS_TIME;
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
+use crate::state::former::RESETS_TIME;
 
 /// Clients may be ahead by half of this, and each write without a timestamp adds a microsecond.
 const PLAUSIBLE_LEAD_MAX_US: u64 = 2 * TIMESTAMP_AHEAD_MAX_US;

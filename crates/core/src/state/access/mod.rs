@@ -14,7 +14,6 @@ use bytes::Bytes;
 use super::rows::{ROW_WORK, Rows};
 use super::{OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeSecurity, SecurityChange};
-use crate::feature::HAS_DEFAULT_LOGIN_SERVICE;
 use crate::keyspace::KeyKind;
 use crate::keyspace::job::login_secret_key;
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
@@ -24,6 +23,7 @@ use crate::limits::{
 };
 use crate::planted::{Bug, planted};
 use crate::security::{Directory, Mode};
+use crate::state::former::HAS_DEFAULT_LOGIN_SERVICE;
 use crate::store::{Direction, StoreError, StoreSnapshot};
 
 /// Users, roles, tokens and issuers.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::SecurityRefusal;
 use crate::command::SecurityChange;
-use crate::feature::{ENDS_LOGINS, FeatureLevel, HAS_FORMER_PASSWORDS, SHARES_TOKENS};
+use crate::feature::FeatureLevel;
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
 use crate::limits::{
     RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX, SECURITY_ISSUERS_MAX, SECURITY_ROLES_MAX, SECURITY_TOKENS_MAX,
@@ -12,6 +12,7 @@ use crate::limits::{
 };
 use crate::security::{ADMIN, ClusterRight, Directory, EVERYONE, Issuer, Limits, Role, Rule, Token, User};
 use crate::share::has_room;
+use crate::state::former::{ENDS_LOGINS, HAS_FORMER_PASSWORDS, SHARES_TOKENS};
 
 /// How long an expired token is kept at least, log time.
 const EXPIRED_TOKENS_KEPT_US: u64 = 24 * 3600 * 1_000_000;

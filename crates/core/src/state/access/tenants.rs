@@ -7,11 +7,12 @@ use bytes::Bytes;
 use super::SecurityRefusal;
 use super::plan::SecurityPlan;
 use crate::command::TenantChange;
-use crate::feature::{FeatureLevel, MANAGES_TENANTS};
+use crate::feature::FeatureLevel;
 use crate::keyspace::security::SecurityRow;
 use crate::limits::{SECURITY_TENANTS_MAX, TENANT_CHUNK_ACCOUNTS_MAX};
 use crate::security::{Directory, Tenant};
 use crate::state::StateSnapshot;
+use crate::state::former::MANAGES_TENANTS;
 use crate::store::SearchKey;
 use crate::tenant::{Qualified, qualify};
 

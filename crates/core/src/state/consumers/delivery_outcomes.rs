@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::Consumers;
 use crate::delivery_outcome::{ConsumerKind, DeliveryCounters, DeliveryOutcome, DropCause};
-use crate::feature::COUNTS_MESSAGES;
 use crate::security::Credential;
 use crate::state::Session;
+use crate::state::former::COUNTS_MESSAGES;
 use crate::state::rows::Rows;
 use crate::tenant::Qualified;
 use crate::topic::SHARED_PREFIX;

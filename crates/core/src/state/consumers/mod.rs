@@ -10,7 +10,7 @@
 //! | `groups` | shared subscriptions |
 //! | `sinks` | the queues of sinks |
 //! | `retention` | storing messages until their consumers have received them, and dropping them |
-//! | `legacy` | retention by the rules of lower feature levels |
+//! | `former` | retention by the rules of the feature levels below the floor |
 //! | `delivery_outcomes` | counting the messages that are delivered, given up or dropped |
 //! | `dead_letters` | messages that members or the targets of sinks fail on |
 //! | `shedding` | dropping messages that stay unacknowledged |
@@ -18,8 +18,8 @@
 
 mod dead_letters;
 mod delivery_outcomes;
+mod former;
 mod groups;
-mod legacy;
 mod retention;
 mod scratch;
 mod sessions;

@@ -7,9 +7,9 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::history_test::{define, versions};
 use crate::command::{ChangeHistory, EraseHistory, Item, Operation};
-use crate::feature::{HAS_MANY_HISTORIES, PARTITIONS_HISTORIES};
 use crate::limits::{BATCH_COMMANDS_MAX, HISTORIES_MAX};
 use crate::position::MessagePosition;
+use crate::state::former::{HAS_MANY_HISTORIES, PARTITIONS_HISTORIES};
 use crate::state::testing::{Harness, delete, open, put, verify, verify_image};
 use crate::state::*;
 use crate::store::{PartitionId, SortedChanges};

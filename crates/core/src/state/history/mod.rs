@@ -52,12 +52,12 @@ use super::rows::{RowSum, Rows, SMALL_WORK};
 use super::topics::Topics;
 use super::{ApplyError, OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeHistory, HistoryDefinition};
-use crate::feature::HAS_MANY_HISTORIES;
 use crate::keyspace::group::RevisionGap;
 use crate::keyspace::history::{History, JournalChange, Partitions};
-use crate::limits::{FEW_HISTORIES_MAX, HISTORIES_MAX, HISTORY_SKIPS_MAX};
+use crate::limits::{HISTORIES_MAX, HISTORY_SKIPS_MAX};
 use crate::position::MessagePosition;
 use crate::security::{is_covered, meet};
+use crate::state::former::{FEW_HISTORIES_MAX, HAS_MANY_HISTORIES};
 use crate::store::StoreSnapshot;
 use crate::topic::{TopicFilter, TopicName};
 
@@ -108,10 +108,7 @@ pub enum HistoryRefusal {
     #[error("only the bounds of a history can change, and it can skip more; for other topics, create another history")]
     OtherTopics,
     /// A limit is reached.
-    #[error(
-        "a cluster has at most {HISTORIES_MAX} histories, or {FEW_HISTORIES_MAX} below feature level {HAS_MANY_HISTORIES}, and each \
-         skips at most {HISTORY_SKIPS_MAX} filters"
-    )]
+    #[error("a cluster has at most {HISTORIES_MAX} histories, and each skips at most {HISTORY_SKIPS_MAX} filters")]
     TooMany,
     /// The topics of presence do not show its last change yet.
     #[error("the last change of presence is still being written; try again in a moment")]

@@ -11,13 +11,13 @@ use std::cmp::Reverse;
 use super::table::Table;
 use super::versions::Versions;
 use super::{Histories, HistoryState};
-use crate::feature::{HAS_MANY_HISTORIES, PARTITIONS_HISTORIES};
 use crate::keyspace::history::{
     History, JournalChange, Partition, PartitionCopy, partition_key, stored_at, topic_key_of_past,
 };
 use crate::keyspace::scan;
 use crate::limits::HISTORIES_PARTITIONED_MAX;
 use crate::state::ApplyError;
+use crate::state::former::{HAS_MANY_HISTORIES, PARTITIONS_HISTORIES};
 use crate::state::rows::{RowSum, Rows, row_hash};
 use crate::store::{Direction, PartitionId, RowState};
 

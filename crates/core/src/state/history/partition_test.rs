@@ -6,8 +6,8 @@ use bytes::Bytes;
 
 use super::history_test::{define, versions};
 use crate::command::{ChangeHistory, HistoryDefinition, Item, Operation, Put};
-use crate::feature::{HAS_NAMES, PARTITIONS_HISTORIES};
 use crate::keyspace::history::History;
+use crate::state::former::{HAS_NAMES, PARTITIONS_HISTORIES};
 use crate::state::testing::{Harness, delete, open, put, verify_image};
 use crate::state::*;
 use crate::store::{Direction, PARTITION_KIND, PartitionId, Store};

@@ -9,12 +9,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::record::page_hash;
 use super::{Histories, HistoryState};
-use crate::feature::HAS_MANY_HISTORIES;
 use crate::keyspace::history::{History, HistoryBound, JournalChange, journal_range, parse_page, past_key};
 use crate::limits::{HISTORIES_TRIMMED_MAX, HISTORY_CHUNK_CHANGES_MAX};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::ApplyError;
+use crate::state::former::HAS_MANY_HISTORIES;
 use crate::state::rows::Rows;
 use crate::store::{Direction, RowState, StoreSnapshot};
 

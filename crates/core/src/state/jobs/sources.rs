@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use super::{JobState, Jobs, changed_job};
 use crate::command::{ChangeSource, Delete, Import, Operation, PeerPosition, Put};
-use crate::feature::CONVERGES_LINKS;
 use crate::keyspace::job::{SourceJob, SourceOffset, fingerprints, source_secret_key};
 use crate::keyspace::sync::Table;
 use crate::limits::SOURCES_MAX;
 use crate::planted::{Bug, planted};
+use crate::state::former::CONVERGES_LINKS;
 use crate::state::rows::{Rows, TopicKey};
 use crate::state::topics::Topics;
 use crate::state::write::{Author, Writer};

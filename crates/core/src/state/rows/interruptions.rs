@@ -4,7 +4,8 @@ use std::cell::Cell;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::feature::{BOUNDS_WORK, FeatureLevel};
+use crate::feature::FeatureLevel;
+use crate::state::former::BOUNDS_WORK;
 
 /// One of this many commands is left to a later entry.
 const ONE_IN: u64 = 8;

@@ -8,8 +8,8 @@
 
 use super::Rows;
 use crate::command::Operation;
-use crate::feature::BOUNDS_WORK;
 use crate::limits::{BATCH_WORK_MIN, DELETE_WORK_MAX, ENTRY_READ_BYTES_MAX, ENTRY_WORK_MAX};
+use crate::state::former::BOUNDS_WORK;
 
 /// The work of changing a row, in addition to its bytes.
 pub(in crate::state) const ROW_WORK: usize = 256;

@@ -2,9 +2,10 @@
 
 use super::*;
 use crate::command::Connect;
-use crate::feature::{FeatureLevel, HAS_BACKLOGS};
+use crate::feature::FeatureLevel;
 use crate::limits::MESSAGE_BACKLOGS_MAX;
 use crate::security::Credential;
+use crate::state::former::HAS_BACKLOGS;
 
 /// Room for some 25 events.
 const KEEP_BYTES: u64 = 1_000;

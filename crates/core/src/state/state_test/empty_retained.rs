@@ -1,7 +1,8 @@
 //! Empty retained messages of topics without a value: delivered, not stored [MQTT-3.3.1-10, MQTT-3.3.1-11 of 3.1.1].
 
 use super::*;
-use crate::feature::{DELIVERS_EMPTY_RETAINED, FeatureLevel};
+use crate::feature::FeatureLevel;
+use crate::state::former::DELIVERS_EMPTY_RETAINED;
 
 fn publish(text: &str, qos: u8) -> Delete {
     let metadata = MetadataBuilder::new().user_property("why", "sold").build().unwrap();

@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::command::{Rehash, SecurityChange};
-use crate::feature::{FeatureLevel, HAS_TENANTS};
+use crate::feature::FeatureLevel;
 use crate::security::User;
+use crate::state::former;
 
 fn put_ann(password: Option<&str>, keeps_password: bool) -> SecurityChange {
     let user = User {
@@ -34,7 +35,7 @@ fn ann(node: &Harness) -> Arc<User> {
 
 #[test]
 fn every_change_that_ends_a_password_stores_it_from_level_7_on() {
-    for level in [HAS_TENANTS, FeatureLevel::KNOWN] {
+    for level in [former::level(6), FeatureLevel::KNOWN] {
         let mut node = Harness::at(level);
         for (change, expected) in [
             (put_ann(Some("a"), false), ""),
@@ -45,7 +46,7 @@ fn every_change_that_ends_a_password_stores_it_from_level_7_on() {
             (put_ann(Some("a"), false), "b"),
         ] {
             apply(&mut node, change);
-            let expected = if level == HAS_TENANTS { "" } else { expected };
+            let expected = if level == former::level(6) { "" } else { expected };
             assert_eq!(ann(&node).former_passwords.concat(), expected);
         }
     }

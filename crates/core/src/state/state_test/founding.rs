@@ -1,8 +1,9 @@
 //! The first entry of a cluster that started with the state of another one.
 
 use super::*;
-use crate::feature::{FeatureLevel, RESTARTS_REVISIONS};
+use crate::feature::FeatureLevel;
 use crate::keyspace::meta::StatePosition;
+use crate::state::former::RESTARTS_REVISIONS;
 
 #[test]
 fn the_first_entry_moves_the_revision_past_the_former_clusters() {

@@ -2,8 +2,10 @@
 
 use super::*;
 use crate::command::{ChangeGroup, ChangeJob, ChangeSink, GroupPolicy, JobChange, SinkHold};
-use crate::feature::{CHANGES_MEANINGS, FeatureLevel, HAS_SINKS, MARKS_MEANINGS};
+use crate::feature::FeatureLevel;
 use crate::meaning::Meaning;
+use crate::state::former;
+use crate::state::former::{CHANGES_MEANINGS, MARKS_MEANINGS};
 
 const GROUP: &str = "$share/g/a";
 
@@ -47,7 +49,7 @@ fn defined_at(level: FeatureLevel) -> Harness {
 
 #[test]
 fn the_raise_past_level_6_marks_definitions_and_changes_keep_the_mark() {
-    let mut h = defined_at(HAS_SINKS);
+    let mut h = defined_at(former::level(5));
     let worker = h.connect("worker", true, 0);
     h.subscribe(worker, GROUP, 1);
     assert_eq!(marks(&mut h), (None, false));
@@ -69,7 +71,7 @@ fn the_raise_past_level_6_marks_definitions_and_changes_keep_the_mark() {
 
 #[test]
 fn definitions_that_have_been_at_level_6_get_no_mark() {
-    let mut h = defined_at(HAS_SINKS);
+    let mut h = defined_at(former::level(5));
     for level in [CHANGES_MEANINGS, MARKS_MEANINGS] {
         h.items(&[Item::RaiseLevel(level)]);
         set_both(&mut h);

@@ -3,6 +3,7 @@
 use super::*;
 use crate::command::Event;
 use crate::state::consumers::Wants;
+use crate::state::former;
 
 const FOREVER: Retention = Retention {
     keep_bytes: u64::MAX,
@@ -228,7 +229,7 @@ fn a_deletion_is_waited_for_after_its_tombstone_is_forgotten() {
 
 #[test]
 fn at_level_5_expired_records_are_moved_only_if_held() {
-    let mut h = Harness::at(crate::feature::HAS_SINKS);
+    let mut h = Harness::at(former::level(5));
     away(&mut h, "#", Wants::Every);
     let short = |text| Put {
         expiry_s: Some(1),

@@ -1,14 +1,15 @@
 //! Each way to read a filter returns what a plain scan returns, at a cost that follows its matches.
 
+use crate::state::former;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use super::*;
 use crate::command::{DeleteFilter, Found, ListStep};
-use crate::feature::{HAS_HISTORY, HAS_NAMES};
 use crate::keyspace::name::NameList;
 use crate::keyspace::{Scan, TopicRecord};
+use crate::state::former::HAS_NAMES;
 use crate::topic::TopicName;
 
 type Rows = Vec<(TopicName, TopicRecord)>;
@@ -175,7 +176,7 @@ proptest! {
         filters in prop::collection::vec(any_filter(), 1..4),
         chunk in 1..40_usize,
     ) {
-        let mut node = Harness::at(HAS_HISTORY);
+        let mut node = Harness::at(former::level(4));
         node.verifies = false;
         keep_history(&mut node);
         let mut then = node.state.snapshot();
@@ -261,7 +262,7 @@ fn apply_reads_no_row_for_a_delete_that_was_searched() {
 
 #[test]
 fn the_index_is_built_in_steps_between_writes_and_restarts_and_again_after_a_restore() {
-    let mut node = fleet(HAS_HISTORY, 600);
+    let mut node = fleet(former::level(4), 600);
     let large = "v".repeat(3 << 20);
     for device in 1..10 {
         node.batch(&[put(&format!("d/{device}/image"), &large).into()]);

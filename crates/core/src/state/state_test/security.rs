@@ -3,6 +3,7 @@
 use super::*;
 use crate::command::{ChangeSecurity, Connect, Rehash, SecurityChange};
 use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Token, User};
+use crate::state::former;
 
 impl Harness {
     fn change_security(&mut self, change: SecurityChange) -> Outcome {
@@ -185,9 +186,9 @@ fn what_takes_rights_away_is_known() {
 
 #[test]
 fn a_new_password_takes_rights_away_from_its_level_on() {
-    use crate::feature::{ENDS_LOGINS, HAS_SECURITY};
+    use crate::state::former::ENDS_LOGINS;
     let with_salt = |salt: &str| user("root", &["admin"], Some(&format!("$argon2id$v=19$m=1${salt}$hash")));
-    for (level, ends) in [(HAS_SECURITY, false), (ENDS_LOGINS, true)] {
+    for (level, ends) in [(former::level(3), false), (ENDS_LOGINS, true)] {
         let mut node = Harness::at(level);
         node.secure(with_salt("seriesAAAAAA1"));
         node.secure(token("plain", "root"));

@@ -1,7 +1,8 @@
 //! Short commands that cause much work are spread over entries.
 
 use super::*;
-use crate::feature::{BOUNDS_WORK, HAS_HISTORY};
+use crate::state::former;
+use crate::state::former::BOUNDS_WORK;
 
 const MIB: usize = 1024 * 1024;
 
@@ -130,13 +131,16 @@ fn a_lower_level_applies_everything_at_once_as_its_version_does() {
         vec![delete_filter("#", 100)],
         vec![transaction(overwrites(40).into_iter().map(Step::Write))],
     ] {
-        assert_eq!(with_large_values(HAS_HISTORY).batch(&operations).1.changes.len(), 40);
+        assert_eq!(
+            with_large_values(former::level(4)).batch(&operations).1.changes.len(),
+            40
+        );
     }
 }
 
 #[test]
 fn a_transaction_that_would_delete_too_many_names_changes_nothing() {
-    let mut node = Harness::at(crate::feature::DELETES_WHOLE);
+    let mut node = Harness::at(former::DELETES_WHOLE);
     node.verifies = false;
     let long = |number: usize| format!("long/{number:05}/{}", format!("{:x<30}/", "").repeat(28));
     let fitting =

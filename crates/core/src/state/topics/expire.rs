@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use super::Topics;
 use super::records::Current;
-use crate::feature::MARKS_EXPIRIES;
 use crate::keyspace::expiry::{expiry_key, expiry_of_key};
 use crate::keyspace::record::FormatError;
 use crate::keyspace::tombstone::{tombstone_age_key, tombstone_age_of_key, tombstone_key};
@@ -15,6 +14,7 @@ use crate::limits::{
 };
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
+use crate::state::former::MARKS_EXPIRIES;
 use crate::state::rows::{Rows, TopicKey};
 use crate::state::write::Writer;
 use crate::state::{ApplyError, Change, DeleteCause, Deletion, State};

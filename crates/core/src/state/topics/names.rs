@@ -8,12 +8,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Topics;
-use crate::feature::HAS_NAMES;
 use crate::keyspace::KeyKind;
 use crate::keyspace::meta::NAMES_KEY;
 use crate::keyspace::name::NameList;
 use crate::keyspace::name_search::NameIndex;
 use crate::keyspace::topic::STORED_SEPARATOR;
+use crate::state::former::HAS_NAMES;
 use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::{ApplyError, State, StateSnapshot};
 use crate::store::{Direction, LayeredSnapshot, RowState, StoreError, StoreSnapshot};

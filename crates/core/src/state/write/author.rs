@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Writer;
-use crate::feature::STORES_USERS;
 use crate::keyspace::history::VersionContent;
 use crate::publisher::is_signed;
 use crate::security::ANONYMOUS;
+use crate::state::former::STORES_USERS;
 use crate::topic::TopicName;
 
 /// The source of the changes that are being applied.

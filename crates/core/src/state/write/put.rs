@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use super::{Writer, deleted_by};
 use crate::command::{Delete, Event, Put};
-use crate::feature::{CONVERGES_LINKS, MARKS_EXPIRIES};
 use crate::keyspace::history::{Version, VersionContent};
 use crate::keyspace::{MessageContent, RecordFields, Tombstone, TopicRecord};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
+use crate::state::former::{CONVERGES_LINKS, MARKS_EXPIRIES};
 use crate::state::rows::{ROW_WORK, Rows, TopicKey};
 use crate::state::topics::{Current, condition_failed, not_newer};
 use crate::state::{ApplyError, Change, ChangeKind, DeleteCause, Deletion, Outcome};

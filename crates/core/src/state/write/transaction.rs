@@ -6,7 +6,6 @@ use super::Visibility;
 use super::Writer;
 use super::put::MissingExpiry;
 use crate::command::{Condition, Delete, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
-use crate::feature::{BOUNDS_WORK, DELETES_WHOLE};
 use crate::json::Json;
 use crate::keyspace::{TopicRecord, topic_key};
 use crate::limits::{
@@ -14,6 +13,7 @@ use crate::limits::{
     TRANSACTION_EXAMINED_BYTES_MAX, TRANSACTION_READ_BYTES_MAX, TRANSACTION_SCAN_BYTES,
 };
 use crate::metadata::Metadata;
+use crate::state::former::{BOUNDS_WORK, DELETES_WHOLE};
 use crate::state::rows::{Rows, TopicKey};
 use crate::state::subtrees::Planned;
 use crate::state::topics::{Current, Search};

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 
 use crate::dead_letter::LetterOwner;
-use crate::feature::SCOPES_POLICIES;
 use crate::security::{Action, Credential, Mode};
 use crate::state::access::Access;
 use crate::state::consumers::Consumers;
+use crate::state::former::SCOPES_POLICIES;
 use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::{Change, Group};
 use crate::tenant::Qualified;

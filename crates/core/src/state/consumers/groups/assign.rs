@@ -27,7 +27,6 @@ use super::receiver::receiver;
 use super::retries::Blame;
 use crate::counter;
 use crate::delivery_outcome::{DeliveryOutcome, DropCause};
-use crate::feature::{COUNTS_MESSAGES, HAS_GROUP_WINDOWS, SCOPES_POLICIES, SERVES_GROUPS_ALIKE};
 use crate::keyspace::FormatError;
 use crate::keyspace::group::RevisionGap;
 use crate::limits::{
@@ -38,6 +37,7 @@ use crate::position::MessagePosition;
 use crate::security::Credential;
 use crate::state::consumers::Consumers;
 use crate::state::consumers::retention::Wants;
+use crate::state::former::{COUNTS_MESSAGES, HAS_GROUP_WINDOWS, SCOPES_POLICIES, SERVES_GROUPS_ALIKE};
 use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::snapshot::Waiting;
 use crate::state::{ApplyError, Assigned, Change, ChangeKind, Session, State};

@@ -18,12 +18,13 @@ use super::order::MovingKeys;
 use super::policies::Policies;
 use crate::command::GroupPolicy;
 use crate::delivery_outcome::DeliveryCounters;
-use crate::feature::{FeatureLevel, HANDS_OVER_BY_KEY};
+use crate::feature::FeatureLevel;
 use crate::keyspace::group::{GroupBook, Retry, RevisionGap};
 use crate::limits::{GROUP_OWNERS_MAX, GROUP_PAUSED_MAX};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::StateSnapshot;
+use crate::state::former::HANDS_OVER_BY_KEY;
 use crate::topic::{FilterTrie, SHARED_PREFIX, SharedFilter, TopicName};
 
 /// A session as a member of a group.

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 
 use crate::command::GroupPolicy;
-use crate::feature::HAS_IDLE_GROUPS;
 use crate::limits::IDLE_GROUPS_MAX;
 use crate::share::has_room;
 use crate::state::consumers::Consumers;
+use crate::state::former::HAS_IDLE_GROUPS;
 use crate::state::rows::{Rows, SMALL_WORK};
 use crate::state::{ApplyError, Group, State};
 

@@ -18,9 +18,9 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::assign::payload_bytes;
-use crate::feature::HANDS_OVER_BY_KEY;
 use crate::limits::GROUP_OWNERS_MAX;
 use crate::state::consumers::Consumers;
+use crate::state::former::HANDS_OVER_BY_KEY;
 use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::{Assignment, Group, Session};
 use crate::store::StoreError;

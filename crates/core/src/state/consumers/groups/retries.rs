@@ -14,11 +14,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::dead_letter::{Failure, LetterCause};
-use crate::feature::{HAS_GROUP_POLICIES, SENDS_UNRECORDED};
 use crate::keyspace::group::{Retry, retry_key};
 use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_SUSPECT_DELIVERIES};
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
+use crate::state::former::{HAS_GROUP_POLICIES, SENDS_UNRECORDED};
 use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError, Assignment, Group, Session, State, StateSnapshot};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::command::{ChangeGroup, GroupPolicy, PolicyScope};
-use crate::feature::MARKS_MEANINGS;
 use crate::meaning::Meaning;
 use crate::state::consumers::Consumers;
+use crate::state::former::MARKS_MEANINGS;
 use crate::state::rows::{ROW_WORK, Rows};
 use crate::state::write::Writer;
 use crate::state::{Applied, ApplyError, DefinitionTable, OpenError, Outcome, StateSnapshot};

@@ -20,13 +20,13 @@ use bytes::Bytes;
 
 use super::interest::{Awaiting, Backlog, BacklogSize, Contents};
 use super::losses::Losses;
-use crate::feature::SHARES_BACKLOGS;
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogEntry, BacklogName, BacklogRow, entry_range, parse_entry};
 use crate::keyspace::message::message_key;
 use crate::keyspace::{FormatError, KeyKind, Message};
 use crate::limits::TRIM_CHUNK_BYTES_MAX;
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
+use crate::state::former::SHARES_BACKLOGS;
 use crate::state::rows::{Rows, SMALL_WORK};
 use crate::state::snapshot::damaged;
 use crate::state::{ApplyError, OpenError, Retention, State, StateSnapshot};

@@ -18,7 +18,6 @@
 use bytes::Bytes;
 
 use super::interest::{Awaiting, Marks};
-use crate::feature::{ADDRESSES_SINKS, HAS_BACKLOGS};
 use crate::keyspace::backlog::BacklogEntry;
 use crate::keyspace::job::own_backlog;
 use crate::keyspace::message::message_key;
@@ -28,6 +27,7 @@ use crate::limits::MESSAGE_BACKLOGS_MAX;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
+use crate::state::former::{ADDRESSES_SINKS, HAS_BACKLOGS};
 use crate::state::rows::{Rows, TopicKey};
 use crate::state::topics::Topics;
 use crate::state::{ApplyError, Change, ChangeKind, State};

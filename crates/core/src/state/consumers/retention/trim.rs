@@ -1,8 +1,8 @@
 //! Drops the stored messages that no consumer waits for, and those beyond the limits of retention.
 
-use crate::feature::HAS_BACKLOGS;
 use crate::limits::TRIM_CHUNK_MESSAGES_MAX;
 use crate::state::consumers::Consumers;
+use crate::state::former::HAS_BACKLOGS;
 use crate::state::rows::Rows;
 use crate::state::{ApplyError, State};
 

@@ -10,13 +10,13 @@ use bytes::Bytes;
 
 use super::holders::hold_cursor;
 use crate::counter;
-use crate::feature::HAS_GROUP_POLICIES;
 use crate::keyspace::session::session_key;
 use crate::keyspace::subscription::subscription_key;
 use crate::keyspace::{Session, SubscriptionRow, Subscriptions};
 use crate::position::MessagePosition;
 use crate::state::ApplyError;
 use crate::state::consumers::Consumers;
+use crate::state::former::HAS_GROUP_POLICIES;
 use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::topic::SubscriptionFilter;
 

@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use super::holders::waits_for;
 use crate::command::{SessionSubscription, Subscribe, Unsubscribe};
-use crate::feature::SENDS_UNRECORDED;
 use crate::keyspace::{Session, SubscriptionRow};
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
+use crate::state::former::SENDS_UNRECORDED;
 use crate::state::rows::Rows;
 use crate::state::{ApplyError, Outcome};
 

@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use crate::authorize::Permit;
 use crate::command::{Attributed, Condition, Delete, Event, Operation, Put, Redirect, Will};
-use crate::feature::{DELIVERS_EMPTY_RETAINED, DENIES_KEEPING, SIGNS_MESSAGES};
 use crate::keyspace::session::seconds_after;
 use crate::keyspace::will::{encode_will, parse_will, will_key};
 use crate::keyspace::{FormatError, Session};
@@ -12,6 +11,7 @@ use crate::planted::{Bug, planted};
 use crate::publisher;
 use crate::security::{Credential, Mode};
 use crate::state::consumers::Consumers;
+use crate::state::former::{DELIVERS_EMPTY_RETAINED, DENIES_KEEPING, SIGNS_MESSAGES};
 use crate::state::rows::Rows;
 use crate::state::write::{Author, Writer};
 use crate::state::{Applied, ApplyError, Outcome};

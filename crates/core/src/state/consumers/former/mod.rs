@@ -1,5 +1,4 @@
-//! Retention by the rules of lower feature levels. A cluster may be held at such a level, and a restarted node applies each
-//! entry of its log at the level that the cluster had then.
+//! Retention by the rules of the feature levels below the floor. `state/former` gives the reason.
 //!
 //! | file | concept |
 //! |---|---|

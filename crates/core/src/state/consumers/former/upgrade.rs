@@ -1,12 +1,13 @@
 //! Adapts the stored messages when the feature level rises.
 
-use crate::feature::{COUNTS_MESSAGES, FeatureLevel, HAS_BACKLOGS};
+use crate::feature::FeatureLevel;
 use crate::keyspace::message::{message_key, message_of_key};
 use crate::keyspace::{KeyKind, Message, MessageContent};
 use crate::position::MessagePosition;
 use crate::state::ApplyError;
 use crate::state::consumers::Consumers;
 use crate::state::consumers::retention::{Allowance, marks};
+use crate::state::former::{COUNTS_MESSAGES, HAS_BACKLOGS};
 use crate::state::rows::Rows;
 use crate::store::{Direction, StoreSnapshot};
 
