@@ -361,11 +361,8 @@ pub const GROUP_SERVE_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum number of connections whose cursors one command advances.
 pub const CAUGHT_UP_FENCES_MAX: usize = 1_000;
 
-/// Maximum number of commands in one batch, below the feature level of large batches.
-pub const BATCH_COMMANDS_MAX: usize = 256;
-
-/// The same from that level on. Few commands are so small that [`BATCH_BYTES_TARGET`] does not end the batch before.
-pub const LARGE_BATCH_COMMANDS_MAX: usize = 2_048;
+/// Maximum number of commands in one batch. Few commands are so small that [`BATCH_BYTES_TARGET`] does not end the batch before.
+pub const BATCH_COMMANDS_MAX: usize = 2_048;
 
 /// A batch accepts no further command once it has this many bytes.
 pub const BATCH_BYTES_TARGET: usize = 128 * 1024;

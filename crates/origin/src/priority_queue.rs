@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use banyan_consensus::Replica;
 use banyan_core::command::{Operation, Step};
-use banyan_core::limits::{BATCH_BYTES_TARGET, LARGE_BATCH_COMMANDS_MAX};
+use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
 use banyan_core::topic::TopicName;
 use smallvec::SmallVec;
 use tokio::task;
@@ -223,7 +223,7 @@ impl PriorityQueue {
         let light = self
             .light
             .iter()
-            .take(LARGE_BATCH_COMMANDS_MAX)
+            .take(BATCH_COMMANDS_MAX)
             .map(|queued| queued.reserved.bytes());
         match class {
             Class::Light => light.sum::<usize>().min(BATCH_BYTES_TARGET),

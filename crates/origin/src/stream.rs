@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use banyan_core::authorize::Permit;
 use banyan_core::command::{Batch, BatchBuilder, BatchId, Operation};
-use banyan_core::limits::{BATCH_BYTES_TARGET, LARGE_BATCH_COMMANDS_MAX};
+use banyan_core::limits::{BATCH_BYTES_TARGET, BATCH_COMMANDS_MAX};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::{BatchOutcome, Disposition, OriginOpened, Outcome};
 use banyan_runtime::simulation;
@@ -168,7 +168,7 @@ impl Stream {
         );
         let commands_max = match simulation::is_triggered(FaultPoint::SmallBatch) {
             true => 1,
-            false => LARGE_BATCH_COMMANDS_MAX,
+            false => BATCH_COMMANDS_MAX,
         };
         let mut waiters = Vec::with_capacity(self.queue.count().min(commands_max));
         while builder.len() < commands_max && builder.bytes() < BATCH_BYTES_TARGET {

@@ -9,7 +9,7 @@ use banyan_core::command::{
     BatchBuilder, BatchId, Command, Condition, DeleteFilter, EntryBuilder, Item, Operation, Put,
 };
 use banyan_core::keyspace::{KeyKind, topic_key};
-use banyan_core::limits::{BATCH_COMMANDS_MAX, DELETE_FILTER_TOPICS_MAX};
+use banyan_core::limits::DELETE_FILTER_TOPICS_MAX;
 use banyan_core::metadata::Metadata;
 use banyan_core::store::{Direction, MemoryStore, RangeIter, Replacement, StoreError, StoreSnapshot, WriteBatch};
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -164,7 +164,7 @@ fn filled(count: u32) -> (GatedStore, u64) {
         nonce: 1,
     }];
     let numbers: Vec<u32> = (0..count).collect();
-    for (sequence, numbers) in (1..).zip(numbers.chunks(BATCH_COMMANDS_MAX)) {
+    for (sequence, numbers) in (1..).zip(numbers.chunks(256)) {
         items.push(batch(sequence, numbers.iter().map(|number| put(*number))));
     }
     state.apply(id(0), &entry(&items)).expect("memory does not fail");

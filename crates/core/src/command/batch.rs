@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Command;
 use crate::feature::FeatureLevel;
-use crate::limits::LARGE_BATCH_COMMANDS_MAX;
+use crate::limits::BATCH_COMMANDS_MAX;
 use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
@@ -48,12 +48,12 @@ impl BatchBuilder {
     /// Appends a command.
     ///
     /// # Panics
-    /// If the batch already has [`LARGE_BATCH_COMMANDS_MAX`] commands, a put has no payload, a QoS is above 2, a field is
+    /// If the batch already has [`BATCH_COMMANDS_MAX`] commands, a put has no payload, a QoS is above 2, a field is
     /// longer than 65,535 bytes, or the operation does not allow the sender.
     pub fn push(&mut self, command: &Command) {
         assert!(
-            self.len() < LARGE_BATCH_COMMANDS_MAX,
-            "a batch takes at most {LARGE_BATCH_COMMANDS_MAX} commands"
+            self.len() < BATCH_COMMANDS_MAX,
+            "a batch takes at most {BATCH_COMMANDS_MAX} commands"
         );
         put_block(&mut self.bytes, |out| command.encode(out));
         self.count += 1;
@@ -141,7 +141,7 @@ impl Batch {
         };
         let deadline_us = reader.u64()?;
         let count = reader.u32()?;
-        if count as usize > LARGE_BATCH_COMMANDS_MAX {
+        if count as usize > BATCH_COMMANDS_MAX {
             return Err(DecodeError::TooManyOperations(count));
         }
         let rules = match (is_authorized, bytes[HEADER_BYTES..].last_chunk()) {

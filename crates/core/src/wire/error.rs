@@ -1,6 +1,6 @@
 //! Errors of decoding commands.
 
-use crate::limits::{CAUGHT_UP_FENCES_MAX, LARGE_BATCH_COMMANDS_MAX};
+use crate::limits::{BATCH_COMMANDS_MAX, CAUGHT_UP_FENCES_MAX};
 use crate::metadata::MetadataError;
 use crate::topic::{TopicFilterError, TopicNameError};
 
@@ -23,8 +23,8 @@ pub enum DecodeError {
     /// Flags that contradict the kind, or QoS 3.
     #[error("command flags {0:#010b} are not defined")]
     Flags(u8),
-    /// A batch with more than [`LARGE_BATCH_COMMANDS_MAX`] operations.
-    #[error("batch of {0} operations; at most {LARGE_BATCH_COMMANDS_MAX}")]
+    /// A batch with more than [`BATCH_COMMANDS_MAX`] operations.
+    #[error("batch of {0} operations; at most {BATCH_COMMANDS_MAX}")]
     TooManyOperations(u32),
     /// A put without payload; an empty retained PUBLISH is a delete.
     #[error("put with an empty payload; use a delete")]

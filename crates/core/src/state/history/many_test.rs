@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::history_test::{define, versions};
 use crate::command::{ChangeHistory, EraseHistory, Item, Operation};
-use crate::limits::{BATCH_COMMANDS_MAX, HISTORIES_MAX};
+use crate::limits::HISTORIES_MAX;
 use crate::position::MessagePosition;
 use crate::state::former::{HAS_MANY_HISTORIES, PARTITIONS_HISTORIES};
 use crate::state::testing::{Harness, delete, open, put, verify, verify_image};
@@ -38,7 +38,7 @@ fn apply_all(node: &mut Harness, operations: impl Iterator<Item = Operation>, pe
 fn with_customers(mut node: Harness, count: usize, keep_changes: u64) -> Harness {
     node.verifies = false;
     let histories = (0..count).map(|number| of_customer(number, keep_changes, 50_000).into());
-    apply_all(&mut node, histories, BATCH_COMMANDS_MAX);
+    apply_all(&mut node, histories, 256);
     assert_eq!(node.state.histories().iter().count(), count);
     node
 }
@@ -104,7 +104,7 @@ fn a_write_reads_and_stores_about_as_much_with_a_thousand_full_histories_as_with
                 history.definition.as_mut().unwrap().keep_s = is_by_age.then_some(4);
                 history.into()
             });
-            apply_all(&mut node, histories, BATCH_COMMANDS_MAX);
+            apply_all(&mut node, histories, 256);
             let mut thousand_writes_each = |rounds: u64| {
                 let before = rows_read(&node);
                 for _ in 0..rounds {

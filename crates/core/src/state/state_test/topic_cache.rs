@@ -1,7 +1,6 @@
 //! The topic cache: the reads that it saves, and loading it after a start.
 
 use super::*;
-use crate::limits::BATCH_COMMANDS_MAX;
 
 /// More than two chunks.
 const TOPICS: u64 = 2_100;
@@ -11,7 +10,7 @@ fn restarted(cache_bytes: usize) -> Harness {
     let mut node = Harness::new();
     node.verifies = false;
     let puts: Vec<Operation> = (0..TOPICS).map(|at| put(&format!("t/{at:04}"), "1").into()).collect();
-    puts.chunks(BATCH_COMMANDS_MAX).for_each(|puts| drop(node.batch(puts)));
+    puts.chunks(256).for_each(|puts| drop(node.batch(puts)));
     node.checkpoint();
     node.state = open(&node.store);
     node.state.set_topic_cache_bytes(cache_bytes);

@@ -10,7 +10,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::IncomingRev;
-use banyan_core::limits::{BATCH_COMMANDS_MAX, ENDED_BRANCHES_MAX, LIVE_BRANCHES_MAX};
+use banyan_core::limits::{ENDED_BRANCHES_MAX, LIVE_BRANCHES_MAX};
 use banyan_core::topic::TopicName;
 use banyan_couch::Incoming;
 use banyan_couch::id::LOCAL;
@@ -28,8 +28,10 @@ use super::writer::DocumentWriter;
 
 /// A chunk takes no further document once it has this many bytes, and no further revision of its last one at twice as many.
 const CHUNK_BYTES_TARGET: usize = 1024 * 1024;
+/// Most documents of one chunk.
+const CHUNK_ROWS_MAX: usize = 256;
 /// Most revisions of a chunk: all branches of its last document fit.
-const CHUNK_REVS_MAX: usize = BATCH_COMMANDS_MAX + LIVE_BRANCHES_MAX + ENDED_BRANCHES_MAX;
+const CHUNK_REVS_MAX: usize = CHUNK_ROWS_MAX + LIVE_BRANCHES_MAX + ENDED_BRANCHES_MAX;
 
 /// Documents that are committed at the same time.
 #[derive(Default)]
@@ -135,7 +137,7 @@ impl Chunk {
     fn is_full_for(&self, id: &str) -> bool {
         match self.rows.last().is_some_and(|last| last.id == id) {
             true => self.rows.len() >= CHUNK_REVS_MAX || self.bytes >= 2 * CHUNK_BYTES_TARGET,
-            false => self.rows.len() >= BATCH_COMMANDS_MAX || self.bytes >= CHUNK_BYTES_TARGET,
+            false => self.rows.len() >= CHUNK_ROWS_MAX || self.bytes >= CHUNK_BYTES_TARGET,
         }
     }
 
