@@ -244,23 +244,10 @@ impl Client {
 
 fn connect_packet(version: ProtocolVersion, client_id: &str, session: Session) -> Connect {
     Connect {
-        version,
-        is_bridge: false,
         clean_start: session.clean_start,
-        keep_alive_s: 0,
-        client_id: Bytes::copy_from_slice(client_id.as_bytes()),
         session_expiry_s: session.expiry_s,
         receive_maximum: session.receive_maximum,
-        maximum_packet_size: None,
-        topic_alias_maximum: None,
-        request_response_information: false,
-        request_problem_information: true,
-        user_properties: Vec::new(),
-        authentication_method: None,
-        authentication_data: None,
-        will: None,
-        user_name: None,
-        password: None,
+        ..Connect::new(version, Bytes::copy_from_slice(client_id.as_bytes()))
     }
 }
 

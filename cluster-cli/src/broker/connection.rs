@@ -152,25 +152,14 @@ fn with_tls(broker: &Broker<'_>, mut socket: TcpStream) -> io::Result<Box<dyn St
 fn connect_packet(broker: &Broker<'_>, version: ProtocolVersion) -> Packet {
     // Every broker accepts up to 23 letters and digits [MQTT-3.1.3-5].
     let random = || format!("banyanctl{:08x}", rand::random::<u32>());
+    let client_id = broker.options.broker_client_id.clone().unwrap_or_else(random);
     Packet::Connect(Box::new(Connect {
-        version,
-        is_bridge: false,
-        clean_start: true,
         keep_alive_s: 60,
-        client_id: broker.options.broker_client_id.clone().unwrap_or_else(random).into(),
-        session_expiry_s: None,
-        receive_maximum: None,
         // A broker discards larger messages silently [MQTT-3.1.2-25].
         maximum_packet_size: None,
-        topic_alias_maximum: None,
-        request_response_information: false,
-        request_problem_information: true,
-        user_properties: Vec::new(),
-        authentication_method: None,
-        authentication_data: None,
-        will: None,
         user_name: broker.user.clone(),
         password: broker.password.clone(),
+        ..Connect::new(version, client_id.into())
     }))
 }
 

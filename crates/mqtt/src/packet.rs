@@ -105,6 +105,32 @@ pub struct Connect {
     pub password: Option<Bytes>,
 }
 
+impl Connect {
+    /// A clean start without Keep Alive, whose other fields are absent or have the defaults of the protocol.
+    #[must_use]
+    pub const fn new(version: ProtocolVersion, client_id: Bytes) -> Self {
+        Self {
+            version,
+            client_id,
+            is_bridge: false,
+            clean_start: true,
+            keep_alive_s: 0,
+            session_expiry_s: None,
+            receive_maximum: None,
+            maximum_packet_size: None,
+            topic_alias_maximum: None,
+            request_response_information: false,
+            request_problem_information: true,
+            user_properties: Vec::new(),
+            authentication_method: None,
+            authentication_data: None,
+            will: None,
+            user_name: None,
+            password: None,
+        }
+    }
+}
+
 /// The will of a CONNECT (§3.1.2.5, §3.1.3.2).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Will {

@@ -505,23 +505,11 @@ pub(super) fn seconds(time_us: u64) -> String {
 /// A token is sent as the user name.
 fn connect_packet(client_id: &str, token: Option<String>, receive_maximum: Option<u16>) -> Packet {
     Packet::Connect(Box::new(Connect {
-        version: ProtocolVersion::V5,
-        is_bridge: false,
-        clean_start: true,
         keep_alive_s: KEEP_ALIVE_S,
-        client_id: Bytes::copy_from_slice(client_id.as_bytes()),
-        session_expiry_s: None,
         receive_maximum: Some(receive_maximum.unwrap_or(RECEIVE_MAXIMUM)),
-        maximum_packet_size: None,
-        topic_alias_maximum: None,
-        request_response_information: false,
-        request_problem_information: true,
         user_properties: vec![property("banyan-annotate", "on")],
-        authentication_method: None,
-        authentication_data: None,
-        will: None,
         user_name: token.map(Bytes::from),
-        password: None,
+        ..Connect::new(ProtocolVersion::V5, Bytes::copy_from_slice(client_id.as_bytes()))
     }))
 }
 

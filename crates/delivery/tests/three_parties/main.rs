@@ -186,23 +186,11 @@ impl Wire {
 
     fn connect_packet(&self) -> Packet {
         Packet::Connect(Box::new(Connect {
-            version: self.version,
-            is_bridge: false,
             clean_start: false,
-            keep_alive_s: 0,
-            client_id: Bytes::from_static(self.client_id.as_bytes()),
             session_expiry_s: Some(3600),
             receive_maximum: Some(RECEIVE_MAXIMUM),
-            maximum_packet_size: None,
             topic_alias_maximum: Some(1),
-            request_response_information: false,
-            request_problem_information: true,
-            user_properties: Vec::new(),
-            authentication_method: None,
-            authentication_data: None,
-            will: None,
-            user_name: None,
-            password: None,
+            ..Connect::new(self.version, Bytes::from_static(self.client_id.as_bytes()))
         }))
     }
 

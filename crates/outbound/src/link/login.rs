@@ -128,27 +128,21 @@ impl Endpoint {
             message_expiry_s: None,
             metadata: Metadata::empty(),
         });
+        let version = match form {
+            Form::Controls | Form::V5 => ProtocolVersion::V5,
+            Form::Bridge | Form::V3 => ProtocolVersion::V3,
+        };
         Connect {
-            version: match form {
-                Form::Controls | Form::V5 => ProtocolVersion::V5,
-                Form::Bridge | Form::V3 => ProtocolVersion::V3,
-            },
             is_bridge: form == Form::Bridge,
             clean_start: !terms.is_persistent,
             keep_alive_s: terms.keep_alive_s,
-            client_id: self.link.client_id.clone().into(),
             session_expiry_s: terms.is_persistent.then_some(SESSION_EXPIRY_S),
             receive_maximum: Some(RECEIVE_MAXIMUM),
-            maximum_packet_size: None,
-            topic_alias_maximum: None,
-            request_response_information: false,
-            request_problem_information: true,
             user_properties: controls.map(|name| (Bytes::from(name), Bytes::from("on"))).collect(),
-            authentication_method: None,
-            authentication_data: None,
             will,
             user_name: self.settings.user.clone().map(Bytes::from),
             password: self.secrets.credential.clone().map(Bytes::from),
+            ..Connect::new(version, self.link.client_id.clone().into())
         }
     }
 

@@ -59,25 +59,7 @@ pub struct ConnectOptions {
 impl ConnectOptions {
     /// A clean session without keep alive.
     pub fn new(version: ProtocolVersion, client_id: &str) -> Self {
-        let connect = Connect {
-            version,
-            is_bridge: false,
-            clean_start: true,
-            keep_alive_s: 0,
-            client_id: Bytes::copy_from_slice(client_id.as_bytes()),
-            session_expiry_s: None,
-            receive_maximum: None,
-            maximum_packet_size: None,
-            topic_alias_maximum: None,
-            request_response_information: false,
-            request_problem_information: true,
-            user_properties: Vec::new(),
-            authentication_method: None,
-            authentication_data: None,
-            will: None,
-            user_name: None,
-            password: None,
-        };
+        let connect = Connect::new(version, Bytes::copy_from_slice(client_id.as_bytes()));
         Self { connect }
     }
 

@@ -19,23 +19,11 @@ const WILL_DELAY_S: u32 = 1;
 /// A CONNECT that starts or resumes a persistent session.
 pub(super) fn connect(client_id: String) -> Connect {
     Connect {
-        version: ProtocolVersion::V5,
-        is_bridge: false,
         clean_start: false,
         keep_alive_s: KEEP_ALIVE_S,
-        client_id: client_id.into(),
         session_expiry_s: Some(SESSION_EXPIRY_S),
         receive_maximum: Some(RECEIVE_MAXIMUM),
-        maximum_packet_size: None,
-        topic_alias_maximum: None,
-        request_response_information: false,
-        request_problem_information: true,
-        user_properties: Vec::new(),
-        authentication_method: None,
-        authentication_data: None,
-        will: None,
-        user_name: None,
-        password: None,
+        ..Connect::new(ProtocolVersion::V5, client_id.into())
     }
 }
 

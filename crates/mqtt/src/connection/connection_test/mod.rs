@@ -201,23 +201,8 @@ fn persistent(version: ProtocolVersion) -> Connect {
 /// A CONNECT with default values.
 fn connect(version: ProtocolVersion) -> Connect {
     Connect {
-        version,
-        is_bridge: false,
-        clean_start: true,
         keep_alive_s: 60,
-        client_id: Bytes::from("client"),
-        session_expiry_s: None,
-        receive_maximum: None,
-        maximum_packet_size: None,
-        topic_alias_maximum: None,
-        request_response_information: false,
-        request_problem_information: true,
-        user_properties: Vec::new(),
-        authentication_method: None,
-        authentication_data: None,
-        will: None,
-        user_name: None,
-        password: None,
+        ..Connect::new(version, Bytes::from("client"))
     }
 }
 
