@@ -1,5 +1,7 @@
 //! The kinds of alarms, with their meaning and remedy.
 
+use strum::{VariantArray, VariantNames};
+
 use self::AlarmKind::{
     AlertBehind, ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
     InsecurePeers, Lagging, LinkDisplaced, LinkLoop, LoginService, MembersDiffer, MessagesDropped, NetworkSlow,
@@ -8,7 +10,8 @@ use self::AlarmKind::{
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
 pub enum AlarmKind {
     /// A node is in contact with nodes of another founding, and one side takes the other for a member.
     OtherCluster,
@@ -84,43 +87,8 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Every kind.
-    pub const ALL: [Self; 35] = [
-        OtherCluster,
-        NoQuorum,
-        WritesRefused,
-        Divergence,
-        Damaged,
-        DiskSpace,
-        RunningOut,
-        DiskSlow,
-        NetworkSlow,
-        TimeAhead,
-        ClockSkew,
-        Lagging,
-        Unreachable,
-        MembersDiffer,
-        InsecurePeers,
-        SettingsDiffer,
-        LoginService,
-        Expiring,
-        SinkGap,
-        SourceGap,
-        MessagesDropped,
-        NotKept,
-        LinkDisplaced,
-        LinkLoop,
-        SourceFailing,
-        AlertBehind,
-        DeadLetters,
-        SinkBehind,
-        ViewBehind,
-        GroupStuck,
-        Takeovers,
-        PausedByRestore,
-        Repaired,
-        HistoryShort,
-        SyncFailing,
-    ];
+    pub const ALL: [Self; <Self as VariantArray>::VARIANTS.len()] =
+        *<Self as VariantArray>::VARIANTS.as_array().unwrap();
 
     /// Whether the kind is a notice, the lowest severity. A cluster with notices is healthy, so they are listed apart from the alarms, and
     /// are in neither the metric nor the topics of alarms. `banyan_api::cluster::Alarm::is_also_notice` has the notices that are in them.
@@ -132,43 +100,7 @@ impl AlarmKind {
     /// The stable name of the kind.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        match self {
-            OtherCluster => "other-cluster",
-            NoQuorum => "no-quorum",
-            WritesRefused => "writes-refused",
-            Divergence => "divergence",
-            Damaged => "damaged",
-            DiskSpace => "disk-space",
-            RunningOut => "running-out",
-            DiskSlow => "disk-slow",
-            NetworkSlow => "network-slow",
-            TimeAhead => "time-ahead",
-            ClockSkew => "clock-skew",
-            Lagging => "lagging",
-            Unreachable => "unreachable",
-            MembersDiffer => "members-differ",
-            InsecurePeers => "insecure-peers",
-            SettingsDiffer => "settings-differ",
-            LoginService => "login-service",
-            Expiring => "expiring",
-            SinkGap => "sink-gap",
-            SourceGap => "source-gap",
-            MessagesDropped => "messages-dropped",
-            NotKept => "not-kept",
-            LinkDisplaced => "link-displaced",
-            LinkLoop => "link-loop",
-            SourceFailing => "source-failing",
-            AlertBehind => "alert-behind",
-            DeadLetters => "dead-letters",
-            SinkBehind => "sink-behind",
-            ViewBehind => "view-behind",
-            GroupStuck => "group-stuck",
-            Takeovers => "takeovers",
-            PausedByRestore => "paused-by-restore",
-            Repaired => "repaired",
-            HistoryShort => "history-short",
-            SyncFailing => "sync-failing",
-        }
+        <Self as VariantNames>::VARIANTS[self as usize]
     }
 
     /// The kind of this name.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use strum::{VariantArray, VariantNames};
 
 use crate::Budget;
 
@@ -26,7 +27,8 @@ const RESTRICTED_SHARE: u64 = 16;
 const BUDGET_BYTES_MIN: u64 = 1 << 20;
 
 /// A use of memory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Part {
     /// The code, and what the process has needed before it opened its data.
     Program,
@@ -64,46 +66,13 @@ pub enum Part {
 
 impl Part {
     /// All parts.
-    pub const ALL: [Self; 16] = [
-        Self::Program,
-        Self::Log,
-        Self::Changes,
-        Self::ChangeRing,
-        Self::Snapshots,
-        Self::BlockCache,
-        Self::TopicCache,
-        Self::Tables,
-        Self::Sessions,
-        Self::Users,
-        Self::Connections,
-        Self::Views,
-        Self::Columns,
-        Self::Queries,
-        Self::Functions,
-        Self::Allocator,
-    ];
+    pub const ALL: [Self; <Self as VariantArray>::VARIANTS.len()] =
+        *<Self as VariantArray>::VARIANTS.as_array().unwrap();
 
     /// Its name in metrics and in the status.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        match self {
-            Self::Program => "program",
-            Self::Log => "log",
-            Self::Changes => "changes",
-            Self::ChangeRing => "change-ring",
-            Self::Snapshots => "snapshots",
-            Self::BlockCache => "block-cache",
-            Self::TopicCache => "topic-cache",
-            Self::Tables => "tables",
-            Self::Sessions => "sessions",
-            Self::Users => "users",
-            Self::Connections => "connections",
-            Self::Views => "views",
-            Self::Columns => "columns",
-            Self::Queries => "queries",
-            Self::Functions => "functions",
-            Self::Allocator => "allocator",
-        }
+        <Self as VariantNames>::VARIANTS[self as usize]
     }
 }
 

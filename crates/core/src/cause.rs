@@ -1,7 +1,10 @@
 //! The causes for which an MQTT connection ends.
 
+use strum::{VariantArray, VariantNames};
+
 /// The one cause for which a connection, or an attempt to connect, has ended. The numbers are those in the log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Cause {
     /// The client has sent DISCONNECT.
     Closed = 0,
@@ -33,38 +36,11 @@ pub enum Cause {
 
 impl Cause {
     /// All causes, in the order of their numbers.
-    pub const ALL: [Self; 13] = [
-        Self::Closed,
-        Self::Network,
-        Self::KeepAlive,
-        Self::TakenOver,
-        Self::ProtocolError,
-        Self::Limit,
-        Self::AccessEnded,
-        Self::Kicked,
-        Self::Drained,
-        Self::Unavailable,
-        Self::NodeLost,
-        Self::Refused,
-        Self::Tls,
-    ];
+    pub const ALL: [Self; <Self as VariantArray>::VARIANTS.len()] =
+        *<Self as VariantArray>::VARIANTS.as_array().unwrap();
 
     /// Their names, in the same order.
-    pub const NAMES: [&str; Self::ALL.len()] = [
-        "closed",
-        "network",
-        "keep-alive",
-        "taken-over",
-        "protocol-error",
-        "limit",
-        "access-ended",
-        "kicked",
-        "drained",
-        "unavailable",
-        "node-lost",
-        "refused",
-        "tls",
-    ];
+    pub const NAMES: [&str; Self::ALL.len()] = *<Self as VariantNames>::VARIANTS.as_array().unwrap();
 
     /// The name in presence, answers, metrics and log lines.
     #[must_use]

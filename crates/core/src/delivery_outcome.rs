@@ -1,9 +1,12 @@
 //! The delivery outcomes of messages. Each message of a sink, a group or a persistent session waits, or has exactly one [`DeliveryOutcome`].
 
+use strum::{VariantArray, VariantNames};
+
 use crate::wire::{DecodeError, FieldReader};
 
 /// The reason why a consumer will never get a message. The numbers are those in the log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
 pub enum DropCause {
     /// It waited beyond the limits of retention.
     Retention = 0,
@@ -31,36 +34,13 @@ pub enum DropCause {
 
 impl DropCause {
     /// All causes, in the order of their numbers.
-    pub const ALL: [Self; 11] = [
-        Self::Retention,
-        Self::Expired,
-        Self::Late,
-        Self::Qos0,
-        Self::TooLarge,
-        Self::Refused,
-        Self::NotAuthorized,
-        Self::Unsubscribed,
-        Self::Ended,
-        Self::Displaced,
-        Self::NotStored,
-    ];
+    pub const ALL: [Self; <Self as VariantArray>::VARIANTS.len()] =
+        *<Self as VariantArray>::VARIANTS.as_array().unwrap();
 
     /// The name in answers, metrics and log lines.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        match self {
-            Self::Retention => "retention",
-            Self::Expired => "expired",
-            Self::Late => "late",
-            Self::Qos0 => "qos0",
-            Self::TooLarge => "too-large",
-            Self::Refused => "refused",
-            Self::NotAuthorized => "not-authorized",
-            Self::Unsubscribed => "unsubscribed",
-            Self::Ended => "ended",
-            Self::Displaced => "displaced",
-            Self::NotStored => "not-stored",
-        }
+        <Self as VariantNames>::VARIANTS[self as usize]
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {

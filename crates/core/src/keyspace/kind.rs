@@ -1,7 +1,9 @@
 //! The kinds of key.
 
+use strum::VariantArray;
+
 /// The first byte of every key. The values are part of the format: never changed, never used again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, VariantArray)]
 #[repr(u8)]
 pub enum KeyKind {
     /// Counters and other single values.
@@ -58,33 +60,7 @@ pub enum KeyKind {
 
 impl KeyKind {
     /// Every kind, in key order.
-    pub const ALL: [Self; 25] = [
-        Self::Meta,
-        Self::Origin,
-        Self::Member,
-        Self::Security,
-        Self::Defaults,
-        Self::Catalog,
-        Self::Presence,
-        Self::Quota,
-        Self::Keep,
-        Self::Name,
-        Self::Topic,
-        Self::Tombstone,
-        Self::Change,
-        Self::Expiry,
-        Self::TombstoneAge,
-        Self::Session,
-        Self::Subscription,
-        Self::Will,
-        Self::Group,
-        Self::Message,
-        Self::Receipt,
-        Self::Sync,
-        Self::Secret,
-        Self::History,
-        Self::Partition,
-    ];
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().unwrap();
 
     /// The kind with this byte.
     pub fn from_u8(byte: u8) -> Option<Self> {
