@@ -61,6 +61,21 @@ pub struct Transitions {
     pub objects: Vec<Transition>,
 }
 
+impl Transitions {
+    /// A command without effect. Its outcome shows a node that its earlier commands have been applied or dropped.
+    #[must_use]
+    pub fn barrier(name: &str, node_id: u64) -> Self {
+        Self {
+            name: name.to_owned(),
+            // No alert has this revision, so apply refuses the command.
+            revision: 0,
+            node_id,
+            ages_from_us: 0,
+            objects: Vec::new(),
+        }
+    }
+}
+
 /// The new state of one object. Unless the alert is then raised, its topic is deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transition {

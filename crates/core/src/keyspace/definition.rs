@@ -3,7 +3,9 @@
 use bytes::Bytes;
 
 use super::FormatError;
-use crate::limits::{DEFAULTS_MAX, GROUP_POLICIES_MAX, KEEPS_MAX, QUOTAS_MAX, VIEWS_MAX};
+use crate::limits::{
+    ALERTS_MAX, DEFAULTS_MAX, GROUP_POLICIES_MAX, JOBS_MAX, KEEPS_MAX, QUOTAS_MAX, SINKS_MAX, SOURCES_MAX, VIEWS_MAX,
+};
 
 /// A kind of definition of which a cluster has a limited number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,6 +20,14 @@ pub enum DefinitionKind {
     Policy,
     /// A view. Views with a function have a lower limit as well.
     View,
+    /// A sync job.
+    Job,
+    /// A sink.
+    Sink,
+    /// A source.
+    Source,
+    /// An alert.
+    Alert,
 }
 
 impl DefinitionKind {
@@ -30,6 +40,10 @@ impl DefinitionKind {
             Self::Keep => KEEPS_MAX,
             Self::Policy => GROUP_POLICIES_MAX,
             Self::View => VIEWS_MAX,
+            Self::Job => JOBS_MAX,
+            Self::Sink => SINKS_MAX,
+            Self::Source => SOURCES_MAX,
+            Self::Alert => ALERTS_MAX,
         }
     }
 }

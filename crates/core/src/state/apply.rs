@@ -286,7 +286,7 @@ impl State {
                         self.subtrees.count_unstored(name, *count, last_topic);
                     }
                     self.consumers.count_unstored(&mut self.rows, &unstored);
-                    Ok(Outcome::Synced)
+                    Ok(Outcome::Done)
                 }
                 Operation::ChangeView(change) => Ok(self.views.change_view(&mut self.rows, change)),
                 Operation::ChangeHistory(change) => {

@@ -15,7 +15,7 @@ use crate::topic::TopicName;
 
 /// The outcome of an operation. It is the same on every node.
 ///
-/// Only `Synced`, `Reverted`, `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published`, alone or within `Transacted`, are visible
+/// Only `Done`, `Reverted`, `Applied`, `Deleted`, `DeletedMany` of at least one topic and `Published`, alone or within `Transacted`, are visible
 /// to subscribers; all others change no topic. The end of a session may also publish its will. Changes of views, histories, groups and presence have the
 /// outcomes of writes and deletes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,7 +106,7 @@ pub enum Outcome {
     TooMany(DefinitionKind),
     /// The first messages of an [`Import`](crate::command::Import), the first [`Transitions`](crate::command::Transitions), or the
     /// first sessions of [`Delivered`](crate::command::Delivered) have taken effect.
-    Imported {
+    Counted {
         /// Their number.
         count: usize,
     },
@@ -123,8 +123,8 @@ pub enum Outcome {
     HistoryRefused(HistoryRefusal),
     /// The result of a revert.
     Reverted(Reverted),
-    /// A database or document was changed as requested, or was so already. A new winner has changed its topic.
-    Synced,
+    /// A database, a document or a job was changed as requested, or was so already. A new winner of a document has changed its topic.
+    Done,
     /// Documents were revised.
     Revised {
         /// Number of topics of the command that are done. Its node proposes the others again.

@@ -42,7 +42,7 @@ impl Recorded {
     /// Handles the `outcome` of the command, if it is known. The sessions that it has not recorded wait for another one.
     pub fn end(self, broker: &Broker, outcome: Option<&Outcome>) {
         let count = match outcome {
-            Some(Outcome::Imported { count }) => *count,
+            Some(Outcome::Counted { count }) => *count,
             _ => 0,
         };
         for (at, (outbox, cursor)) in self.0.into_iter().enumerate() {

@@ -115,11 +115,11 @@ impl From<ProposeResult> for PublishResult {
             | Outcome::Deferred
             | Outcome::DefaultsChanged { .. }
             | Outcome::TooMany(_)
-            | Outcome::Imported { .. }
+            | Outcome::Counted { .. }
             | Outcome::HistoryRefused(_)
             | Outcome::Reverted(_)
             | Outcome::Retried { .. }
-            | Outcome::Synced
+            | Outcome::Done
             | Outcome::Revised { .. }
             | Outcome::SyncRefused(_)
             | Outcome::Reauthorize => Self::Unavailable(Cow::Borrowed("the outcome belongs to another request")),

@@ -143,7 +143,7 @@ impl Identifier {
                 report.has_lost_session = true;
                 let command = SourceKind::command(name, row, JobChange::Report(row.node_id, encode(&report)));
                 match node.write(command.into()).await {
-                    Ok(Outcome::Synced) => drop(self.memory.lock().unaware.remove(&source)),
+                    Ok(Outcome::Done) => drop(self.memory.lock().unaware.remove(&source)),
                     _ => sleep(CONNECT_INTERVAL).await,
                 }
             }

@@ -441,7 +441,7 @@ impl SourceRunner {
             notes,
         };
         match self.job.node.write(import.into()).await.map_err(of_cluster)? {
-            Outcome::Imported { count } => Ok(count),
+            Outcome::Counted { count } => Ok(count),
             Outcome::OverQuota(over) => Err(of_cluster(over)),
             _ => Err(of_cluster("the messages were not committed")),
         }

@@ -229,12 +229,9 @@ impl Cluster {
             revision: 0,
             change: put(encode(definition), false),
         };
-        assert_eq!(self.write(K::complete(input, job)), Outcome::Synced);
+        assert_eq!(self.write(K::complete(input, job)), Outcome::Done);
         let row = K::all(self.snapshot().definitions())[name].clone();
-        assert_eq!(
-            self.write(K::command(name, &row, JobChange::Assign(1))),
-            Outcome::Synced
-        );
+        assert_eq!(self.write(K::command(name, &row, JobChange::Assign(1))), Outcome::Done);
     }
 
     pub fn row<K: JobKind>(&self) -> Job<K::Input> {
@@ -242,7 +239,7 @@ impl Cluster {
     }
 
     pub fn change<K: JobKind>(&self, change: JobChange) {
-        assert_eq!(self.write(K::command(NAME, &self.row::<K>(), change)), Outcome::Synced);
+        assert_eq!(self.write(K::command(NAME, &self.row::<K>(), change)), Outcome::Done);
     }
 
     /// Gives the job a new revision with the same definition.

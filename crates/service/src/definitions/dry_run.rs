@@ -80,7 +80,7 @@ impl<'a> DryRun<'a> {
             | Outcome::NotFound
             | Outcome::DefaultsChanged { .. }
             | Outcome::SecurityChanged { .. }
-            | Outcome::Synced => {
+            | Outcome::Done => {
                 self.users.extend(user);
                 Ok(())
             }

@@ -262,6 +262,6 @@ impl<K: JobKind> Assignment<K> {
             return Ok(true);
         }
         let command = K::command(&self.name, &self.row, JobChange::Report(self.node.id(), report));
-        Ok(self.node.write(command.into()).await? == Outcome::Synced)
+        Ok(self.node.write(command.into()).await? == Outcome::Done)
     }
 }

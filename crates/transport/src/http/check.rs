@@ -17,11 +17,9 @@ use banyan_core::command::{
     ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSync, ChangeView, Condition, Operation, SecurityChange, SetKeep,
     SetPresence, SyncChange,
 };
-use banyan_core::state::{Outcome, StateSnapshot, SyncRefusal};
+use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_service::definitions::deletion;
 use banyan_service::definitions::dry_run::{DryRun, DryRunError};
-use banyan_service::jobs::alerts::AlertKind;
-use banyan_service::jobs::sources::SourceKind;
 use bytes::Bytes;
 
 use super::access::Caller;
@@ -29,7 +27,7 @@ use super::alerts::definitions as alerts;
 use super::extract::json::JsonBody;
 use super::extract::target::{JOB_NAME, RequestTarget};
 use super::history::definitions as histories;
-use super::jobs::{ServedKind, latest};
+use super::jobs::latest;
 use super::respond::problem::{Answer, Failure};
 use super::security::{self, ACCOUNT_NAME, issuers, roles, user_request};
 use super::sessions::{policies, presence};
@@ -109,7 +107,8 @@ async fn try_change(
     };
     require_level(&http.service, operation.need()).await?;
     run.apply(operation).map_err(|error| match error {
-        DryRunError::Refused(outcome) => refusal(kind, &outcome),
+        DryRunError::Refused(Outcome::SecurityRefused(refusal)) => security::refused(refusal),
+        DryRunError::Refused(outcome) => Failure::of_outcome(&outcome),
         DryRunError::Unreadable(error) => unreadable(error),
     })
 }
@@ -192,16 +191,6 @@ async fn plan(
         Kind::Users => of_security(user_request::plan(target, JsonBody::of(http, body), state.directory()).await?),
         Kind::Security => of_security(security::plan_mode(JsonBody::of(http, body)).await?),
     })
-}
-
-/// The answer that the route of `kind` gives to `outcome`.
-fn refusal(kind: Kind, outcome: &Outcome) -> Failure {
-    match (outcome, kind) {
-        (Outcome::SecurityRefused(refusal), _) => security::refused(*refusal),
-        (Outcome::SyncRefused(SyncRefusal::TooManyJobs), Kind::Sources) => SourceKind::too_many(),
-        (Outcome::SyncRefused(SyncRefusal::TooManyJobs), Kind::Alerts) => AlertKind::too_many(),
-        _ => Failure::of_outcome(outcome),
-    }
 }
 
 fn unreadable(error: impl Display) -> Failure {

@@ -26,8 +26,6 @@ pub(crate) trait ServedKind: JobKind {
 
     fn not_found(name: &str) -> Failure;
 
-    fn too_many() -> Failure;
-
     /// The jobs in `snapshot`, or `only` the one with that name, as the caller may see them.
     fn visible(
         http: &Caller,
@@ -96,8 +94,7 @@ pub(super) async fn commit<K: ServedKind>(http: &Caller, command: K::Command) ->
         other => http.write(other).await?,
     };
     match outcome {
-        Outcome::Synced => Ok(()),
-        Outcome::SyncRefused(SyncRefusal::TooManyJobs) => Err(K::too_many()),
+        Outcome::Done => Ok(()),
         Outcome::SyncRefused(SyncRefusal::Conflict) => Err(Failure::unavailable(&format!(
             "Another request has changed the {}. Try again.",
             K::NOUN

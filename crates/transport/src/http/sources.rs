@@ -11,7 +11,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::source::{self as api, SourceSettings};
 use banyan_core::command::{ChangeJob, ChangeSource, JobChange};
 use banyan_core::keyspace::job::SourceJob;
-use banyan_core::limits::{SINK_FILTERS_MAX, SOURCES_MAX};
+use banyan_core::limits::SINK_FILTERS_MAX;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicFilter;
 use banyan_outbound::sources::{Upstream, random_client_id};
@@ -44,11 +44,6 @@ impl ServedKind for SourceKind {
     fn not_found(name: &str) -> Failure {
         let detail = format!("No source has the name {name}. GET /v1/sources lists them.");
         Failure::new(ProblemKind::SourceNotFound, detail)
-    }
-
-    fn too_many() -> Failure {
-        let detail = format!("A cluster can have {SOURCES_MAX} sources. Remove one, or give one several filters.");
-        Failure::new(ProblemKind::UnsafeChange, detail)
     }
 
     async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Source>, Failure> {

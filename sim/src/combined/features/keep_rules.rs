@@ -115,7 +115,7 @@ impl Feature for KeepRules {
                     active.extend(set.rule.as_ref().map(|_| set.name.clone()));
                     continue;
                 }
-                (Operation::Import(import), Outcome::Imported { count }) => {
+                (Operation::Import(import), Outcome::Counted { count }) => {
                     Vec::from_iter(import.messages[..*count].iter().map(|(message, _)| message))
                 }
                 (operation, Outcome::Applied { .. } | Outcome::Published { .. }) => vec![operation],

@@ -6,10 +6,11 @@ use super::Consumers;
 use super::retention::{Interest, Wants, is_waiting};
 use crate::command::{ChangeSink, JobChange, SinkHold};
 use crate::delivery_outcome::{ConsumerKind, DeliveryCounters, DeliveryOutcome, DropCause};
+use crate::keyspace::DefinitionKind;
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
 use crate::keyspace::sync::{Row, Table};
-use crate::limits::{SINK_FORMER_FILTERS_MAX, SINKS_MAX};
+use crate::limits::SINK_FORMER_FILTERS_MAX;
 use crate::position::MessagePosition;
 use crate::state::former::{ADDRESSES_SINKS, RESCUES_FOR_SINKS, TELLS_COPIES_APART};
 use crate::state::jobs::{changed_job, restored};
@@ -195,12 +196,12 @@ impl Writer<'_> {
         if queue.former.len() > SINK_FORMER_FILTERS_MAX {
             return Ok(SyncRefusal::Conflict.into());
         }
-        let has_room = self.consumers.sinks.len() < SINKS_MAX;
         match changed_job(
             self.rows,
             old,
             change.job,
-            has_room,
+            DefinitionKind::Sink,
+            self.consumers.sinks.len(),
             &sink_secret_key(&name),
             SinkQueue::default(),
         ) {
@@ -210,9 +211,9 @@ impl Writer<'_> {
                 if let Some((give_up, cursor)) = change.give_up.zip(former_cursor) {
                     self.give_up_for_sink(&name, give_up, cursor, applied)?;
                 }
-                Ok(Outcome::Synced)
+                Ok(Outcome::Done)
             }
-            Err(refusal) => Ok(refusal.into()),
+            Err(refusal) => Ok(refusal),
         }
     }
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::{JobState, Jobs, changed_job};
 use crate::command::{AlertState, ChangeAlert, Condition, Delete, JobChange, Put, Transition, Transitions};
+use crate::keyspace::DefinitionKind;
 use crate::keyspace::job::alert::{
     AlertInput, AlertJob, AlertObject, Outage, alert_object_key, alert_objects_key, alert_topic, root_of_alert_key,
 };
@@ -13,7 +14,7 @@ use crate::keyspace::job::secret_key;
 use crate::keyspace::sync::{Row, Table};
 use crate::keyspace::topic::{STORED_SEPARATOR, STORED_SUBTREE_END};
 use crate::keyspace::{KeyKind, Tombstone};
-use crate::limits::{ALERTS_MAX, OUTAGE_MIN_US};
+use crate::limits::OUTAGE_MIN_US;
 use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::publisher;
@@ -41,7 +42,7 @@ impl JobState {
         rows: &mut Rows,
         ChangeAlert { place, job }: ChangeAlert,
     ) -> Outcome {
-        let (name, has_room) = (job.name.clone(), self.alerts.len() < ALERTS_MAX);
+        let name = job.name.clone();
         let is_free = |topics| rival_alert(&self.alerts, &name, &topics).is_none();
         if matches!(job.change, JobChange::Put { .. }) && !place.topics().is_some_and(is_free) {
             return SyncRefusal::Conflict.into();
@@ -61,8 +62,17 @@ impl JobState {
             is_deleted: false,
         };
         let secret_key = secret_key(&format!("alert/{name}"));
-        let new = match (changed_job(rows, old.clone(), job, has_room, &secret_key, input), old) {
-            (Err(refusal), _) => return refusal.into(),
+        let changed = changed_job(
+            rows,
+            old.clone(),
+            job,
+            DefinitionKind::Alert,
+            self.alerts.len(),
+            &secret_key,
+            input,
+        );
+        let new = match (changed, old) {
+            (Err(refusal), _) => return refusal,
             (Ok(None), Some(mut deleted)) => {
                 (deleted.revision, deleted.input.is_deleted) = (rows.next_revision(), true);
                 Some(deleted)
@@ -70,7 +80,7 @@ impl JobState {
             (Ok(new), _) => new,
         };
         self.store_alert(rows, name, new);
-        Outcome::Synced
+        Outcome::Done
     }
 
     pub(in crate::state) fn apply_transitions(
@@ -98,7 +108,7 @@ impl JobState {
             }
         }
         self.store_alert(writer.rows, transitions.name, Some(alert));
-        Ok(Outcome::Imported { count })
+        Ok(Outcome::Counted { count })
     }
 
     /// Records the end of an outage, if nothing shows that the cluster was available for a while after `available_until_us`.

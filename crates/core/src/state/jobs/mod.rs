@@ -12,10 +12,10 @@ use super::rows::Rows;
 use super::sync::SyncRefusal;
 use super::{OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeJob, JobChange};
+use crate::keyspace::DefinitionKind;
 use crate::keyspace::job::alert::Outage;
 use crate::keyspace::job::{Job, secret_key};
 use crate::keyspace::sync::{Row, Table};
-use crate::limits::JOBS_MAX;
 use crate::store::{Direction, StoreError, StoreSnapshot};
 use crate::topic::TopicName;
 
@@ -75,13 +75,21 @@ pub(in crate::state) fn read_jobs<S: Row + Clone>(
 
 impl JobState {
     pub(super) fn change_job(&mut self, rows: &mut Rows, database: &TopicName, job: ChangeJob) -> Outcome {
-        let (name, has_room) = (job.name.clone(), self.sync_jobs.len() < JOBS_MAX);
+        let name = job.name.clone();
         let old = self.sync_jobs.get(&name).cloned();
-        match changed_job(rows, old, job, has_room, &secret_key(&name), database.detach()) {
+        match changed_job(
+            rows,
+            old,
+            job,
+            DefinitionKind::Job,
+            self.sync_jobs.len(),
+            &secret_key(&name),
+            database.detach(),
+        ) {
             Ok(new) => self.store_job(rows, name, new),
-            Err(refusal) => return refusal.into(),
+            Err(refusal) => return refusal,
         }
-        Outcome::Synced
+        Outcome::Done
     }
 
     /// The copy of a cluster must not write to the partners of the original, or take the messages of its sources.
@@ -118,21 +126,22 @@ impl StateSnapshot {
     }
 }
 
-/// Returns the job `old` after a change, and stores its secret. A `Put` gives it `input`. Fields are copied, so that they do not
-/// keep the log entry in memory.
+/// Returns the job `old` after a change, and stores its secret. A `Put` gives it `input`. The cluster has `count` jobs of its `kind`.
+/// Fields are copied, so that they do not keep the log entry in memory.
 pub(in crate::state) fn changed_job<S>(
     rows: &mut Rows,
     old: Option<Job<S>>,
     ChangeJob { revision, change, .. }: ChangeJob,
-    has_room: bool,
+    kind: DefinitionKind,
+    count: usize,
     secret_key: &[u8],
     input: S,
-) -> Result<Option<Job<S>>, SyncRefusal> {
+) -> Result<Option<Job<S>>, Outcome> {
     if old.as_ref().map_or(0, |job| job.revision) != revision {
-        return Err(SyncRefusal::Conflict);
+        return Err(SyncRefusal::Conflict.into());
     }
     Ok(match (change, old) {
-        (JobChange::Put { .. }, None) if !has_room => return Err(SyncRefusal::TooManyJobs),
+        (JobChange::Put { .. }, None) if count >= kind.count_max() => return Err(Outcome::TooMany(kind)),
         (
             JobChange::Put {
                 definition,
@@ -166,7 +175,7 @@ pub(in crate::state) fn changed_job<S>(
             let report = Bytes::copy_from_slice(&report);
             Some(Job { report, ..old })
         }
-        _ => return Err(SyncRefusal::Conflict),
+        _ => return Err(SyncRefusal::Conflict.into()),
     })
 }
 

@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::{JobState, Jobs, changed_job};
 use crate::command::{ChangeSource, Delete, Import, Operation, PeerPosition, Put};
+use crate::keyspace::DefinitionKind;
 use crate::keyspace::job::{SourceJob, SourceOffset, fingerprints, source_secret_key};
 use crate::keyspace::sync::Table;
-use crate::limits::SOURCES_MAX;
 use crate::planted::{Bug, planted};
 use crate::state::former::CONVERGES_LINKS;
 use crate::state::rows::{Rows, TopicKey};
@@ -26,10 +26,18 @@ impl JobState {
         rows: &mut Rows,
         ChangeSource(job): ChangeSource,
     ) -> Result<Outcome, ApplyError> {
-        let (name, has_room) = (job.name.clone(), self.sources.len() < SOURCES_MAX);
+        let name = job.name.clone();
         let old = self.sources.get(&name).cloned();
         let offset = old.as_ref().map(|old| old.input.clone()).unwrap_or_default();
-        match changed_job(rows, old, job, has_room, &source_secret_key(&name), offset) {
+        match changed_job(
+            rows,
+            old,
+            job,
+            DefinitionKind::Source,
+            self.sources.len(),
+            &source_secret_key(&name),
+            offset,
+        ) {
             Ok(new) => {
                 if new.is_none() && rows.level() >= CONVERGES_LINKS {
                     for key in fingerprints::bucket_keys(&name) {
@@ -40,9 +48,9 @@ impl JobState {
                 }
                 self.store_source(rows, name, new);
             }
-            Err(refusal) => return Ok(refusal.into()),
+            Err(refusal) => return Ok(refusal),
         }
-        Ok(Outcome::Synced)
+        Ok(Outcome::Done)
     }
 
     /// Writes the first messages of `import`, as far as the entry has room. If the first is refused, that is the outcome.
@@ -105,7 +113,7 @@ impl JobState {
             }
         }
         self.store_source(writer.rows, import.name, Some(source));
-        Ok(Outcome::Imported { count })
+        Ok(Outcome::Counted { count })
     }
 
     pub(super) fn store_source(&mut self, rows: &mut Rows, name: String, new: Option<SourceJob>) {

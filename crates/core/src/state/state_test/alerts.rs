@@ -58,7 +58,7 @@ fn transit(node: &Harness, is_raised: bool) -> Transitions {
 
 fn commit(node: &mut Harness, is_raised: bool) {
     let transitions = transit(node, is_raised);
-    assert_eq!(apply(node, transitions), Outcome::Imported { count: 1 });
+    assert_eq!(apply(node, transitions), Outcome::Counted { count: 1 });
 }
 
 #[test]

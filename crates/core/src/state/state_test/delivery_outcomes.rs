@@ -27,7 +27,7 @@ impl Harness {
         );
         alter(&mut change);
         let is_conditional = change.seen_lost.is_some();
-        assert!(self.batch(&[change.into()]).0 == [Outcome::Synced] || is_conditional);
+        assert!(self.batch(&[change.into()]).0 == [Outcome::Done] || is_conditional);
         verify_interest(&mut self.state);
     }
 

@@ -31,7 +31,7 @@ fn set_both(h: &mut Harness) {
         },
     };
     let (outcomes, _) = h.batch(&[ChangeSink::new(job, SinkHold::default()).into()]);
-    assert_eq!(outcomes, [Outcome::Synced]);
+    assert_eq!(outcomes, [Outcome::Done]);
 }
 
 /// The marks of the policy and of the sink.

@@ -30,7 +30,7 @@ impl SyncState {
         }
         blob.touched_at_us = rows.log_time_us();
         self.replace_blob(rows, id, old, Some(blob));
-        Ok(Outcome::Synced)
+        Ok(Outcome::Done)
     }
 
     /// Adds `difference` to the references of the blobs of `content`.

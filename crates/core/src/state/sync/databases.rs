@@ -152,7 +152,7 @@ impl SyncState {
         }
         self.sweep(writer, name, applied)?;
         let remains = self.databases.0.get(name).filter(is_meant).is_some();
-        Ok(if remains { Outcome::Deferred } else { Outcome::Synced })
+        Ok(if remains { Outcome::Deferred } else { Outcome::Done })
     }
 }
 

@@ -44,7 +44,7 @@ impl SyncState {
             self.replace_local(rows, &mut database, oldest, None)?;
         }
         self.store_database(rows, database);
-        Ok(Outcome::Synced)
+        Ok(Outcome::Done)
     }
 
     /// Removes as many `_local` documents of `database` as the entry allows.

@@ -34,7 +34,7 @@ use super::write::Writer;
 use super::{Applied, ApplyError, OpenError, Outcome};
 use crate::command::{ChangeSync, SyncChange};
 use crate::keyspace::sync::due_key;
-use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES, JOBS_MAX};
+use crate::limits::{DATABASES_MAX, DOCUMENT_COST_BYTES};
 use crate::store::{Direction, StoreSnapshot};
 
 /// Why a [`ChangeSync`] is not possible.
@@ -54,9 +54,6 @@ pub enum SyncRefusal {
     /// No further database can be created.
     #[error("at most {DATABASES_MAX} databases can be created; open subtrees of one database instead")]
     TooManyDatabases,
-    /// No further job can be added.
-    #[error("a cluster can have {JOBS_MAX} jobs; remove one, or add this one on the other side")]
-    TooManyJobs,
     /// The revision that the command names is not current.
     #[error("document update conflict")]
     Conflict,

@@ -68,7 +68,7 @@ impl SyncState {
             publish_winner(writer, &draft, value, has_arrived, publisher, applied)?;
             draft.stand_for(&writer.topics.current(writer.rows, &TopicKey::of(&draft.topic))?);
         }
-        self.save(writer.rows, draft).map(|()| Outcome::Synced)
+        self.save(writer.rows, draft).map(|()| Outcome::Done)
     }
 }
 
@@ -215,7 +215,7 @@ fn outcome_without_effect(
         }
         has_effect = true;
     }
-    Ok((!has_effect).then_some(Outcome::Synced))
+    Ok((!has_effect).then_some(Outcome::Done))
 }
 
 /// The content of a live leaf, as the topic holds it.

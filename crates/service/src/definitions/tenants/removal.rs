@@ -259,7 +259,7 @@ impl<O: Operator> Removal<'_, O> {
                 | Outcome::DefaultsChanged { .. }
                 | Outcome::SecurityChanged { .. }
                 | Outcome::SessionChanged
-                | Outcome::Synced => count += 1,
+                | Outcome::Done => count += 1,
                 other => return Err(RemovalError::Refused(other)),
             }
         }

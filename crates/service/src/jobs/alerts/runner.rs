@@ -197,7 +197,7 @@ impl Runner<'_> {
         }
         for (alert, roots, reply) in join_all(writes).await {
             let count = match reply {
-                Ok(Outcome::Imported { count }) => count,
+                Ok(Outcome::Counted { count }) => count,
                 _ => 0,
             };
             self.monitor
@@ -218,16 +218,12 @@ impl Runner<'_> {
         self.layers.replica.applied().log_time_us + CLOCK_SLACK_US >= self.now_us
     }
 
-    /// Proposes a command without effect. Returns whether it was applied, which happens after the earlier commands of this node.
+    /// Returns whether a barrier was applied, so that no earlier command of this node can still take effect.
     async fn pass_barrier(&self, assigned: &Assigned) -> bool {
-        let Some((name, alert)) = assigned.first_key_value() else {
+        let Some(name) = assigned.keys().next() else {
             return true;
         };
-        // Apply refuses a command for the revision 0.
-        let barrier = Transitions {
-            revision: 0,
-            ..self.command(name, alert, Vec::new())
-        };
+        let barrier = Transitions::barrier(name, self.layers.replica.node_id());
         self.writer.write_as_node(barrier.into()).await.is_ok()
     }
 

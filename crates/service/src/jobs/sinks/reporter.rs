@@ -152,7 +152,7 @@ impl Reporter {
         }
         let mut change = self.command(&report, passed);
         change.give_up = give_up;
-        let is_stored = matches!(self.node.write(Operation::from(change)).await, Ok(Outcome::Synced));
+        let is_stored = matches!(self.node.write(Operation::from(change)).await, Ok(Outcome::Done));
         if is_stored {
             self.release(&report);
         }

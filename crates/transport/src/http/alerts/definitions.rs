@@ -9,7 +9,7 @@ use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{AlertPlace, ChangeAlert, ChangeJob, JobChange};
 use banyan_core::keyspace::job::alert::AlertJob;
-use banyan_core::limits::{ALERTS_MAX, TOPIC_BYTES_MAX, TOPIC_LEVELS_MAX};
+use banyan_core::limits::{TOPIC_BYTES_MAX, TOPIC_LEVELS_MAX};
 use banyan_core::security::meet;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -42,13 +42,6 @@ impl ServedKind for AlertKind {
     fn not_found(name: &str) -> Failure {
         let detail = format!("No alert has the name {name}. GET /v1/alerts lists them.");
         Failure::new(ProblemKind::AlertNotFound, detail)
-    }
-
-    fn too_many() -> Failure {
-        let detail = format!(
-            "A cluster can have {ALERTS_MAX} alerts. Delete one, or let one compare with a limit in each object."
-        );
-        Failure::new(ProblemKind::UnsafeChange, detail)
     }
 
     async fn visible(_: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Alert>, Failure> {

@@ -211,7 +211,7 @@ impl From<SyncRefusal> for CouchError {
             }
             SyncRefusal::Overlaps => precondition("file_exists"),
             SyncRefusal::MissingAttachment => precondition("missing_stub"),
-            SyncRefusal::Skipped | SyncRefusal::TooManyDatabases | SyncRefusal::TooManyJobs => {
+            SyncRefusal::Skipped | SyncRefusal::TooManyDatabases => {
                 Failure::new(ProblemKind::Forbidden, refusal.to_string()).into()
             }
         }

@@ -58,7 +58,7 @@ pub(super) async fn write(scope: &Scope, id: &str, document: Incoming) -> Result
     };
     let (topic, change) = (scope.root.clone(), SyncChange::PutLocal { name, version, members });
     let outcome = writer.change_sync(ChangeSync { topic, change }).await?;
-    if outcome != Outcome::Synced {
+    if outcome != Outcome::Done {
         return Err(CouchError::of_outcome(&outcome));
     }
     Ok(format!(

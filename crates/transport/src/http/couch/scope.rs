@@ -153,7 +153,7 @@ impl Scope {
     /// Commits `change` of `topic`.
     pub(super) async fn change(&self, topic: TopicName, change: SyncChange) -> Result<()> {
         match self.http.change_sync(ChangeSync { topic, change }).await? {
-            Outcome::Synced => Ok(()),
+            Outcome::Done => Ok(()),
             other => Err(CouchError::of_outcome(&other)),
         }
     }

@@ -9,7 +9,6 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::sink::{self as api, Route, SinkMode};
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::job::Sink;
-use banyan_core::limits::SINKS_MAX;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::definitions::warnings;
@@ -33,12 +32,6 @@ impl ServedKind for SinkKind {
     fn not_found(name: &str) -> Failure {
         let detail = format!("No sink has the name {name}. GET /v1/sinks lists them.");
         Failure::new(ProblemKind::SinkNotFound, detail)
-    }
-
-    fn too_many() -> Failure {
-        refused(format!(
-            "A cluster can have {SINKS_MAX} sinks. Remove one, or give one several filters."
-        ))
     }
 
     async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Sink>, Failure> {

@@ -5,9 +5,10 @@ use banyan_api::sink::{SinkCredential, SinkMode, SinkSettings};
 use banyan_api::url::BrokerUrl;
 use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
 use banyan_core::dead_letter::LetterOwner;
+use banyan_core::keyspace::DefinitionKind;
 use banyan_core::limits::{SINK_FILTERS_MAX, SINK_FORMER_FILTERS_MAX, SINKS_MAX};
 use banyan_core::position::MessagePosition;
-use banyan_core::state::StateSnapshot;
+use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_outbound::sinks::Target;
 use banyan_runtime::blocking;
@@ -18,7 +19,6 @@ use banyan_service::jobs::{JobKind, encode};
 use super::refused;
 use crate::http::access::Caller;
 use crate::http::extract::json;
-use crate::http::jobs::ServedKind;
 use crate::http::links::{refuse_key_in, take_key};
 use crate::http::respond::problem::Failure;
 use crate::request::message::refuse_reserved;
@@ -51,7 +51,9 @@ impl Proposal {
         let given = settings.meaning.take();
         let former = match sink {
             Some(sink) => SinkKind::definition(sink).map_err(refused)?,
-            None if snapshot.sinks().len() >= SINKS_MAX => return Err(SinkKind::too_many()),
+            None if snapshot.sinks().len() >= SINKS_MAX => {
+                return Err(Failure::of_outcome(&Outcome::TooMany(DefinitionKind::Sink)));
+            }
             None => SinkDefinition {
                 settings: settings.clone(),
                 id: format!("{:016x}{:016x}", http.service.random(), http.service.random()),

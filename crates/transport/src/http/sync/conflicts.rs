@@ -179,7 +179,7 @@ pub async fn resolve(http: Caller, target: RequestTarget, body: JsonBody<Resolut
             })
             .await?
         {
-            Outcome::Synced => {
+            Outcome::Done => {
                 return Ok(Json(Resolved {
                     topic: topic.to_string(),
                     rev,

@@ -129,7 +129,7 @@ pub async fn remove(http: &Caller, database: &Database, deletes_topics: bool) ->
         deletes_topics,
     };
     match http.change_sync(ChangeSync { topic, change }).await? {
-        Outcome::Synced => Ok(()),
+        Outcome::Done => Ok(()),
         other => Err(Failure::of_outcome(&other)),
     }
 }

@@ -9,7 +9,7 @@ use banyan_api::record::encode_base64;
 use banyan_api::url::RemoteUrl;
 use banyan_core::command::{ChangeJob, ChangeSync, JobChange};
 use banyan_core::keyspace::job::Job;
-use banyan_core::state::{StateSnapshot, SyncRefusal};
+use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_service::definitions::warnings;
 use banyan_service::jobs::sync_jobs::{SyncKind, describe};
@@ -33,10 +33,6 @@ impl ServedKind for SyncKind {
 
     fn not_found(name: &str) -> Failure {
         Failure::new(ProblemKind::JobNotFound, format!("No job has the name {name}."))
-    }
-
-    fn too_many() -> Failure {
-        Failure::of_outcome(&SyncRefusal::TooManyJobs.into())
     }
 
     async fn visible(http: &Caller, snapshot: &StateSnapshot, only: Option<&str>) -> Result<Vec<api::Job>, Failure> {

@@ -33,7 +33,7 @@ pub(super) async fn prepare(http: &Caller, name: &TopicName) -> Result<(), Failu
             members: Some(own.members),
         };
         match http.change_sync(ChangeSync { topic, change }).await? {
-            Outcome::Synced | Outcome::SyncRefused(SyncRefusal::Conflict) => {}
+            Outcome::Done | Outcome::SyncRefused(SyncRefusal::Conflict) => {}
             other => return Err(Failure::of_outcome(&other)),
         }
     }

@@ -72,7 +72,7 @@ impl Intent {
                 revision: Some(counts.revision),
                 counts: format!(": {} written, {} deleted", counts.written, counts.deleted),
             },
-            Outcome::SessionChanged | Outcome::Synced | Outcome::Retried { .. } => End::done(None),
+            Outcome::SessionChanged | Outcome::Done | Outcome::Retried { .. } => End::done(None),
             _ => End::Failed,
         })
     }

@@ -127,7 +127,6 @@ impl Failure {
             Outcome::SyncRefused(refusal) => {
                 let kind = match refusal {
                     SyncRefusal::NoDatabase | SyncRefusal::Skipped => ProblemKind::DatabaseNotFound,
-                    SyncRefusal::TooManyJobs => ProblemKind::TooManyJobs,
                     SyncRefusal::Overlaps => ProblemKind::DatabasesOverlap,
                     SyncRefusal::TooManyDatabases => ProblemKind::TooManyDatabases,
                     SyncRefusal::Conflict | SyncRefusal::MissingAttachment => ProblemKind::RevisionNotCurrent,
@@ -163,6 +162,20 @@ fn too_many(kind: DefinitionKind) -> Failure {
             ProblemKind::TooManyViews,
             format!("A cluster has at most {max} views, {FUNCTION_VIEWS_MAX} of them with a function. Delete one."),
         ),
+        DefinitionKind::Job => Failure::new(
+            ProblemKind::TooManyJobs,
+            format!("A cluster can have {max} jobs; remove one, or add this one on the other side."),
+        ),
+        DefinitionKind::Sink => Failure::new(
+            ProblemKind::SinkRefused,
+            format!("A cluster can have {max} sinks. Remove one, or give one several filters."),
+        ),
+        DefinitionKind::Source => unsafe_change(format!(
+            "A cluster can have {max} sources. Remove one, or give one several filters."
+        )),
+        DefinitionKind::Alert => unsafe_change(format!(
+            "A cluster can have {max} alerts. Delete one, or let one compare with a limit in each object."
+        )),
     }
 }
 

@@ -116,10 +116,10 @@ impl Model {
         }
         for (command, outcome) in &entry.effects.commands {
             match (&command.operation, outcome) {
-                (Operation::ChangeAlert(change), Outcome::Synced) => {
+                (Operation::ChangeAlert(change), Outcome::Done) => {
                     self.define(&change.job.name, &change.job.change, *revisions.start());
                 }
-                (Operation::Transitions(command), Outcome::Imported { count }) => {
+                (Operation::Transitions(command), Outcome::Counted { count }) => {
                     for transition in &command.objects[..*count] {
                         let key = (command.name.clone(), transition.root.clone());
                         self.check(&key, transition).map_err(|text| {

@@ -66,7 +66,7 @@ impl Writer<'_> {
                 break;
             }
         }
-        Ok(Outcome::Imported { count })
+        Ok(Outcome::Counted { count })
     }
 
     /// Records messages that a connection has finished, and those it has sent or is about to send.

@@ -134,7 +134,7 @@ fn attachment_is_stored_until_an_hour_after_its_last_revision() {
     let mut cluster = cluster();
     assert_eq!(cluster.put_photo(), SyncRefusal::MissingAttachment.into());
     cluster.put_piece();
-    assert_eq!(cluster.put_photo(), Outcome::Synced);
+    assert_eq!(cluster.put_photo(), Outcome::Done);
     cluster.pass(DAY_S);
     cluster.offer("replaces the document");
     for (seconds, is_stored) in [(3599, true), (1, false)] {
@@ -187,7 +187,7 @@ fn restore_voids_checkpoints_and_a_roll_back_undoes_a_deletion() {
         restored.state.sync.store_database(&mut restored.state.rows, database);
         restored.restore();
         restored.pass(3);
-        assert_eq!(restored.put_checkpoint(), Outcome::Synced);
+        assert_eq!(restored.put_checkpoint(), Outcome::Done);
         restored.pull(&mut partner);
         partner.pull(&mut restored);
         assert_eq!([restored.lamp(), partner.lamp()], [expected; 2]);
@@ -198,7 +198,7 @@ fn restore_voids_checkpoints_and_a_roll_back_undoes_a_deletion() {
 fn checkpoints_of_readers_displace_only_each_other() {
     let mut cluster = cluster();
     cluster.verifies = false;
-    let are_new = |cluster: &mut Harness| KINDS.map(|kind| cluster.put_local(kind, "id") == Outcome::Synced);
+    let are_new = |cluster: &mut Harness| KINDS.map(|kind| cluster.put_local(kind, "id") == Outcome::Done);
     assert_eq!(are_new(&mut cluster), [true; 3]);
     for id in 0..READER_CHECKPOINTS_MAX {
         cluster.put_local(LocalKind::Reader, &id.to_string());
@@ -224,7 +224,7 @@ fn shared_local_documents_outlast_a_restore() {
     cluster.restore();
     cluster.pass(3);
     assert_eq!(
-        KINDS.map(|kind| cluster.put_local(kind, "id") == Outcome::Synced),
+        KINDS.map(|kind| cluster.put_local(kind, "id") == Outcome::Done),
         [true, true, false]
     );
     assert!(cluster.home().settings.shares_locals);

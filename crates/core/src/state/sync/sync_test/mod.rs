@@ -101,7 +101,7 @@ impl Side for Harness {
     fn receive(&mut self, revisions: Vec<IncomingRev>) {
         let (outcome, _) = self.write_lamp(DocumentWrite::Merge(revisions));
         assert!(
-            matches!(outcome, Outcome::Synced | Outcome::TimestampAhead { .. }),
+            matches!(outcome, Outcome::Done | Outcome::TimestampAhead { .. }),
             "{outcome:?}"
         );
     }

@@ -103,7 +103,7 @@ fn edit_replaces_unread_values_but_no_offered_value_or_deletion() {
     let (old, current) = (cluster.offer("1"), cluster.offer("2"));
     cluster.run(put(LAMP, "unread"));
     assert_eq!(attempt(&mut cluster, Some(&old)), SyncRefusal::Conflict.into());
-    assert_eq!(attempt(&mut cluster, Some(&current)), Outcome::Synced);
+    assert_eq!(attempt(&mut cluster, Some(&current)), Outcome::Done);
     assert_eq!((cluster.lamp(), cluster.tree().leaves().count()), ("edited".into(), 1));
     let last = cluster.offer("3");
     cluster.run(delete(LAMP));

@@ -112,7 +112,10 @@ fn a_restored_sink_is_paused_and_keeps_its_messages_but_not_its_secret() {
 #[test]
 fn the_number_of_sinks_is_limited() {
     let mut harness = Harness::new();
-    (0..SINKS_MAX).for_each(|number| assert_eq!(set(&mut harness, &number.to_string()), Outcome::Synced));
-    assert_eq!(set(&mut harness, "more"), SyncRefusal::TooManyJobs.into());
-    assert_eq!(set(&mut harness, "0"), Outcome::Synced);
+    (0..SINKS_MAX).for_each(|number| assert_eq!(set(&mut harness, &number.to_string()), Outcome::Done));
+    assert_eq!(
+        set(&mut harness, "more"),
+        Outcome::TooMany(crate::keyspace::DefinitionKind::Sink)
+    );
+    assert_eq!(set(&mut harness, "0"), Outcome::Done);
 }
