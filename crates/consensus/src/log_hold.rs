@@ -8,7 +8,6 @@
 //! transfer [can be resumed](crate::unfinished).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::time::Duration;
 
 use banyan_runtime::log_limit::LogLimit;
@@ -69,7 +68,7 @@ struct Offer {
 
 impl LogHold {
     /// Holds the log after `index`, the last one in a snapshot, while this future runs beside an attempt to send it.
-    pub(crate) async fn during_offer(&self, to: NodeId, index: u64) -> Infallible {
+    pub(crate) async fn during_offer(&self, to: NodeId, index: u64) -> ! {
         loop {
             self.offer(to, index);
             tokio::time::sleep(RENEWAL_INTERVAL).await;

@@ -6,7 +6,6 @@
 //! A checkpoint can take seconds, because it may compact the whole index. So it is written by a task of its own, and steps wait for it
 //! only when the next one is due.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -108,7 +107,7 @@ async fn discard(views: &Views, handle: &IndexHandle, reason: &str) {
     }
 }
 
-async fn maintain(views: &Views, handle: &IndexHandle) -> Result<Infallible, Interruption> {
+async fn maintain(views: &Views, handle: &IndexHandle) -> Result<!, Interruption> {
     let definition = handle
         .definition
         .clone()
@@ -161,7 +160,7 @@ struct Worker<'a> {
 }
 
 impl Worker<'_> {
-    async fn follow(&mut self, filter: TopicFilter) -> Result<Infallible, Interruption> {
+    async fn follow(&mut self, filter: TopicFilter) -> Result<!, Interruption> {
         let was_built = self.indexer.lock().is_scanned();
         self.handle.was_built.store(was_built, Ordering::Relaxed);
         if !was_built {

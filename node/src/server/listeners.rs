@@ -1,6 +1,5 @@
 //! The listeners of a node. They are opened first, so that the start fails at once if a port is in use.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -126,7 +125,7 @@ impl Listeners {
 
 impl ClientListeners {
     /// Serves clients for a node without its state: closes the MQTT ports, and gives HTTP clients the current `reason`.
-    pub(super) async fn answer_unavailable(self, reason: watch::Receiver<String>) -> Infallible {
+    pub(super) async fn answer_unavailable(self, reason: watch::Receiver<String>) -> ! {
         drop((self.mqtt, self.mqtts));
         let (routes, stop) = (http::unavailable_router(reason), CancellationToken::new());
         let _stop_on_drop = stop.clone().drop_guard();

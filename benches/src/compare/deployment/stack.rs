@@ -263,7 +263,7 @@ async fn live_query(clients: &Clients, site: usize) -> Result<Client, ClientErro
 }
 
 /// Reads the updates of a live query until it fails.
-async fn follow(mut client: Client) -> Result<std::convert::Infallible, ClientError> {
+async fn follow(mut client: Client) -> Result<!, ClientError> {
     loop {
         match client.next_packet()? {
             None => client.wait().await?,

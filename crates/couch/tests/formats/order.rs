@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::ops::RangeBounds;
 
@@ -38,9 +37,9 @@ impl Store {
 }
 
 impl Keys for Store {
-    type Error = Infallible;
+    type Error = !;
 
-    fn read(&self, lower: &[u8], upper: &[u8], direction: Direction, count: usize) -> Result<Vec<Vec<u8>>, Infallible> {
+    fn read(&self, lower: &[u8], upper: &[u8], direction: Direction, count: usize) -> Result<Vec<Vec<u8>>, !> {
         let range = self.keys.range(lower.to_vec()..upper.to_vec()).cloned();
         let keys: Vec<_> = match direction {
             Ascending => range.take(count).collect(),

@@ -1,6 +1,5 @@
 //! Runs one job: an attempt lasts until its first error, and the next continues from the checkpoints.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -193,7 +192,7 @@ impl SyncRunner {
         Side::other(&self.parts, url, secret.as_deref(), self.route.clone()).await
     }
 
-    async fn keep_comparing(&self, own: &Side, other: &Side) -> Infallible {
+    async fn keep_comparing(&self, own: &Side, other: &Side) -> ! {
         let mut changed = self.changed.subscribe();
         let is_behind = || {
             let is_starting = !self.unproven.lock().is_empty();

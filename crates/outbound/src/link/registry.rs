@@ -1,7 +1,6 @@
 //! The connections of a node by broker and client identifier, and the facts about an identifier that outlast a connection.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -115,7 +114,7 @@ impl Identifier {
     }
 
     /// Keeps a connection in line with the definitions of its links, which had the revisions `seen`.
-    async fn watch(self: Arc<Self>, node: NodeHandle, shared: Arc<Shared>, mut seen: (u64, usize)) -> Infallible {
+    async fn watch(self: Arc<Self>, node: NodeHandle, shared: Arc<Shared>, mut seen: (u64, usize)) -> ! {
         loop {
             sleep(WATCH_INTERVAL).await;
             let definitions = node.definitions();

@@ -2,7 +2,6 @@
 //!
 //! The connection ends with its last handle, without a DISCONNECT, so that the broker publishes the will.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,7 +61,7 @@ impl Connection {
         wire: Wire,
         shared: Arc<Shared>,
         name: &LinkName,
-        beside: impl Future<Output = Infallible> + Send + 'static,
+        beside: impl Future<Output = !> + Send + 'static,
     ) -> (Arc<Self>, Session) {
         let (version, ack, peer) = (wire.version(), wire.ack.clone(), wire.peer);
         // The first link joins before any message is routed.
@@ -117,7 +116,7 @@ impl Shared {
 }
 
 /// Reads and writes at the same time, until the connection fails.
-async fn transfer(wire: Wire, shared: &Shared) -> Result<Infallible, Ending> {
+async fn transfer(wire: Wire, shared: &Shared) -> Result<!, Ending> {
     let Wire { stream, mut input, .. } = wire;
     let (mut reader, mut writer) = tokio::io::split(stream);
     let (mut output, mut is_written, mut tick_at) = (BytesMut::new(), true, Instant::now());

@@ -115,7 +115,7 @@ fn ack(packet_id: u16) -> Ack {
 
 impl SourceRunner {
     /// Connects, and receives until something fails.
-    async fn serve(&mut self) -> Result<std::convert::Infallible> {
+    async fn serve(&mut self) -> Result<!> {
         let mut upstream = self.upstream().await?;
         let received = self.connect_and_receive(&mut upstream).await;
         received.map_err(|error| upstream.endpoint.secrets.hide_in(error))
@@ -136,7 +136,7 @@ impl SourceRunner {
         )
     }
 
-    async fn connect_and_receive(&mut self, upstream: &mut Upstream) -> Result<std::convert::Infallible> {
+    async fn connect_and_receive(&mut self, upstream: &mut Upstream) -> Result<!> {
         let was_subscribed = std::mem::take(&mut self.is_subscribed);
         let mut session = upstream.connect().await?;
         session.ack.session_present &= !std::mem::take(&mut self.report.has_lost_session);
@@ -149,7 +149,7 @@ impl SourceRunner {
         Err(error)
     }
 
-    async fn receive(&mut self, upstream: &Upstream, session: &mut Session) -> Result<std::convert::Infallible> {
+    async fn receive(&mut self, upstream: &Upstream, session: &mut Session) -> Result<!> {
         self.begin(upstream, session).await?;
         let (node, filters) = (Arc::clone(&self.job.node), plain_filters(&self.report.filters));
         let converter = Converter {

@@ -1,7 +1,5 @@
 //! The HTTP of the fake webhook and the fake database.
 
-use std::convert::Infallible;
-
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::response::Response;
@@ -21,8 +19,7 @@ pub fn serve<F: Future<Output = Response> + Send + 'static>(
 ) {
     cluster.serve(move |stream| {
         let answer = answer.clone();
-        let service =
-            service_fn(move |request: Request<Incoming>| answer(request.map(Body::new)).map(Ok::<_, Infallible>));
+        let service = service_fn(move |request: Request<Incoming>| answer(request.map(Body::new)).map(Ok::<_, !>));
         tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
     });
 }

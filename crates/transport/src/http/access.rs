@@ -77,7 +77,7 @@ impl Deref for Caller {
 }
 
 impl FromRequestParts<RouteState> for Caller {
-    type Rejection = std::convert::Infallible;
+    type Rejection = !;
 
     async fn from_request_parts(parts: &mut Parts, state: &RouteState) -> Result<Self, Self::Rejection> {
         Ok(Self::of(&state.http, &parts.extensions))

@@ -4,7 +4,6 @@
 //! query ends with its connection. Any failure is a last message, which stock clients show, unlike the reason string of a SUBACK.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -166,7 +165,7 @@ async fn run(
     access: &Arc<Access>,
     parameters: Option<Box<str>>,
     sender: &mpsc::Sender<Vec<u8>>,
-) -> Result<Infallible, Failure> {
+) -> Result<!, Failure> {
     let advice = r#"Subscribe with the user property banyan-query of MQTT 5, such as {"filter":"fleet/+/+"}."#;
     let query = Query::of_json_text(
         &parameters.ok_or_else(|| Failure::body(advice))?,

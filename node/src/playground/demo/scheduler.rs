@@ -1,6 +1,5 @@
 //! Sends the command `self-test` to each device in turn. Commands for an offline device wait in its session.
 
-use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
@@ -19,7 +18,7 @@ pub(super) async fn run(endpoints: &Endpoints) {
     }
 }
 
-async fn send_commands(client: &Client<'_>) -> io::Result<Infallible> {
+async fn send_commands(client: &Client<'_>) -> io::Result<!> {
     let mut connection = client.connect().await?;
     loop {
         for device in &DEVICES {

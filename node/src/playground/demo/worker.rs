@@ -1,6 +1,5 @@
 //! A member of the group `maintenance`: assesses the results of self-tests, and writes each assessment as a value.
 
-use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
@@ -27,7 +26,7 @@ pub(super) async fn run(endpoints: &Endpoints, index: usize) {
     }
 }
 
-async fn consume(client: &Client<'_>, name: &str) -> io::Result<Infallible> {
+async fn consume(client: &Client<'_>, name: &str) -> io::Result<!> {
     let mut connection = client.connect().await?;
     connection.subscribe(SUBSCRIPTION.to_owned()).await?;
     loop {

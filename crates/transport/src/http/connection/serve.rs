@@ -1,7 +1,6 @@
 //! Connections: HTTP/1.1 and HTTP/2 on our own listeners, with limits on count, header size and time, and a graceful
 //! close. The first bytes select the version, with and without TLS.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -151,7 +150,7 @@ async fn connection(
             // `Remainder::finish` sets this header if part of the request is unread.
             let is_last = response.headers().get(CONNECTION).is_some_and(|value| value == "close");
             unread.set(is_last);
-            Ok::<_, Infallible>(response.map(|body| open.until_sent(body)))
+            Ok::<_, !>(response.map(|body| open.until_sent(body)))
         }
     });
     let builder = builder();

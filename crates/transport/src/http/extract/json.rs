@@ -1,6 +1,5 @@
 //! Request bodies that are one JSON object.
 
-use std::convert::Infallible;
 use std::marker::PhantomData;
 
 use axum::body::Body;
@@ -23,9 +22,9 @@ pub(in crate::http) struct JsonBody<T> {
 }
 
 impl<T> FromRequest<RouteState> for JsonBody<T> {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request(request: Request, state: &RouteState) -> Result<Self, Infallible> {
+    async fn from_request(request: Request, state: &RouteState) -> Result<Self, !> {
         let (parts, body) = request.into_parts();
         Ok(Self {
             http: state.http.clone(),

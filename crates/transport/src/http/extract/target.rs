@@ -2,7 +2,6 @@
 //!
 //! Nothing is parsed until the handler calls for it, so the handler determines which of several faults is reported.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
@@ -96,9 +95,9 @@ pub(in crate::http) struct RequestTarget {
 }
 
 impl FromRequestParts<RouteState> for RequestTarget {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, state: &RouteState) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, state: &RouteState) -> Result<Self, !> {
         Ok(Self {
             uri: parts.uri.clone(),
             syntax: Arc::clone(&state.syntax),

@@ -7,7 +7,6 @@
 //!
 //! With an interval, the chunks of a batch are read from one snapshot, so that the batch contains each topic once.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -122,7 +121,7 @@ pub(crate) fn spawn<F>(
     run: impl FnOnce(Caller, Writer) -> F,
 ) -> Response
 where
-    F: Future<Output = Result<Infallible, Ended>> + Send + 'static,
+    F: Future<Output = Result<!, Ended>> + Send + 'static,
 {
     let (writer, body) = stream::body(http);
     let expired = http.access.clone().expired();
@@ -149,7 +148,7 @@ where
 
 impl Feed {
     /// Writes changes as they are applied.
-    async fn run(mut self, http: &Caller, reset: Option<Reset>, writer: &Writer) -> Result<Infallible, Ended> {
+    async fn run(mut self, http: &Caller, reset: Option<Reset>, writer: &Writer) -> Result<!, Ended> {
         if self.format == Format::EventStream {
             let mut head = RETRY.to_vec();
             head.extend(reset.iter().flat_map(Reset::event));

@@ -1,6 +1,5 @@
 //! `GET /v1/objects?feed=…`: the result of a query, and then its changes.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::http::HeaderMap;
@@ -63,7 +62,7 @@ async fn run(
     mut update: Vec<u8>,
     (format, freshness): (Format, Freshness),
     writer: &Writer,
-) -> Result<Infallible, Ended> {
+) -> Result<!, Ended> {
     let frame = |mut json: Vec<u8>| match format {
         Format::Lines => {
             json.push(b'\n');

@@ -1,6 +1,5 @@
 //! `GET /v1/views/{name}/changes`: the kinds of feeds of `/v1/changes`, with rows or groups as items.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::http::HeaderMap;
@@ -158,7 +157,7 @@ struct Stream {
 
 impl Stream {
     /// Writes `page` and all that follow. Reports its progress when a copy is complete, and as a heartbeat.
-    async fn run(mut self, mut page: Result<Page, ViewError>, http: Caller) -> Result<Infallible, Ended> {
+    async fn run(mut self, mut page: Result<Page, ViewError>, http: Caller) -> Result<!, Ended> {
         if self.format == Format::EventStream {
             self.writer.write(RETRY.to_vec()).await?;
         }

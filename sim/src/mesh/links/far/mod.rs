@@ -12,7 +12,6 @@ mod faults;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use banyan_mqtt::QoS;
@@ -105,7 +104,7 @@ impl<'a> FarBroker<'a> {
         }
     }
 
-    pub(super) async fn listen(&self) -> Infallible {
+    pub(super) async fn listen(&self) -> ! {
         let net = SimNet::new(Arc::clone(&self.mesh.wire));
         let mut listener = net.bind(&format!("0.0.0.0:{PORT}")).await.expect("a free port");
         let mut connections = FuturesUnordered::new();
