@@ -40,7 +40,6 @@ use banyan_budget::Budgets;
 pub use banyan_consensus::members::plan::MemberPlan;
 use banyan_core::command::{ChangeSink, Operation};
 use banyan_core::control::ControlNames;
-use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::state::{Definitions, Retention, StateSnapshot};
 use banyan_core::topic::OrdinaryRoots;
@@ -567,10 +566,6 @@ impl LocalNode for Service {
 
     fn ages(&self) -> Ages {
         self.groups().ages()
-    }
-
-    fn feature_level(&self) -> FeatureLevel {
-        self.levels().current()
     }
 
     fn definitions(&self) -> Definitions {

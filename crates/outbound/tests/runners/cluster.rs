@@ -357,10 +357,6 @@ impl LocalNode for Node {
         Ages::without_samples(self.cluster.now_us())
     }
 
-    fn feature_level(&self) -> FeatureLevel {
-        self.snapshot().feature_level
-    }
-
     fn definitions(&self) -> Definitions {
         self.snapshot().definitions().clone()
     }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use banyan_broker::Broker;
 use banyan_core::command::{ChangeSink, Operation};
 use banyan_core::control::ControlNames;
-use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_core::topic::OrdinaryRoots;
@@ -46,8 +45,6 @@ pub trait LocalNode: Send + Sync {
     fn broker(&self) -> &Broker;
     /// The ages of messages now.
     fn ages(&self) -> Ages;
-    /// The feature level that the node has applied.
-    fn feature_level(&self) -> FeatureLevel;
     /// The definitions that the node has applied.
     fn definitions(&self) -> Definitions;
     /// The state that the node has applied.
@@ -112,10 +109,6 @@ impl LocalNode for WithDefinitions {
 
     fn ages(&self) -> Ages {
         self.0.ages()
-    }
-
-    fn feature_level(&self) -> FeatureLevel {
-        self.0.feature_level()
     }
 
     fn definitions(&self) -> Definitions {
