@@ -51,6 +51,8 @@ fn print(change: &str, output: &mut Output<'_>) -> Result<(), CliError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use banyan_api::changes::FeedLine;
     use banyan_api::record::{Payload, Record};
 
@@ -90,6 +92,6 @@ mod tests {
         );
         let json = printed(Format::Json, |output| print(&change(true), output));
         assert_eq!(json.lines().count(), 1);
-        assert!(matches!(serde_json::from_str(&json).unwrap(), FeedLine::Change(item) if item.deleted));
+        assert_matches!(serde_json::from_str(&json).unwrap(), FeedLine::Change(item) if item.deleted);
     }
 }

@@ -137,6 +137,8 @@ impl<'de> Deserialize<'de> for FeedLine {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::record::Payload;
 
@@ -153,13 +155,13 @@ mod tests {
             ..ChangeItem::default()
         };
         let text = serde_json::to_string(&change).unwrap();
-        assert!(matches!(serde_json::from_str(&text).unwrap(), FeedLine::Change(item) if item.record.revision == 7));
+        assert_matches!(serde_json::from_str(&text).unwrap(), FeedLine::Change(item) if item.record.revision == 7);
         let progress = Progress {
             revision: 9,
             cursor: "0.9.0".into(),
             progress: true,
         };
         let text = serde_json::to_string(&progress).unwrap();
-        assert!(matches!(serde_json::from_str(&text).unwrap(), FeedLine::Progress(line) if line == progress));
+        assert_matches!(serde_json::from_str(&text).unwrap(), FeedLine::Progress(line) if line == progress);
     }
 }

@@ -1,5 +1,6 @@
 //! Backups are read back as written, and every kind of damage is detected.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use banyan_core::command::{BatchBuilder, BatchId, Command, Condition, EntryBuilder, Item, Operation, Put};
@@ -142,11 +143,11 @@ fn sections_have_their_places() {
 
 #[test]
 fn other_files_and_other_versions_are_told_apart() {
-    assert!(matches!(verify(b""), Err(BackupError::NotABackup)));
-    assert!(matches!(verify(b"not a backup"), Err(BackupError::NotABackup)));
+    assert_matches!(verify(b""), Err(BackupError::NotABackup));
+    assert_matches!(verify(b"not a backup"), Err(BackupError::NotABackup));
     let mut header = BackupWriter::new(snapshot_of(0, 1), 1, 1, 1).header().encode();
     header[1] = 2;
     let newer = format::section(0, format::SectionKind::Header, &header);
     let newer = [&format::MAGIC[..], &newer].concat();
-    assert!(matches!(verify(&newer), Err(BackupError::Version(2))));
+    assert_matches!(verify(&newer), Err(BackupError::Version(2)));
 }

@@ -439,6 +439,8 @@ fn append_field(out: &mut Vec<u8>, content: &[u8]) -> Result<(), MetadataError> 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -510,10 +512,10 @@ mod tests {
             build(&|b| _ = b.correlation_data(&[0; 65_536])),
             Err(MetadataError::PropertyTooLong)
         );
-        assert!(matches!(
+        assert_matches!(
             build(&|b| _ = b.correlation_data(&[0; 60_000])),
             Err(MetadataError::TooLong { .. })
-        ));
+        );
         let many = |b: &mut MetadataBuilder| {
             for _ in 0..=USER_PROPERTIES_COUNT_MAX {
                 b.user_property("n", "v");

@@ -1,5 +1,6 @@
 //! The origin stream against a log that accepts, loses, duplicates and reorders batches.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -230,7 +231,7 @@ fn a_batch_that_no_leader_has_is_taken_back_at_its_deadline() {
         BTreeSet::new(),
         "it was nobody's connection"
     );
-    assert!(matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unavailable(_)))));
+    assert_matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unavailable(_))));
     assert_eq!(
         stream.in_flight().map(sequence_of).collect::<Vec<_>>(),
         [1],
@@ -308,7 +309,7 @@ fn what_was_handed_over_and_not_seen_applied_is_unknown() {
     stream.next_batch(Instant::now(), 0, 0).expect("a batch");
     stream.mark_newest_handed();
     assert_eq!(stream.expire(Instant::now()), BTreeSet::new());
-    assert!(matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unknown(_)))));
+    assert_matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unknown(_))));
     assert!(
         !stream.on_outcome(taken(1, vec![Outcome::NotFound])),
         "its outcome may still come"
@@ -322,7 +323,7 @@ fn what_waits_for_a_leader_past_its_deadline_is_unavailable() {
     let (queued, reply) = command(Instant::now());
     stream.enqueue(vec![queued]);
     assert_eq!(stream.expire(Instant::now()), BTreeSet::new());
-    assert!(matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unavailable(_)))));
+    assert_matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unavailable(_))));
     assert!(
         stream.next_batch(Instant::now(), 0, 0).is_none(),
         "it must not take effect later"
@@ -415,10 +416,7 @@ fn nothing_of_a_connection_overtakes_what_was_given_up() {
         let cut_off = stream.expire(Instant::now());
         assert_eq!(cut_off, BTreeSet::from([1]));
         stream.give_up_all_of(&cut_off);
-        assert!(matches!(
-            given_up.blocking_recv(),
-            Ok(Err(ProposeError::Unavailable(_)))
-        ));
+        assert_matches!(given_up.blocking_recv(), Ok(Err(ProposeError::Unavailable(_))));
         let batch = Batch::parse(stream.next_batch(Instant::now(), 0, 0).expect("a batch")).expect("readable");
         let commands = batch.commands().map(|command| command.expect("readable"));
         let left: Vec<_> = commands
@@ -433,7 +431,7 @@ fn a_command_that_came_to_the_log_too_late_did_not_happen() {
     let mut stream = open_stream();
     let (_, reply) = send_one(&mut stream);
     stream.on_outcome(taken(1, vec![Outcome::TooLate]));
-    assert!(matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unavailable(_)))));
+    assert_matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unavailable(_))));
 }
 
 #[test]
@@ -443,7 +441,7 @@ fn an_installed_snapshot_makes_what_it_skips_unknown_and_keeps_the_rest() {
     stream.on_installed(3, 3);
     let mut replies = replies.into_iter();
     for skipped in replies.by_ref().take(2) {
-        assert!(matches!(skipped.blocking_recv(), Ok(Err(ProposeError::Unknown(_)))));
+        assert_matches!(skipped.blocking_recv(), Ok(Err(ProposeError::Unknown(_))));
     }
     assert_eq!(stream.in_flight().map(sequence_of).collect::<Vec<_>>(), [3]);
     stream.on_outcome(taken(3, vec![Outcome::NotFound]));
@@ -459,7 +457,7 @@ fn a_fenced_stream_answers_everyone_and_opens_anew() {
     let (_, reply) = send_one(&mut stream);
     assert!(!stream.on_opened(&OriginOpened { nonce: 1, ..opened(4) }));
     assert!(stream.is_fenced());
-    assert!(matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unknown(_)))));
+    assert_matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unknown(_))));
     stream.reopen(NONCE);
     assert!(stream.on_opened(&opened(5)));
     assert_eq!(sequence_of(send_one(&mut stream).0), 1);
@@ -469,7 +467,7 @@ fn a_fenced_stream_answers_everyone_and_opens_anew() {
 fn a_dropped_command_is_unknown() {
     let (queued, reply) = command(later());
     drop(queued);
-    assert!(matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unknown(_)))));
+    assert_matches!(reply.blocking_recv(), Ok(Err(ProposeError::Unknown(_))));
 }
 
 /// Rights were taken away while two batches were on their way: their commands are sent again, before all later ones.
@@ -543,7 +541,7 @@ fn a_command_that_comes_back_too_late_is_not_overtaken() {
                 stream.give_up_all_of(&cut_off);
             }
         }
-        assert!(matches!(reply.try_recv(), Ok(Err(ProposeError::Unavailable(_)))));
+        assert_matches!(reply.try_recv(), Ok(Err(ProposeError::Unavailable(_))));
         assert_eq!(stream.waiting(), 0);
     }
 }
@@ -589,10 +587,7 @@ fn an_interrupted_batch_answers_each_client_with_its_own_outcome() {
     let rest = stream.next_batch(now, 0, 0).expect("the last command again");
     assert_eq!(Batch::parse(rest).unwrap().count(), 1);
     stream.on_outcome(taken(2, vec![Outcome::Published { revision: 4 }]));
-    assert!(matches!(
-        replies.remove(1).try_recv(),
-        Ok(Err(ProposeError::Unknown(_)))
-    ));
+    assert_matches!(replies.remove(1).try_recv(), Ok(Err(ProposeError::Unknown(_))));
     for (mut reply, revision) in replies.into_iter().zip([1, 3, 4]) {
         assert_eq!(reply.try_recv(), Ok(Ok(Outcome::Published { revision })));
     }

@@ -1,5 +1,6 @@
 //! Both sides of the handshake, over a pipe.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
@@ -139,18 +140,12 @@ async fn a_node_whose_data_is_gone_gets_no_connection() {
     // The node without data opens a connection.
     let gone = blank();
     let (opened, answered) = shake_as(HELLO, &gone, &Known::default()).await;
-    assert!(
-        matches!(opened, Err(HandshakeError::Refused(HandshakeRefusal::DataGone))),
-        "{opened:?}"
-    );
-    assert!(
-        matches!(answered, Err(HandshakeError::Refused(HandshakeRefusal::DataGone))),
-        "{answered:?}"
-    );
+    assert_matches!(opened, Err(HandshakeError::Refused(HandshakeRefusal::DataGone)));
+    assert_matches!(answered, Err(HandshakeError::Refused(HandshakeRefusal::DataGone)));
     assert!(gone.is_notified.load(Ordering::Relaxed));
     // Another node opens a connection to it.
     let (opened, _) = shake_as(HELLO, &Known::default(), &blank()).await;
-    assert!(matches!(opened, Err(HandshakeError::DataGone(2))), "{opened:?}");
+    assert_matches!(opened, Err(HandshakeError::DataGone(2)));
     // A new node is accepted.
     let new = Hello { from: 3, ..HELLO };
     assert_eq!(shake_as(new, &blank(), &Known::default()).await.0.unwrap(), 2);

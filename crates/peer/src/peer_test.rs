@@ -1,5 +1,6 @@
 //! Nodes that communicate over real sockets, and misbehaving programs on raw ones.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use banyan_core::limits::PEER_FRAME_BYTES_MAX;
@@ -173,7 +174,7 @@ async fn failures_reach_the_asker() {
         Err(PeerError::TooLarge(PEER_FRAME_BYTES_MAX))
     );
     let unknown = peers.request(9, Channel::Control, ECHO, Bytes::new(), LONG).await;
-    assert!(matches!(unknown, Err(PeerError::Unreachable(_))), "{unknown:?}");
+    assert_matches!(unknown, Err(PeerError::Unreachable(_)));
     let asked = server.requests();
     let late = peers
         .request(2, Channel::Control, NEVER, Bytes::new(), Duration::from_millis(20))
@@ -231,7 +232,7 @@ async fn a_link_reconnects_and_counts() {
     peers.set_address(2, moved.address.clone());
     epoch.wait_for(|epoch| *epoch > former).await.unwrap();
     peers.remove(2);
-    assert!(matches!(ask(&peers, ECHO, "").await, Err(PeerError::Unreachable(_))));
+    assert_matches!(ask(&peers, ECHO, "").await, Err(PeerError::Unreachable(_)));
 }
 
 #[tokio::test]
@@ -365,7 +366,7 @@ async fn an_unknown_node_leaves_nothing_behind() {
     let (peers, server) = pair().await;
     for unknown in 1_000..2_000 {
         let asked = peers.request(unknown, Channel::Control, ECHO, Bytes::new(), LONG).await;
-        assert!(matches!(asked, Err(PeerError::Unreachable(_))), "{asked:?}");
+        assert_matches!(asked, Err(PeerError::Unreachable(_)));
         assert!(!peers.send(unknown, Channel::Origin, ECHO, Bytes::new()));
         assert!(!peers.is_connected(unknown, Channel::Control));
     }

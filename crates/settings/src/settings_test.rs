@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs;
 use std::path::PathBuf;
 
@@ -454,7 +455,7 @@ fn a_new_cluster_names_this_node() {
     assert_eq!(by_id.node_id(), Some(1));
     let by_address = load_from(&format!("data_dir = \"d\"\n{two}peer = \"127.0.0.1:7401\""), &[], &[]).unwrap();
     assert_eq!(by_address.node_id(), Some(2));
-    assert!(matches!(by_address.with_node_id(2).entry, Entry::Bootstrap(members) if members.len() == 2));
+    assert_matches!(by_address.with_node_id(2).entry, Entry::Bootstrap(members) if members.len() == 2);
 
     assert_says(&refused("bootstrap = true"), &["members = [\"1@127.0.0.1:7400\"]"]);
     assert_says(&refused(&format!("{two}node_id = 3")), &["add \"3@127.0.0.1:7400\""]);
@@ -540,7 +541,7 @@ fn a_file_can_be_checked_alone() {
 
 #[test]
 fn a_list_of_nodes_replaces_the_other_ways_to_enter() {
-    assert!(matches!(settings("nodes = ['127.0.0.1:7400']").entry, Entry::Listed(_)));
+    assert_matches!(settings("nodes = ['127.0.0.1:7400']").entry, Entry::Listed(_));
     for (text, expected) in [
         ("nodes = ['a:1']\nnode_id = 1", "remove `node_id`"),
         ("nodes = ['a:1']\nbootstrap = true", "remove `bootstrap`"),

@@ -124,6 +124,8 @@ fn decode(copy: &[u8]) -> Option<[Vec<u8>; 3]> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::data_dir::{DataDir, DataDirError};
 
@@ -164,7 +166,7 @@ mod tests {
         let directory = sealed();
         let dir = directory.path();
         fs::write(dir.join(NODE_ID), format!("{RECOVERING} out x\n")).unwrap();
-        assert!(matches!(DataDir::open(dir, None), Err(DataDirError::Recovering(_))));
+        assert_matches!(DataDir::open(dir, None), Err(DataDirError::Recovering(_)));
         fs::write(dir.join(NODE_ID), "3\n").unwrap();
         assert_eq!(DataDir::open(dir, Some(3)).unwrap().node_id(), Some(3));
         assert!(!dir.join(COPY).exists());

@@ -429,6 +429,8 @@ fn rows_of_lines(response: &Response) -> Option<Answer> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn response(status: u16, headers: &str, body: &str) -> Response {
@@ -479,11 +481,11 @@ mod tests {
         );
         let failed = of_put(412, r#"{"status":412,"current_revision":5}"#);
         assert_eq!(failed, Answer::ConditionFailed { current: 5 });
-        assert!(matches!(of_put(503, "{}"), Answer::Refused(_)));
-        assert!(matches!(of_put(422, "{}"), Answer::Refused(_)));
-        assert!(matches!(of_put(504, "{}"), Answer::Unknown(_)));
-        assert!(matches!(of_put(500, ""), Answer::Unknown(_)));
-        assert!(matches!(of_put(200, "{}"), Answer::Unknown(_)));
+        assert_matches!(of_put(503, "{}"), Answer::Refused(_));
+        assert_matches!(of_put(422, "{}"), Answer::Refused(_));
+        assert_matches!(of_put(504, "{}"), Answer::Unknown(_));
+        assert_matches!(of_put(500, ""), Answer::Unknown(_));
+        assert_matches!(of_put(200, "{}"), Answer::Unknown(_));
         let delete = Call::DeleteFilter { filter: "#".to_owned() };
         let nothing = answer_of(
             &delete,
@@ -506,7 +508,7 @@ mod tests {
         assert_eq!(value, Answer::Value(Some(seen)));
         assert_eq!(answer_of(&get, &response(404, "", "")), Answer::Value(None));
         // The outcome of a read does not matter.
-        assert!(matches!(answer_of(&get, &response(504, "", "")), Answer::Refused(_)));
+        assert_matches!(answer_of(&get, &response(504, "", "")), Answer::Refused(_));
     }
 
     #[test]

@@ -518,6 +518,8 @@ pub const KEEP_ALIVE_S: u16 = 10;
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn call(payload: bool) -> Call {
@@ -557,7 +559,7 @@ mod tests {
         };
         assert_eq!(answer_of(&call(true), &success(&[("revision", "9")])), written(None));
         assert_eq!(answer_of(&call(true), &success(&superseded)), written(Some(9)));
-        assert!(matches!(answer_of(&call(true), &success(&[])), Answer::Unknown(_)));
+        assert_matches!(answer_of(&call(true), &success(&[])), Answer::Unknown(_));
         let deleted = |revision| Answer::Deleted { revision };
         assert_eq!(
             answer_of(&call(false), &success(&[("revision", "9")])),
@@ -568,7 +570,7 @@ mod tests {
         let failed = |text| answer_of(&call(true), &ack(ReasonCode::ImplementationSpecificError, text, &[]));
         let current = Answer::ConditionFailed { current: 4 };
         assert_eq!(failed("condition-failed: current revision 4"), current);
-        assert!(matches!(failed("timestamp-ahead: 6 s"), Answer::Refused(_)));
+        assert_matches!(failed("timestamp-ahead: 6 s"), Answer::Refused(_));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Tests of the model on its own, and comparison with the production state machine.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use banyan_core::command::{
@@ -145,10 +146,7 @@ fn gaps_and_damage_are_reported() {
     assert_eq!(Replay::of(&gap).unwrap_err(), ReplayError::Missing(2));
     let mut damaged = log.log;
     damaged.get_mut(&3).unwrap().payload = Some(Bytes::from_static(b"?"));
-    assert!(matches!(
-        Replay::of(&damaged),
-        Err(ReplayError::Malformed { index: 3, .. })
-    ));
+    assert_matches!(Replay::of(&damaged), Err(ReplayError::Malformed { index: 3, .. }));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Data directories are created completely or not at all, and existing files are never overwritten.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -89,7 +90,7 @@ fn what_is_there_is_not_touched_and_what_fails_leaves_nothing() {
     let taken = dir.path().join("taken");
     fs::create_dir(&taken).unwrap();
     fs::write(taken.join("precious"), "x").unwrap();
-    assert!(matches!(restore(&file, &taken, 1, &one), Err(OfflineError::Exists(_))));
+    assert_matches!(restore(&file, &taken, 1, &one), Err(OfflineError::Exists(_)));
     assert_eq!(names(&taken), ["precious"]);
     fs::remove_dir_all(&taken).unwrap();
 

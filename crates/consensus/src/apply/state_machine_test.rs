@@ -1,6 +1,7 @@
 //! Reads continue while an entry takes long: it deletes the largest number of topics that it may, or waits for the disk. Entries continue
 //! while a checkpoint takes long.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
@@ -310,7 +311,7 @@ async fn no_snapshot_is_installed_after_a_checkpoint_has_failed() {
     let empty = SnapshotData::Received(store.begin_replacement().expect("memory does not fail"));
     let installed = machine.install_snapshot(&SnapshotMeta::default(), empty).await;
     assert!(installed.is_err() && shared.fatal.is_stopping());
-    assert!(matches!(store.get(&topic_key(&topic(0))), Ok(Some(_))));
+    assert_matches!(store.get(&topic_key(&topic(0))), Ok(Some(_)));
 }
 
 /// The leader takes a blank node that has opened its origin for a member that has lost its data.

@@ -1,5 +1,7 @@
 //! Tests which membership steps are taken and which requests are refused.
 
+use std::assert_matches;
+
 use banyan_core::command::{EntryBuilder, Item, MemberChange};
 use banyan_core::state::{AppliedId, State};
 use banyan_core::store::MemoryStore;
@@ -181,10 +183,7 @@ fn a_learner_is_not_promoted_where_the_quorum_would_not_answer() {
     assert_eq!(cluster.now.next_step(), None);
     assert!(cluster.refusal(&MemberRequest::Promote(4)).contains("3 must agree"));
     cluster.comes_up(3);
-    assert!(matches!(
-        cluster.now.next_step(),
-        Some(Step::Promote { node_id: 4, .. })
-    ));
+    assert_matches!(cluster.now.next_step(), Some(Step::Promote { node_id: 4, .. }));
 }
 
 #[test]
@@ -208,11 +207,11 @@ fn a_node_that_leaves_lets_its_clients_go_first() {
     cluster.now.log_time_us += LEAVE_TIME_MIN_US;
     assert_eq!(cluster.now.next_step(), None);
     cluster.now.holders.clear();
-    assert!(matches!(cluster.now.next_step(), Some(Step::Remove { node_id: 3, .. })));
+    assert_matches!(cluster.now.next_step(), Some(Step::Remove { node_id: 3, .. }));
     // A node that still holds connections is waited for only for a limited time.
     cluster.now.holders.insert(3);
     cluster.now.log_time_us += LEAVE_TIME_MAX_US;
-    assert!(matches!(cluster.now.next_step(), Some(Step::Remove { node_id: 3, .. })));
+    assert_matches!(cluster.now.next_step(), Some(Step::Remove { node_id: 3, .. }));
     // A dead node cannot release its connections.
     let mut cluster = Cluster::new(&[1, 2, 3]);
     cluster.dies(3);
@@ -395,10 +394,7 @@ fn requests_that_cannot_be_meant_are_refused() {
         nonce,
         address: String::new(),
     };
-    assert!(matches!(
-        cluster.now.plan(&entering(2, 5)),
-        Err(MemberRequestError::Entry(_))
-    ));
+    assert_matches!(cluster.now.plan(&entering(2, 5)), Err(MemberRequestError::Entry(_)));
     assert!(cluster.now.plan(&entering(7, 5)).is_ok());
     cluster.goal(4, MemberGoal::Leaves);
     assert!(cluster.refusal(&MemberRequest::Promote(4)).contains("cannot be undone"));

@@ -1,5 +1,6 @@
 //! openraft over real sockets, with log and state in memory.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
@@ -616,7 +617,7 @@ async fn a_stream_that_breaks_is_an_error_even_when_idle() {
         .unwrap();
     assert_eq!(responses.next().await.unwrap().unwrap(), Ok(Some(log_id(1))));
     // The follower has closed its side.
-    assert!(matches!(responses.next().await, Some(Err(RPCError::Network(_)))));
+    assert_matches!(responses.next().await, Some(Err(RPCError::Network(_))));
     assert!(responses.next().await.is_none());
 }
 
@@ -635,10 +636,10 @@ async fn nobody_speaks_for_another_node_and_unknown_kinds_are_refused() {
         let answer = impostor.request(2, Channel::Control, kind, body, LONG).await;
         assert_eq!(answer, Err(PeerError::Failed("node 9 sends as node 1".into())));
     }
-    assert!(matches!(
+    assert_matches!(
         impostor.request(2, Channel::Control, 0x3f, append.clone(), LONG).await,
         Err(PeerError::Failed(_))
-    ));
+    );
     let mut stream = impostor
         .open_stream(2, Channel::Append, kinds::APPEND_STREAM, LONG)
         .await
@@ -693,9 +694,7 @@ async fn a_snapshot_that_breaks_off_is_damaged_or_is_overtaken_leaves_no_trace()
         .sender
         .send(Bytes::from_static(b"\x02\0\0\0\0\0\0\0\x01\0\0\0\0"))
         .unwrap();
-    assert!(
-        matches!(damaged.receiver.recv().await, Some(Err(PeerError::Failed(reason))) if reason.contains("checksum"))
-    );
+    assert_matches!(damaged.receiver.recv().await, Some(Err(PeerError::Failed(reason))) if reason.contains("checksum"));
     assert_eq!(node.machine.pairs(), [(Bytes::from("kept"), Bytes::from("so"))]);
 }
 
@@ -745,9 +744,7 @@ async fn a_snapshot_that_broke_off_goes_on_where_it_was() {
     let (mut wrong, held) = begin_snapshot(&sender, &begin).await;
     assert_eq!(held, tagged(0, b"abc").slice(1..));
     wrong.sender.send(tagged(3, b"abd")).unwrap();
-    assert!(
-        matches!(wrong.receiver.recv().await, Some(Err(PeerError::Failed(reason))) if reason.contains("does not exist"))
-    );
+    assert_matches!(wrong.receiver.recv().await, Some(Err(PeerError::Failed(reason))) if reason.contains("does not exist"));
     let (mut anew, held) = begin_snapshot(&sender, &begin).await;
     assert!(held.is_empty());
     anew.sender.send(chunk(b'a')).unwrap();

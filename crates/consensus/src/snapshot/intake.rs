@@ -123,6 +123,8 @@ impl SnapshotIntake {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use banyan_storage::disk::MemoryDisk;
 
     use super::*;
@@ -135,7 +137,7 @@ mod tests {
         assert_eq!(intake.need(), Some(SnapshotNeed::Receiving { from: 2 }));
         intake.record_shortage();
         assert!(!intake.admit(2));
-        assert!(matches!(intake.need(), Some(SnapshotNeed::NoRoom { .. })));
+        assert_matches!(intake.need(), Some(SnapshotNeed::NoRoom { .. }));
         tokio::time::advance(RETRY_AFTER).await;
         assert_eq!(intake.need(), None, "no leader offers a snapshot any more");
         assert!(intake.admit(3));

@@ -1,5 +1,6 @@
 //! Round trips of all commands, strict decoding, and arbitrary bytes.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -824,7 +825,7 @@ fn operations_are_validated_when_decoded() {
         decoded(&raw_batch(&body)).map(drop)
     };
     assert_eq!(put(b"a", b"p", b"x"), Ok(()));
-    assert!(matches!(put(b"a/#", b"p", b"x"), Err(DecodeError::Topic(_))));
+    assert_matches!(put(b"a/#", b"p", b"x"), Err(DecodeError::Topic(_)));
     assert_eq!(put(b"a", b"\xff", b"x"), Err(DecodeError::Publisher));
     assert_eq!(put(b"a", b"p", b""), Err(DecodeError::EmptyPayload));
 }

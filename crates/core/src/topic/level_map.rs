@@ -116,6 +116,8 @@ impl<V: fmt::Debug> fmt::Debug for LevelMap<V> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -146,7 +148,7 @@ mod tests {
         let mut map: LevelMap<_> = (0..10_000).map(|number| (level(number), number)).collect();
         (100..10_000).for_each(|number| map.remove(&level(number)));
         assert!((0..100).all(|number| map.get(&level(number)) == Some(&number)));
-        assert!(matches!(&map, LevelMap::Many(many) if many.num_buckets() <= 1_024));
+        assert_matches!(&map, LevelMap::Many(many) if many.num_buckets() <= 1_024);
         (0..100).for_each(|number| map.remove(&level(number)));
         assert!(map.is_empty());
     }

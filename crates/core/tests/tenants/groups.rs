@@ -1,5 +1,7 @@
 //! The group `workers` of two customers: its messages, policies and dead letters.
 
+use std::assert_matches;
+
 use banyan_core::command::{ChangeGroup, GroupPolicy, RetryLetters, SessionSubscription, StoredOptions, Subscribe};
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::topic::{SharedFilter, SubscriptionFilter};
@@ -33,7 +35,7 @@ impl Customers {
         };
         let (fence, subscriptions) = (self.connect(user, &client_id), vec![subscription]);
         let (outcome, _) = self.run(Command::of(fence, Subscribe { subscriptions }));
-        assert!(matches!(outcome, Outcome::Subscribed { .. }), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Subscribed { .. });
         Worker { fence, group }
     }
 

@@ -1,5 +1,7 @@
 //! The quota of the subtree `b`.
 
+use std::assert_matches;
+
 use banyan_core::command::{Condition, Delete, Put, Quota, SetQuota, Step, Transaction, Will};
 
 use super::*;
@@ -60,7 +62,7 @@ impl Customers {
     #[track_caller]
     fn assert_refused(&mut self, operation: Operation) {
         let (outcome, applied) = self.run(operation);
-        assert!(matches!(outcome, Outcome::OverQuota(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::OverQuota(_));
         assert_eq!(applied.changes.len(), 0);
     }
 }

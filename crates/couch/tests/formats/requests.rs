@@ -1,5 +1,6 @@
 //! Requests are read alike however they are cut, and no bytes cause a panic.
 
+use std::assert_matches;
 use std::io::{self, BufReader};
 
 use banyan_couch::{Incoming, Invalid, Scanner, Seq, multipart};
@@ -32,7 +33,7 @@ fn document_is_read_in_pieces_of_any_size() {
 #[test]
 fn document_that_is_too_large_keeps_its_id() {
     let document = read(DOCUMENT.as_bytes(), 8, 14).unwrap();
-    assert!(matches!(document.problem, Some(Invalid::TooLarge(_))));
+    assert_matches!(document.problem, Some(Invalid::TooLarge(_)));
     assert_eq!(document.id.as_deref(), Some("lamp"));
 }
 

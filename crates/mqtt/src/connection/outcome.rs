@@ -129,6 +129,8 @@ impl From<ProposeResult> for PublishResult {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn verdict(outcome: Outcome) -> PublishResult {
@@ -194,7 +196,7 @@ mod tests {
             ProposeResult::Unavailable("no leader".to_owned()),
             ProposeResult::Unknown("no answer in time".to_owned()),
         ] {
-            assert!(matches!(PublishResult::from(result), PublishResult::Unavailable(_)));
+            assert_matches!(PublishResult::from(result), PublishResult::Unavailable(_));
         }
     }
 }

@@ -121,6 +121,8 @@ pub(crate) async fn first_success<T, E>(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use tokio::time::{Instant, sleep};
 
     use super::*;
@@ -137,6 +139,6 @@ mod tests {
         let first = first_success(vec![answers_after(99), answers_after(0)], ATTEMPT_DELAY).await;
         assert_eq!((first.unwrap(), start.elapsed()), (0, ATTEMPT_DELAY));
         let errors = first_success(vec![answers_after(99)], ATTEMPT_DELAY).await.unwrap_err();
-        assert!(matches!(errors[..], [ConnectError::Other(_)]));
+        assert_matches!(errors[..], [ConnectError::Other(_)]);
     }
 }

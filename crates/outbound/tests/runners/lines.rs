@@ -1,5 +1,6 @@
 //! The connection of links: sharing it, its CONNECT, its pings and its timeouts.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -164,7 +165,7 @@ async fn two_sources_get_their_own_messages_and_a_removed_one_is_unsubscribed() 
     assert_eq!(*cluster.written.lock(), ["a/1", "a/both", "other/a/both"]);
     cluster.change::<SourceKind>(JobChange::Delete);
     let packets = serve(&mut script).await;
-    assert!(matches!(&packets[..], [Packet::Unsubscribe(packet)] if packet.filters == ["a/#"]));
+    assert_matches!(&packets[..], [Packet::Unsubscribe(packet)] if packet.filters == ["a/#"]);
 }
 
 #[tokio::test(start_paused = true)]

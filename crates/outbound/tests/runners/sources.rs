@@ -1,5 +1,6 @@
 //! The session of a source, and the order of its commits and acknowledgements.
 
+use std::assert_matches;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
@@ -326,11 +327,11 @@ async fn a_packet_has_at_most_8_filters_and_a_smaller_grant_is_reported() {
         .await;
     cluster.set_paused::<SourceKind>(true);
     let warnings = cluster.report::<SourceKind>().progress.granted.warnings(true);
-    assert!(matches!(&warnings[..], [qos, expiry] if qos.contains("QoS 0 for `t/15`") && expiry.contains("3600 s")));
+    assert_matches!(&warnings[..], [qos, expiry] if qos.contains("QoS 0 for `t/15`") && expiry.contains("3600 s"));
 
     cluster.change::<SourceKind>(put(encode(&definition("u/#")), false));
     let mut script = broker.accept(with_session(true)).await;
     for _ in 0..2 {
-        assert!(matches!(script.next().await, Some(Packet::Unsubscribe(packet)) if packet.filters.len() == 8));
+        assert_matches!(script.next().await, Some(Packet::Unsubscribe(packet)) if packet.filters.len() == 8);
     }
 }

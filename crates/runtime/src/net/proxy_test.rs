@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 
 /// A header with this command and family.
@@ -76,9 +78,9 @@ fn a_checksum_must_be_right() {
     whole[at..at + 4].copy_from_slice(&crc.to_be_bytes());
     assert_eq!(parse(&whole).unwrap(), Some(client()));
     whole[at] ^= 1;
-    assert!(matches!(parse(&whole), Err(ProxyError::Malformed(_))));
+    assert_matches!(parse(&whole), Err(ProxyError::Malformed(_)));
     let wrong_size = tcp4(&[EXTENSION_CRC32C, 0, 1, 0]);
-    assert!(matches!(parse(&wrong_size), Err(ProxyError::Malformed(_))));
+    assert_matches!(parse(&wrong_size), Err(ProxyError::Malformed(_)));
 }
 
 #[test]
@@ -128,12 +130,9 @@ async fn what_is_no_header_is_known_by_its_first_wrong_byte() {
         );
     }
     let too_long = [&SIGNATURE[..], &[0x21, 0x11, 0xff, 0xff]].concat();
-    assert!(matches!(
-        read(&mut too_long.as_slice()).await,
-        Err(ProxyError::TooLong(_))
-    ));
+    assert_matches!(read(&mut too_long.as_slice()).await, Err(ProxyError::TooLong(_)));
     let cut_off = &tcp4(&[])[..20];
-    assert!(matches!(read(&mut &*cut_off).await, Err(ProxyError::Io(_))));
+    assert_matches!(read(&mut &*cut_off).await, Err(ProxyError::Io(_)));
 }
 
 proptest::proptest! {

@@ -1,5 +1,7 @@
 //! A view grants nothing: a client gets the rows of the topics that it may read, and their groups.
 
+use std::assert_matches;
+
 use super::*;
 
 /// A view of two rows in `office`, and two in `plant`, with a client that may read the latter.
@@ -27,7 +29,7 @@ async fn rows_and_counts_are_those_of_readable_topics_and_errors_need_an_adminis
     );
     assert_eq!(node.reading(&app, Subject::Rows).count().await, Ok(2));
     let errors = node.read_as(&app, Subject::Errors).await;
-    assert!(matches!(errors, Err(ViewError::Refused(_))), "{errors:?}");
+    assert_matches!(errors, Err(ViewError::Refused(_)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -106,7 +108,7 @@ async fn following_groups_and_trying_a_definition_need_the_right_to_the_whole_fi
     let (node, app) = stocked().await;
     let mut feed = node.follow(&app, KeyRange::default(), Some(0), Since::Beginning);
     let refused = node.changes(&mut feed).await;
-    assert!(matches!(refused, Err(ViewError::Refused(_))), "{refused:?}");
+    assert_matches!(refused, Err(ViewError::Refused(_)));
     for (filter, tried) in [("#", None), ("plant/#", Some(2))] {
         let definition = Definition::parse(json!({"filter": filter, "key": "$"}).to_string().as_bytes());
         let trial = node

@@ -1,5 +1,7 @@
 //! Erased values are hidden at once and dropped later, however many erasures there are.
 
+use std::assert_matches;
+
 use super::history_test::{define, versions};
 use crate::command::{ChangeHistory, EraseHistory, HistoryDefinition, Item, Operation, Put};
 use crate::keyspace::TopicRecord;
@@ -113,7 +115,7 @@ fn erasures_during_a_sweep_wait_for_the_next_one() {
     assert_eq!(History::parse(&history(&node).encode()).unwrap(), *history(&node));
     sweep(&mut node);
     assert!(!is_stored(&mut node, "secret") && versions(&mut node, "a/large").len() == 12);
-    assert!(matches!(node.batch(&[erase("#")]).0[0], Outcome::Applied { .. }));
+    assert_matches!(node.batch(&[erase("#")]).0[0], Outcome::Applied { .. });
     assert_eq!(node.batch(&[erase("b/#")]).0, [Outcome::NotFound]);
 }
 

@@ -1,5 +1,6 @@
 //! Many histories: their limit, and costs that do not depend on their number.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -90,7 +91,7 @@ fn the_limit_rises_with_the_level() {
         of_customer(HISTORIES_MAX, 9, 9).into(),
     ]);
     assert_eq!(outcomes[1], Outcome::HistoryRefused(HistoryRefusal::Overlaps));
-    assert!(matches!(outcomes[2], Outcome::Applied { created: true, .. }));
+    assert_matches!(outcomes[2], Outcome::Applied { created: true, .. });
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Checkpoints, recovery and copies.
 
+use std::assert_matches;
+
 use super::*;
 
 fn busy_node() -> Harness {
@@ -132,5 +134,5 @@ fn rows_without_a_position_are_refused() {
     store
         .write(vec![(Bytes::from_static(&[1, 1]), Some(Bytes::from_static(b"?")))])
         .unwrap();
-    assert!(matches!(State::open(Arc::new(store)), Err(OpenError::Format(_))));
+    assert_matches!(State::open(Arc::new(store)), Err(OpenError::Format(_)));
 }

@@ -1,5 +1,7 @@
 //! Compaction of tombstones.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -69,10 +71,7 @@ fn a_tombstone_goes_when_both_bounds_are_passed() {
     );
     assert_eq!(node.state.snapshot().compacted_revision, 2);
     // After compaction, an older write creates the topic again.
-    assert!(matches!(
-        node.run(put_at("a", "old", 5)),
-        Outcome::Applied { created: true, .. }
-    ));
+    assert_matches!(node.run(put_at("a", "old", 5)), Outcome::Applied { created: true, .. });
     node.run(put("c", "1"));
     assert_eq!(node.state.compaction_due(), Ok(true));
     node.items(&[Item::Compact { limit: 0 }]);

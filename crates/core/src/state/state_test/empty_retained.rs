@@ -1,5 +1,7 @@
 //! Empty retained messages of topics without a value: delivered, not stored [MQTT-3.3.1-10, MQTT-3.3.1-11 of 3.1.1].
 
+use std::assert_matches;
+
 use super::*;
 use crate::feature::FeatureLevel;
 use crate::state::former::DELIVERS_EMPTY_RETAINED;
@@ -62,7 +64,7 @@ fn only_the_first_deletes_and_each_is_delivered() {
     node.run(put("a", "1"));
     let (outcomes, applied) = node.batch(&[publish("a", 1).into()]);
     assert_eq!(outcomes, [Outcome::Deleted { revision: 2 }]);
-    assert!(matches!(applied.changes[0].kind, ChangeKind::Delete(_)));
+    assert_matches!(applied.changes[0].kind, ChangeKind::Delete(_));
     let tombstone = node.tombstone("a");
     let (outcomes, applied) = node.batch(&[publish("a", 1).into()]);
     assert_eq!(outcomes, [Outcome::Published { revision: 3 }]);

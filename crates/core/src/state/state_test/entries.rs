@@ -1,5 +1,7 @@
 //! Entries that are corrupt, out of order, or appended by Raft itself.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -27,12 +29,12 @@ fn a_corrupt_entry_is_an_error_on_every_node_alike() {
         let mut node = Harness::new();
         errors.push(node.state.apply(next_id(&node.state), &cut).unwrap_err());
     }
-    assert!(matches!(errors[0], ApplyError::Corrupt(_)));
+    assert_matches!(errors[0], ApplyError::Corrupt(_));
     assert_eq!(errors[0], errors[1]);
     let mut node = Harness::new();
     for bytes in [&b""[..], b"\x01", b"\x02\0\0\0\0\0\0\0\0", b"\x01\0\0\0\0\0\0\0\0\x09"] {
         let outcome = node.state.apply(next_id(&node.state), &Bytes::from_static(bytes));
-        assert!(matches!(outcome, Err(ApplyError::Corrupt(_))));
+        assert_matches!(outcome, Err(ApplyError::Corrupt(_)));
     }
 }
 

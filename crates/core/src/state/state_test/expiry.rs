@@ -1,5 +1,7 @@
 //! Expiry of records.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -131,8 +133,6 @@ fn an_expiry_is_stored_with_its_own_time() {
         let stored = node.state.snapshot().message_at(change.position()).unwrap();
         assert_eq!(stored.as_ref(), Some(change));
         let at_us = expected.unwrap_or(node.now_us);
-        assert!(
-            matches!(&change.kind, ChangeKind::Delete(deletion) if deletion.cause == DeleteCause::Expired { at_us })
-        );
+        assert_matches!(&change.kind, ChangeKind::Delete(deletion) if deletion.cause == DeleteCause::Expired { at_us });
     }
 }

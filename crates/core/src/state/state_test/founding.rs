@@ -1,5 +1,7 @@
 //! The first entry of a cluster that started with the state of another one.
 
+use std::assert_matches;
+
 use super::*;
 use crate::feature::FeatureLevel;
 use crate::keyspace::meta::StatePosition;
@@ -36,7 +38,7 @@ fn the_first_entry_moves_the_revision_past_the_former_clusters() {
     );
     assert_eq!(node.get("a").unwrap().revision(), 1, "topics keep their revisions");
     node.now_us += 1_000;
-    assert!(matches!(node.run(put("a", "2")), Outcome::Applied { revision, .. } if revision == START_US + 6));
+    assert_matches!(node.run(put("a", "2")), Outcome::Applied { revision, .. } if revision == START_US + 6);
 }
 
 /// Log time is behind the revision without a real clock, or after restoring a backup of a restored cluster at the same

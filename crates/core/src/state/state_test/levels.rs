@@ -1,5 +1,7 @@
 //! The feature level: raised by an entry, stored, and never lowered.
 
+use std::assert_matches;
+
 use super::*;
 use crate::feature::FeatureLevel;
 use crate::keyspace::meta::{POSITION_KEY, StatePosition};
@@ -32,7 +34,7 @@ fn a_level_that_is_not_known_stops_the_node() {
     let next = FeatureLevel::KNOWN.next();
     let entry = entry(h.now_us, &[raise(next)]);
     let refused = h.state.apply(next_id(&h.state), &entry);
-    assert!(matches!(refused, Err(ApplyError::Level(unknown)) if unknown.level == next));
+    assert_matches!(refused, Err(ApplyError::Level(unknown)) if unknown.level == next);
 
     let mut h = Harness::at(FeatureLevel::KNOWN);
     h.checkpoint();
@@ -44,5 +46,5 @@ fn a_level_that_is_not_known_stops_the_node() {
     let rows = vec![(Bytes::from_static(&POSITION_KEY), Some(position.encode()))];
     h.store.write(rows).unwrap();
     let refused = State::open(Arc::new(h.store.clone()));
-    assert!(matches!(refused, Err(OpenError::Level(unknown)) if unknown.level == next));
+    assert_matches!(refused, Err(OpenError::Level(unknown)) if unknown.level == next);
 }

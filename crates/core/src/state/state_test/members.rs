@@ -1,5 +1,7 @@
 //! Adding and removing nodes.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -51,7 +53,7 @@ fn a_token_lets_one_node_in_and_the_same_node_again() {
     node.change(enter(TOKEN, 9, 5));
     assert_eq!(node.state.definitions().members.get(9), None);
     node.change(issue(TOKEN));
-    assert!(matches!(node.admit(&TOKEN, 9, 5), Ok(Admission::Enters(_))));
+    assert_matches!(node.admit(&TOKEN, 9, 5), Ok(Admission::Enters(_)));
     node.change(enter(TOKEN, 9, 5));
     let row = node.state.definitions().members.get(9).unwrap().clone();
     assert_eq!(

@@ -1,5 +1,7 @@
 //! Which messages are stored, for how long, and how they are read.
 
+use std::assert_matches;
+
 use super::*;
 use crate::command::Event;
 use crate::state::consumers::Wants;
@@ -241,10 +243,8 @@ fn at_level_5_expired_records_are_moved_only_if_held() {
     h.now_us += 1_000_000;
     h.items(&[Item::Expire { limit: 10 }]);
     assert_eq!(kept(&mut h), [2, 3, 3]);
-    assert!(matches!(
-        h.state.snapshot().message_at(at(3)).unwrap().unwrap().kind,
-        ChangeKind::Delete(deletion) if matches!(deletion.cause, DeleteCause::Expired { .. })
-    ));
+    assert_matches!(h.state.snapshot().message_at(at(3)).unwrap().unwrap().kind,
+        ChangeKind::Delete(deletion) if matches!(deletion.cause, DeleteCause::Expired { .. }));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Each way to read a filter returns what a plain scan returns, at a cost that follows its matches.
 
+use std::assert_matches;
+
 use crate::state::former;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -155,7 +157,7 @@ fn check_commands(node: &mut Harness, then: &StateSnapshot, filters: &[TopicFilt
         searched(&now, &filters[0], limit as u32, None)
     );
     let (outcomes, applied) = node.batch(&[outdated.into()]);
-    assert!(matches!(outcomes[0], Outcome::DeletedMany { more, .. } if more == (expected.len() > limit)));
+    assert_matches!(outcomes[0], Outcome::DeletedMany { more, .. } if more == (expected.len() > limit));
     assert!(
         applied
             .changes

@@ -1,5 +1,7 @@
 //! Batches are applied in order, exactly once.
 
+use std::assert_matches;
+
 use super::*;
 
 fn send(node: &mut Harness, incarnation: u64, sequence: u64, deadline_us: u64) -> Disposition {
@@ -18,10 +20,10 @@ fn send(node: &mut Harness, incarnation: u64, sequence: u64, deadline_us: u64) -
 fn batches_are_taken_once_and_in_order() {
     let mut node = Harness::new();
     assert_eq!(send(&mut node, 1, 2, u64::MAX), Disposition::Gap { expected: 1 });
-    assert!(matches!(send(&mut node, 1, 1, u64::MAX), Disposition::Taken(_)));
+    assert_matches!(send(&mut node, 1, 1, u64::MAX), Disposition::Taken(_));
     assert_eq!(send(&mut node, 1, 1, u64::MAX), Disposition::Duplicate);
     assert_eq!(send(&mut node, 1, 3, u64::MAX), Disposition::Gap { expected: 2 });
-    assert!(matches!(send(&mut node, 1, 2, u64::MAX), Disposition::Taken(_)));
+    assert_matches!(send(&mut node, 1, 2, u64::MAX), Disposition::Taken(_));
     assert_eq!(node.state.revision(), 4);
     assert_eq!(node.state.origin(NODE).unwrap().unwrap().next_sequence, 3);
 }
@@ -53,7 +55,7 @@ fn other_incarnations_are_fenced() {
             Disposition::Fenced { incarnation: 2 }
         );
     }
-    assert!(matches!(send(&mut node, 2, 1, u64::MAX), Disposition::Taken(_)));
+    assert_matches!(send(&mut node, 2, 1, u64::MAX), Disposition::Taken(_));
     let applied = node.items(&[Item::OpenOrigin {
         node_id: NODE,
         nonce: 2,
@@ -75,9 +77,7 @@ fn after_the_deadline_nothing_is_applied_and_the_sequence_moves_on() {
     let late = Disposition::Taken(vec![Outcome::TooLate; 2]);
     assert_eq!(send(&mut node, 1, 1, START_US - 1), late);
     assert_eq!(node.state.revision(), 0);
-    assert!(
-        matches!(send(&mut node, 1, 2, START_US), Disposition::Taken(outcomes) if outcomes != [const { Outcome::TooLate }; 2])
-    );
+    assert_matches!(send(&mut node, 1, 2, START_US), Disposition::Taken(outcomes) if outcomes != [const { Outcome::TooLate }; 2]);
     // Deadlines are compared with log time, not with the time in the entry of a leader whose clock is behind.
     node.now_us -= 1000;
     assert_eq!(send(&mut node, 1, 3, START_US - 1), late);

@@ -1,5 +1,6 @@
 //! Idempotency keys.
 
+use std::assert_matches;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
@@ -145,10 +146,7 @@ fn a_writer_has_one_receipt_with_its_latest_outcomes() {
 
     harness.state.receipts.totals_mut().count = RECEIPTS_MAX / 2 * 3;
     let (outcomes, _) = harness.commands(&[numbered(1, 201, event("e")), numbered(2, 1, event("e"))]);
-    assert!(matches!(
-        outcomes[..],
-        [Outcome::Published { .. }, Outcome::TooManyKeys]
-    ));
+    assert_matches!(outcomes[..], [Outcome::Published { .. }, Outcome::TooManyKeys]);
 }
 
 #[test]

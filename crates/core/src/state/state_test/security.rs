@@ -1,5 +1,7 @@
 //! Users, roles and tokens, and what follows from them in `apply`.
 
+use std::assert_matches;
+
 use super::*;
 use crate::command::{ChangeSecurity, Connect, Rehash, SecurityChange};
 use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Token, User};
@@ -270,7 +272,7 @@ fn an_issuer_gives_existing_roles() {
         ..Claims::default()
     };
     let ann = node.state.definitions().directory.vouched("idp", "ann", claims);
-    assert!(matches!(node.login("x", ann.clone(), None), Outcome::Connected { .. }));
+    assert_matches!(node.login("x", ann.clone(), None), Outcome::Connected { .. });
     let stored = node.session("x").unwrap().credential.clone().unwrap();
     assert_eq!(Some(&stored.user), ann.as_ref().map(|ann| &ann.user));
     assert!(
@@ -287,13 +289,13 @@ fn a_batch_authorized_by_older_rules_goes_back() {
     let mut node = secured();
     let former = node.state.definitions().directory.revoked();
     node.secure(role("plant", &["allow put a"]));
-    assert!(matches!(node.put_authorized_by(former, "1"), Outcome::Applied { .. }));
+    assert_matches!(node.put_authorized_by(former, "1"), Outcome::Applied { .. });
     node.secure(role("plant", &[]));
     for rules in [former, 0] {
         assert_eq!(node.put_authorized_by(rules, "2"), Outcome::Reauthorize);
     }
     assert_eq!(node.get("a").unwrap().payload(), "1");
-    assert!(matches!(node.run(put("a", "2")), Outcome::Applied { .. }));
+    assert_matches!(node.run(put("a", "2")), Outcome::Applied { .. });
 }
 
 #[test]

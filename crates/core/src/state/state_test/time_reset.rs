@@ -1,5 +1,7 @@
 //! Log time that is set back.
 
+use std::assert_matches;
+
 use super::receipts::keyed;
 use super::*;
 use crate::limits::RECEIPT_AGE_US;
@@ -34,12 +36,9 @@ fn new_writes_win_against_values_and_deletions_of_the_wrong_time() {
         let name = write.topic.to_string();
         node.run(write);
         assert_eq!(node.get(&name).unwrap().timestamp_us(), START_US, "{name}");
-        assert!(matches!(
-            node.run(put_at(&name, "old", START_US - 1)),
-            Outcome::Superseded { .. }
-        ));
+        assert_matches!(node.run(put_at(&name, "old", START_US - 1)), Outcome::Superseded { .. });
     }
-    assert!(matches!(node.run(delete_at("c", START_US)), Outcome::Deleted { .. }));
+    assert_matches!(node.run(delete_at("c", START_US)), Outcome::Deleted { .. });
 }
 
 #[test]

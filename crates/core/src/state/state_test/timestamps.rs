@@ -1,5 +1,7 @@
 //! The newest timestamp wins.
 
+use std::assert_matches;
+
 use super::*;
 
 const T: u64 = START_US - 1000;
@@ -77,10 +79,8 @@ fn a_timestamped_delete_of_a_missing_topic_is_remembered() {
     let mut node = Harness::new();
     let (outcome, changes) = node.run_changes(delete_at("a", T));
     assert_eq!(outcome, Outcome::Deleted { revision: 1 });
-    assert!(matches!(
-        &changes[0].kind,
-        ChangeKind::Delete(deletion) if (deletion.timestamp_us, deletion.cause) == (T, DeleteCause::Client)
-    ));
+    assert_matches!(&changes[0].kind,
+        ChangeKind::Delete(deletion) if (deletion.timestamp_us, deletion.cause) == (T, DeleteCause::Client));
     let expected = Tombstone {
         revision: 1,
         ordinal: 0,

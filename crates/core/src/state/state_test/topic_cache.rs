@@ -1,5 +1,7 @@
 //! The topic cache: the reads that it saves, and loading it after a start.
 
+use std::assert_matches;
+
 use super::*;
 
 /// More than two chunks.
@@ -68,10 +70,7 @@ fn a_cache_that_cannot_hold_all_topics_is_left_to_those_that_are_written() {
     let mut node = loaded(100_000);
     assert_eq!(node.state.cached_topic_count(), 0);
     let outcome = node.run(put("t/0000", "2"));
-    assert!(
-        matches!(outcome, Outcome::Applied { created: false, .. }),
-        "{outcome:?}"
-    );
+    assert_matches!(outcome, Outcome::Applied { created: false, .. });
     assert_eq!(node.state.cached_topic_count(), 1);
 }
 

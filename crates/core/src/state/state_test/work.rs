@@ -1,5 +1,7 @@
 //! Short commands that cause much work are spread over entries.
 
+use std::assert_matches;
+
 use super::*;
 use crate::state::former;
 use crate::state::former::BOUNDS_WORK;
@@ -75,10 +77,7 @@ fn a_delete_by_filter_ends_at_its_work_with_more() {
     let mut node = with_large_values(BOUNDS_WORK);
     for expected in [(12, true), (12, true), (12, true), (4, false)] {
         let outcome = node.batch(&[delete_filter("#", 100)]).0.remove(0);
-        assert!(
-            matches!(outcome, Outcome::DeletedMany { count, more, .. } if (count, more) == expected),
-            "{outcome:?}"
-        );
+        assert_matches!(outcome, Outcome::DeletedMany { count, more, .. } if (count, more) == expected);
     }
 }
 
@@ -100,10 +99,7 @@ fn a_searched_delete_is_whole_if_it_fits_and_otherwise_a_small_part() {
         let delete = node.state.snapshot().search_delete(delete, 1).unwrap().unwrap();
         assert_eq!(delete.found.as_ref().unwrap().topics.len(), found_count);
         let outcome = node.batch(&[delete.into()]).0.remove(0);
-        assert!(
-            matches!(outcome, Outcome::DeletedMany { count, kept, more, .. } if (count, kept, more) == expected),
-            "{outcome:?}"
-        );
+        assert_matches!(outcome, Outcome::DeletedMany { count, kept, more, .. } if (count, kept, more) == expected);
     }
 }
 

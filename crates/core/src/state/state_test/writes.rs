@@ -1,5 +1,7 @@
 //! Writes, and the rows that an operation leaves.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -138,12 +140,12 @@ fn an_event_takes_a_revision_and_stores_nothing() {
     let before = rows(&mut node.state);
     let (outcome, changes) = node.run_changes(event("a"));
     assert_eq!(outcome, Outcome::Published { revision: 1 });
-    assert!(matches!(
+    assert_matches!(
         changes[0].kind,
         ChangeKind::Event {
             received_at_us: START_US,
             ..
         }
-    ));
+    );
     assert_eq!(rows(&mut node.state), before);
 }

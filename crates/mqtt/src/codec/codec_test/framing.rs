@@ -1,5 +1,7 @@
 //! Packets within a stream: arbitrary bytes, split arbitrarily, in bounded memory.
 
+use std::assert_matches;
+
 use banyan_core::limits::{CONNECT_BYTES_MAX, PACKET_BYTES_MAX};
 use bytes::{BufMut, BytesMut};
 use proptest::collection::vec;
@@ -169,7 +171,7 @@ fn capacity_follows_what_arrived() {
     assert!(largest <= packet_len);
     buf.put_bytes(b'p', packet_len - buf.len());
     let packet = decode(&mut buf, Some(ProtocolVersion::V5), &limits);
-    assert!(matches!(packet, Ok(Some(Packet::Publish(publish))) if publish.payload.len() > packet_len - 20));
+    assert_matches!(packet, Ok(Some(Packet::Publish(publish))) if publish.payload.len() > packet_len - 20);
     assert!(buf.is_empty());
 }
 

@@ -1,5 +1,7 @@
 //! CONNECT to CONNACK.
 
+use std::assert_matches;
+
 use ProtocolVersion::{V3, V5};
 
 use super::*;
@@ -126,7 +128,7 @@ fn persistent_session_requires_a_client_identifier() {
         clean_start: false,
         ..connect(V5)
     });
-    assert!(matches!(effects[..], [Effect::Authenticated(_)]));
+    assert_matches!(effects[..], [Effect::Authenticated(_)]);
 }
 
 /// [MQTT-3.1.3-8]
@@ -288,7 +290,7 @@ fn annotations_on_request() {
         user_properties,
         ..connect(V5)
     });
-    assert!(matches!(&effects[..], [Effect::Authenticated(authenticated)] if authenticated.annotate));
+    assert_matches!(&effects[..], [Effect::Authenticated(authenticated)] if authenticated.annotate);
     assert!(harness.connection.annotates());
 }
 
@@ -302,7 +304,7 @@ fn packets_behind_connect_wait_for_connack() {
     encode(&Packet::PingReq, V5, &mut bytes);
     let mut out = Vec::new();
     harness.connection.on_bytes(&mut bytes, 0, &mut out);
-    assert!(matches!(out[..], [Effect::Authenticated(_)]));
+    assert_matches!(out[..], [Effect::Authenticated(_)]);
     assert_eq!(&bytes[..], [0xC0, 0]);
     harness.register(registered());
     out.clear();
@@ -413,7 +415,7 @@ fn mqtt_3_1() {
             assert_connack_and_close(&out, ReasonCode::ClientIdentifierNotValid);
             assert_eq!(ReasonCode::ClientIdentifierNotValid.to_connect_return_code(), 2);
         } else {
-            assert!(matches!(&out[..], [Effect::Authenticated(accepted)] if accepted.version == V3));
+            assert_matches!(&out[..], [Effect::Authenticated(accepted)] if accepted.version == V3);
         }
     }
 }
@@ -430,7 +432,7 @@ fn mosquitto_bridges() {
         let mut harness = Harness::accepted(ConnectionSettings::default());
         let mut out = Vec::new();
         harness.connection.on_bytes(&mut BytesMut::from(connect), 0, &mut out);
-        assert!(matches!(&out[..], [Effect::Authenticated(accepted)] if accepted.version == V3));
+        assert_matches!(&out[..], [Effect::Authenticated(accepted)] if accepted.version == V3);
         assert_eq!(
             harness.register(registered()),
             [send(Packet::ConnAck(Box::default()))],

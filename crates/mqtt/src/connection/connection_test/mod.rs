@@ -14,6 +14,7 @@ mod unsubscribe;
 mod will;
 mod world;
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use banyan_core::command::{Command, Operation, Sender};
@@ -66,10 +67,8 @@ impl Harness {
         let mut harness = Self::accepted(ConnectionSettings::default());
         harness.packet(Packet::Connect(Box::new(persistent(version))));
         let mut effects = harness.register(replicated(Some(resumed)));
-        assert!(matches!(
-            effects.remove(0),
-            Effect::Send(Packet::ConnAck(connack)) if connack.session_present
-        ));
+        assert_matches!(effects.remove(0),
+            Effect::Send(Packet::ConnAck(connack)) if connack.session_present);
         (harness, effects)
     }
 

@@ -1,5 +1,7 @@
 //! QoS 2 from the client: PUBLISH, PUBREC, PUBREL, PUBCOMP.
 
+use std::assert_matches;
+
 use ProtocolVersion::{V3, V5};
 use ReasonCode::{PacketIdentifierNotFound, Success};
 
@@ -34,7 +36,7 @@ fn the_whole_exchange() {
     for version in [V5, V3] {
         let mut harness = Harness::connected(version);
         let (token, operation) = proposed(&harness.publish(put_qos_2("a", 7)));
-        assert!(matches!(operation, Operation::Put(put) if put.qos == 2));
+        assert_matches!(operation, Operation::Put(put) if put.qos == 2);
         assert_eq!(harness.outcome(token, applied(1)), [pubrec(7)]);
         assert_eq!(harness.pubrel(7), [pubcomp(7, Success)]);
     }
@@ -56,11 +58,11 @@ fn a_replicated_session_commits_both_steps() {
             packet_id: Some(7),
         };
         assert_eq!(command.sender, Some(sender));
-        assert!(matches!(command.operation, Operation::Event(event) if event.qos == 2));
+        assert_matches!(command.operation, Operation::Event(event) if event.qos == 2);
         assert_eq!(harness.outcome(token, Outcome::Published { revision: 1 }), [pubrec(7)]);
 
         let (token, operation) = proposed(&harness.pubrel(7));
-        assert!(matches!(operation, Operation::Release(release) if release.packet_id == 7));
+        assert_matches!(operation, Operation::Release(release) if release.packet_id == 7);
         assert_eq!(harness.pubrel(7), []); // PUBCOMP is to come.
         assert_eq!(
             harness.outcome(token, Outcome::Released { known: true }),

@@ -1,5 +1,7 @@
 //! Session expiry, and the session state that a connection resumes.
 
+use std::assert_matches;
+
 use ProtocolVersion::{V3, V5};
 
 use super::*;
@@ -126,10 +128,7 @@ fn session_expiry_in_disconnect() {
         &Harness::connected(V5).packet(disconnect(10)),
         ReasonCode::ProtocolError,
     );
-    assert!(matches!(
-        Harness::connected(V5).packet(disconnect(0))[..],
-        [Effect::Close(_)]
-    ));
+    assert_matches!(Harness::connected(V5).packet(disconnect(0))[..], [Effect::Close(_)]);
     for (seconds, expiry_s) in [(0, 0), (10, 10), (u32::MAX, WEEK_S)] {
         let end = command::Disconnect {
             expiry_s: Some(expiry_s),

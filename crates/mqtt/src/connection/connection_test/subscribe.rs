@@ -1,5 +1,7 @@
 //! SUBSCRIBE.
 
+use std::assert_matches;
+
 use ProtocolVersion::{V3, V5};
 use ReasonCode::{GrantedQoS1, GrantedQoS2, QuotaExceeded, Success};
 
@@ -284,7 +286,7 @@ fn maximum_filters_per_packet() {
         (SUBSCRIPTIONS_PER_SESSION_MAX, FILTERS_PER_PACKET_MAX)
     );
     let effects = sent(unsubscribe(FILTERS_PER_PACKET_MAX));
-    assert!(matches!(&effects[..], [Effect::Send(Packet::UnsubAck(_))]));
+    assert_matches!(&effects[..], [Effect::Send(Packet::UnsubAck(_))]);
     assert_eq!(sent(subscribe(FILTERS_PER_PACKET_MAX + 1)), [lost()]);
     assert_eq!(harness.connection.subscriptions().count(), 0);
 }

@@ -1,5 +1,7 @@
 //! Wills: validation, and the cases in which they are published.
 
+use std::assert_matches;
+
 use ProtocolVersion::{V3, V5};
 
 use super::*;
@@ -54,7 +56,7 @@ fn a_will_without_payload() {
         payload: Bytes::new(),
         ..will("a")
     };
-    assert!(matches!(leave(V5, empty)[..], [Effect::Authenticated(_)]));
+    assert_matches!(leave(V5, empty)[..], [Effect::Authenticated(_)]);
 }
 
 /// [MQTT-3.1.3-11], [MQTT-3.1.4-2]: CONNECT is refused if its will could not be published.
@@ -81,10 +83,10 @@ fn refused_wills() {
         };
         assert_eq!(connack.reason, reason);
         assert!(connack.reason_string.as_deref().unwrap().contains("will"));
-        assert!(matches!(
+        assert_matches!(
             leave(V3, will)[..],
             [Effect::Send(Packet::ConnAck(_)), Effect::Close(_)]
-        ));
+        );
     }
 }
 

@@ -6,6 +6,7 @@ mod others;
 mod rules;
 mod sinks;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use crate::command::{ChangeSync, Condition, DocumentWrite, IncomingRev, Item, SyncChange};
@@ -100,10 +101,7 @@ impl Side for Harness {
 
     fn receive(&mut self, revisions: Vec<IncomingRev>) {
         let (outcome, _) = self.write_lamp(DocumentWrite::Merge(revisions));
-        assert!(
-            matches!(outcome, Outcome::Done | Outcome::TimestampAhead { .. }),
-            "{outcome:?}"
-        );
+        assert_matches!(outcome, Outcome::Done | Outcome::TimestampAhead { .. });
     }
 }
 

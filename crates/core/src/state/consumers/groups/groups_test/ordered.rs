@@ -1,5 +1,6 @@
 //! Ordered groups: all unacknowledged messages of a key are with one member, in the order of the log.
 
+use std::assert_matches;
 use std::num::NonZeroU8;
 
 use super::retries::{GROUP, at_most};
@@ -196,7 +197,7 @@ impl Follower {
             }
             Step::Skip => {
                 if let Some(oldest) = w.h.state.snapshot().oldest_of(w.group(GROUP)) {
-                    assert!(matches!(w.skip(oldest.position), Outcome::Applied { .. }));
+                    assert_matches!(w.skip(oldest.position), Outcome::Applied { .. });
                     self.unfinished.remove(&oldest.position).expect("finished once");
                 }
             }

@@ -1,5 +1,6 @@
 //! Messages that keep failing: suspects, pauses and dead letters.
 
+use std::assert_matches;
 use std::num::NonZeroU32;
 
 use super::*;
@@ -170,7 +171,7 @@ fn a_skip_takes_any_message_from_its_holder() {
             .position();
         w.send("a");
         assert_eq!(w.skip(position.previous()), Outcome::NotFound);
-        assert!(matches!(w.skip(position), Outcome::Applied { .. }));
+        assert_matches!(w.skip(position), Outcome::Applied { .. });
         assert!(w.session("a").unwrap().connection.is_none() && w.oldest().is_none());
         assert_eq!(w.skip(position), Outcome::NotFound);
         let topic = GroupPolicy::default().dead_letter_topic("g", position).unwrap();
