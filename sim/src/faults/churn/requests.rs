@@ -51,8 +51,6 @@ impl Churn {
             Err(
                 MemberRequestError::NotLeader | MemberRequestError::Unavailable(_) | MemberRequestError::Unknown(_),
             ) => false,
-            // The contacted node has not applied yet that the level was reached.
-            Err(MemberRequestError::Unsafe(reason)) if reason.contains("feature level") => false,
             Err(_) => true,
         };
         let told = match &result {
