@@ -108,6 +108,12 @@ impl Combined {
         self.features.iter().any(|feature| feature.is_awaited(&self.world))
     }
 
+    /// The first condition for the end of the traffic that does not hold yet.
+    pub(crate) fn check_traffic(&self) -> Result<(), Breach> {
+        let mut features = self.features.iter();
+        features.try_for_each(|feature| feature.check_traffic(&self.world))
+    }
+
     /// Lets the features restart nodes.
     pub(crate) fn act_on(&self, cluster: &mut Cluster) {
         for feature in &self.features {

@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::feature::FeatureLevel;
 use banyan_runtime::net::{BoxStream, Net};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rand::RngExt;
@@ -119,10 +118,6 @@ impl World {
 
     pub(super) fn revision(&self) -> u64 {
         self.journal.borrow().state().revision()
-    }
-
-    pub(super) fn level(&self) -> FeatureLevel {
-        self.journal.borrow().state().feature_level()
     }
 
     pub(super) fn count(&self, event: &'static str, count: u64) {

@@ -53,6 +53,10 @@ fn phases(run: &mut Run<'_>, combined: &Combined) -> Result<(), Violation> {
     let mut busy_at = healed_at;
     while run.cluster.now() < busy_at + run.config.plan.after_healing_us {
         step_healed(run, combined)?;
+        if let Err((invariant, message)) = combined.check_traffic() {
+            run.check_time(healed_at, invariant, &message)?;
+            busy_at = run.cluster.now();
+        }
         if run.cluster.now() < healed_at + AWAITED_US && combined.is_awaited() {
             busy_at = run.cluster.now();
         }

@@ -110,6 +110,11 @@ pub(super) trait Feature {
         false
     }
 
+    /// A condition that must become true before the traffic ends. The traffic continues for it, up to 60 s after the healing.
+    fn check_traffic(&self, _world: &World) -> Result<(), Breach> {
+        Ok(())
+    }
+
     /// A condition that must become true after the traffic has ended.
     fn check_end(&self, _world: &World) -> Result<(), Breach> {
         Ok(())
