@@ -1,8 +1,9 @@
 //! Nodes inside of the test process.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use banyan_core::state::TombstoneBounds;
@@ -23,13 +24,17 @@ use banyan_testing::wait;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
+use crate::endpoint::Endpoint;
+
 /// Time for a cluster to become ready. Generous: debug builds on busy machines.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A node that serves until it is stopped or dropped. Declare clients after it, so that they are dropped first.
-pub struct Node {
+pub(crate) struct Node {
     server: Option<Server>,
     runtime: Runtime,
+    /// Made at the first request: a node may have no HTTP listener.
+    endpoint: OnceLock<Endpoint>,
     _data: TempDir,
     _peer_ports: Arc<[ReservedPort]>,
 }
@@ -112,6 +117,7 @@ impl Node {
         Self {
             server: Some(server),
             runtime,
+            endpoint: OnceLock::new(),
             _data: data,
             _peer_ports: Arc::clone(ports),
         }
@@ -214,6 +220,15 @@ impl Node {
     /// Status of `GET /v1/topics/{topic}`.
     pub fn topic_status(&self, topic: &str) -> u16 {
         self.get(&format!("/v1/topics/{topic}")).0
+    }
+}
+
+impl Deref for Node {
+    type Target = Endpoint;
+
+    fn deref(&self) -> &Endpoint {
+        self.endpoint
+            .get_or_init(|| Endpoint::at(self.server().http_addresses()[0]))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tests of running nodes: as child processes ([`banyan_testing::cluster`]), or [`in_process`].
+//! Tests of running nodes: as child processes ([`banyan_testing::cluster`]), [`in_process`], or [`in_memory`].
 //!
 //! They are one program, so that their clusters wait side by side. `cargo test --workspace --test nodes sessions::` runs one module.
 //! The tests in `../hostile` measure how a node treats other clients, and need the processors for themselves.
@@ -10,8 +10,10 @@ mod availability;
 mod compatibility;
 mod conformance;
 mod definitions;
+mod endpoint;
 mod history;
 mod http;
+mod in_memory;
 mod in_process;
 mod links;
 mod listeners;

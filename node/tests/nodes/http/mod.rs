@@ -1,4 +1,4 @@
-//! HTTP over a real listener: status codes, headers and bodies as a client receives them.
+//! HTTP: status codes, headers and bodies as a client receives them.
 
 mod budgets;
 mod changes;
@@ -8,7 +8,6 @@ mod couch;
 mod cursors;
 mod defaults;
 mod early;
-mod endpoint;
 mod event_source;
 mod feeds;
 mod generators;

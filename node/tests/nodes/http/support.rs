@@ -14,7 +14,7 @@ use banyan_transport::http;
 use banyan_transport::http::HttpSettings;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use super::endpoint::{Answer, Endpoint};
+pub(crate) use crate::endpoint::{Answer, Endpoint};
 use crate::in_process;
 use crate::in_process::components;
 

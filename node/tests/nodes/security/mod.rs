@@ -92,8 +92,9 @@ use banyan_testing::client::ConnectOptions;
 use banyan_testing::cluster::Cluster;
 use bytes::Bytes;
 use serde_json::{Value, json};
-use ureq::http::{HeaderMap, Request};
+use ureq::http::HeaderMap;
 
+use crate::endpoint::Endpoint;
 use crate::in_process::Node;
 
 /// The password of every user in these tests.
@@ -141,33 +142,38 @@ impl Answer {
 }
 
 /// Sends a request to `node`; a `null` body is none.
-pub(crate) fn ask(node: &Node, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
-    ask_at(node.server().http_addresses()[0], by, method, path, headers, body)
+pub(crate) fn ask(
+    node: &Endpoint,
+    by: By<'_>,
+    method: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: &Value,
+) -> Answer {
+    let authorization = match by {
+        By::Nobody => None,
+        By::User(user) => Some(basic(user, PASSWORD)),
+        By::Token(token) => Some(format!("Bearer {token}")),
+    };
+    let mut headers = headers.to_vec();
+    if let Some(authorization) = &authorization {
+        headers.push(("authorization", authorization));
+    }
+    let body = match body {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        body => body.to_string(),
+    };
+    let answer = node.call(method, path, &headers, body.as_bytes());
+    Answer {
+        status: answer.status,
+        headers: answer.headers,
+        text: String::from_utf8_lossy(&answer.body).into_owned(),
+    }
 }
 
 fn ask_at(address: SocketAddr, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
-    let agent = banyan_testing::http_client(None);
-    let uri = format!("http://{address}{path}");
-    let mut request = Request::builder().method(method).uri(uri);
-    for (name, value) in headers {
-        request = request.header(*name, *value);
-    }
-    request = match by {
-        By::Nobody => request,
-        By::User(user) => request.header("authorization", basic(user, PASSWORD)),
-        By::Token(token) => request.header("authorization", format!("Bearer {token}")),
-    };
-    let answer = match body {
-        Value::Null => agent.run(request.body(()).expect("a request")),
-        Value::String(text) => agent.run(request.body(text.as_bytes()).expect("a request")),
-        body => agent.run(request.body(body.to_string().as_bytes()).expect("a request")),
-    };
-    let (parts, mut body) = answer.expect("an answer").into_parts();
-    Answer {
-        status: parts.status.as_u16(),
-        headers: parts.headers,
-        text: String::from_utf8_lossy(&body.read_to_vec().expect("a body")).into_owned(),
-    }
+    ask(&Endpoint::at(address), by, method, path, headers, body)
 }
 
 fn basic(user: &str, password: &str) -> String {
@@ -176,20 +182,20 @@ fn basic(user: &str, password: &str) -> String {
     format!("Basic {}", base64::prelude::BASE64_STANDARD.encode(text))
 }
 
-pub(crate) fn get(node: &Node, by: By<'_>, path: &str) -> Answer {
+pub(crate) fn get(node: &Endpoint, by: By<'_>, path: &str) -> Answer {
     ask(node, by, "GET", path, &[], &Value::Null)
 }
 
-pub(crate) fn put(node: &Node, by: By<'_>, path: &str, body: &Value) -> Answer {
+pub(crate) fn put(node: &Endpoint, by: By<'_>, path: &str, body: &Value) -> Answer {
     ask(node, by, "PUT", path, &[], body)
 }
 
-pub(crate) fn delete(node: &Node, by: By<'_>, path: &str) -> Answer {
+pub(crate) fn delete(node: &Endpoint, by: By<'_>, path: &str) -> Answer {
     ask(node, by, "DELETE", path, &[], &Value::Null)
 }
 
 #[track_caller]
-pub(crate) fn set_role(node: &Node, name: &str, rules: &[&str]) {
+pub(crate) fn set_role(node: &Endpoint, name: &str, rules: &[&str]) {
     put(
         node,
         ADMIN,
@@ -201,7 +207,7 @@ pub(crate) fn set_role(node: &Node, name: &str, rules: &[&str]) {
 
 /// Creates a user with one role, named like it, that has `rules`.
 #[track_caller]
-pub(crate) fn add_user(node: &Node, name: &str, rules: &[&str]) {
+pub(crate) fn add_user(node: &Endpoint, name: &str, rules: &[&str]) {
     set_role(node, name, rules);
     let user = json!({ "roles": [name], "password": PASSWORD });
     put(node, ADMIN, &format!("/v1/security/users/{name}"), &user).ok();
@@ -209,7 +215,7 @@ pub(crate) fn add_user(node: &Node, name: &str, rules: &[&str]) {
 
 /// A token of `user`: its identifier and itself.
 #[track_caller]
-pub(crate) fn add_token(node: &Node, user: &str, settings: Value) -> (String, String) {
+pub(crate) fn add_token(node: &Endpoint, user: &str, settings: Value) -> (String, String) {
     let mut settings = settings;
     settings["user"] = user.into();
     let token = ask(node, ADMIN, "POST", "/v1/security/tokens", &[], &settings)
@@ -221,7 +227,7 @@ pub(crate) fn add_token(node: &Node, user: &str, settings: Value) -> (String, St
 
 /// Creates the first administrator, and switches the rules on.
 #[track_caller]
-fn enforce(node: &Node) {
+fn enforce(node: &Endpoint) {
     let admin = json!({ "roles": ["admin"], "password": PASSWORD });
     put(node, By::Nobody, "/v1/security/users/admin", &admin).ok();
     put(node, ADMIN, "/v1/security", &json!({ "mode": "enforce" })).ok();
@@ -230,6 +236,13 @@ fn enforce(node: &Node) {
 /// One node on which the rules apply.
 pub(crate) fn secured() -> Node {
     let node = Node::start();
+    enforce(&node);
+    node
+}
+
+/// The router of a node in memory on which the rules apply.
+fn secured_in_memory() -> Endpoint {
+    let node = Endpoint::in_memory();
     enforce(&node);
     node
 }

@@ -26,6 +26,13 @@ fn home() -> Node {
     node
 }
 
+/// The same in memory.
+fn home_in_memory() -> Endpoint {
+    let node = Endpoint::in_memory();
+    node.create("home", &json!({}));
+    node
+}
+
 /// The URL of `rest`, whose JSON is not encoded yet.
 fn path(rest: &str) -> String {
     const ENCODED: &AsciiSet = &CONTROLS.add(b'"').add(b'{').add(b'}');
@@ -37,13 +44,10 @@ impl Endpoint {
         self.call(method, path, &[], body.to_string().as_bytes())
     }
 
-    /// Creates or sets a database. A new cluster raises its feature level first.
+    /// Creates or sets a database.
     pub(crate) fn create(&self, name: &str, settings: &Value) -> Value {
-        let put = || self.send_json("PUT", &format!("/v1/sync/databases/{name}"), settings);
-        banyan_testing::wait::until("feature level", PATIENCE, || {
-            Some(put()).filter(|answer| answer.status != 503)
-        })
-        .ok()
+        self.send_json("PUT", &format!("/v1/sync/databases/{name}"), settings)
+            .ok()
     }
 
     #[track_caller]

@@ -8,10 +8,18 @@ use serde_json::Value;
 use ureq::http::{HeaderMap, Method, Request, Response};
 use ureq::{Agent, Body};
 
-/// The HTTP listener of a node.
+use crate::in_memory;
+
+/// The HTTP interface of a node.
 pub(crate) struct Endpoint {
+    /// Precedes the path of each request. Empty for a node in memory.
     pub(crate) url: String,
-    agent: Agent,
+    target: Target,
+}
+
+enum Target {
+    Listener(Agent),
+    Router(Box<in_memory::Node>),
 }
 
 /// A response with its complete body.
@@ -26,7 +34,15 @@ impl Endpoint {
     pub(crate) fn at(address: SocketAddr) -> Self {
         Self {
             url: format!("http://{address}"),
-            agent: banyan_testing::http_client(None),
+            target: Target::Listener(banyan_testing::http_client(None)),
+        }
+    }
+
+    /// The router of a new, empty node [in memory](in_memory).
+    pub(crate) fn in_memory() -> Self {
+        Self {
+            url: String::new(),
+            target: Target::Router(Box::new(in_memory::Node::start())),
         }
     }
 
@@ -38,10 +54,15 @@ impl Endpoint {
         for (name, value) in headers {
             request = request.header(*name, value.as_bytes());
         }
-        if body.is_empty() && matches!(method, "GET" | "HEAD" | "DELETE") {
-            self.agent.run(request.body(()).unwrap()).unwrap()
-        } else {
-            self.agent.run(request.body(body).unwrap()).unwrap()
+        match &self.target {
+            Target::Listener(agent) if body.is_empty() && matches!(method, "GET" | "HEAD" | "DELETE") => {
+                agent.run(request.body(()).unwrap()).unwrap()
+            }
+            Target::Listener(agent) => agent.run(request.body(body).unwrap()).unwrap(),
+            Target::Router(node) => {
+                let response = node.respond(request.body(body).unwrap());
+                response.map(|bytes| Body::builder().data(bytes))
+            }
         }
     }
 
@@ -68,7 +89,10 @@ impl Endpoint {
 
     /// The lines of a stream of NDJSON, which fails after a minute.
     pub(crate) fn json_lines(&self, path: &str) -> impl Iterator<Item = Value> + use<> {
-        let request = self.agent.get(format!("{}{path}", self.url)).config();
+        let Target::Listener(agent) = &self.target else {
+            panic!("a stream needs a real node");
+        };
+        let request = agent.get(format!("{}{path}", self.url)).config();
         let response = request
             .timeout_global(Some(Duration::from_secs(60)))
             .build()
