@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 
 use serde_json::Value;
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
 /// The lines of an open feed.
 fn lines(node: &Node, path: &str, headers: &[(&str, &str)]) -> impl Iterator<Item = String> + use<> {
@@ -55,7 +55,7 @@ fn change_pages_are_contiguous_and_conflated() {
 
 #[test]
 fn single_revision_can_span_pages() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for number in 0..10 {
         node.put(&format!("t/{number}"), "x");
     }

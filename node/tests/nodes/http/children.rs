@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::support::{Answer, Node};
+use super::support::{Answer, Endpoint, Node};
 
 /// Topic, revision of its value (0: none), topics beneath it, and whether there are more.
 type Child = (String, u64, u64, bool);
@@ -34,7 +34,7 @@ fn whole(children: &[(&str, u64, u64)]) -> Vec<Child> {
 
 #[test]
 fn children_have_their_values_and_counts() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for topic in ["a", "a/b", "a/b/c", "a/b/d/e", "a-b", "b/c/d", "b//e", "/x/y"] {
         let path = format!("/v1/topics?topic={topic}");
         assert_eq!(node.call("PUT", &path, &[], topic.as_bytes()).status, 201);
@@ -110,7 +110,7 @@ fn pages_are_of_one_revision_on_every_node() {
 
 #[test]
 fn the_empty_first_level_has_children() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for topic in ["/", "/a", "/b/c", "%20", "%20/x", "a/b"] {
         let path = format!("/v1/topics?topic={topic}");
         assert_eq!(node.call("PUT", &path, &[], b"x").status, 201);

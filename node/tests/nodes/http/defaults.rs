@@ -5,7 +5,7 @@ use std::time::Duration;
 use banyan_testing::wait;
 use serde_json::{Value, json};
 
-use super::support::{Answer, Node};
+use super::support::{Answer, Endpoint, Node};
 
 #[test]
 fn later_writes_expire_until_the_default_is_deleted() {
@@ -36,12 +36,12 @@ fn later_writes_expire_until_the_default_is_deleted() {
 
 const NEVER: (&str, &str) = ("Banyan-Expiry", "never");
 
-fn set_default_of_cache(node: &Node) {
+fn set_default_of_cache(node: &Endpoint) {
     let answer = node.call("PUT", "/v1/defaults/cache", &[], br#"{"expiry_s":600}"#);
     assert_eq!(answer.status, 200);
 }
 
-fn post(node: &Node, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
+fn post(node: &Endpoint, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
     node.call("POST", path, headers, body.to_string().as_bytes())
 }
 
@@ -50,7 +50,7 @@ fn lasting(topic: &str) -> Value {
 }
 
 /// Writes `topic` in each way that refuses the default, and calls `check` after each.
-fn write_lasting(node: &Node, topic: &str, check: impl Fn(Answer)) {
+fn write_lasting(node: &Endpoint, topic: &str, check: impl Fn(Answer)) {
     let plain = json!({ "topic": topic, "payload": "x", "retain": true });
     let transaction = json!({ "then": [{ "put": lasting(topic) }] });
     check(node.call("PUT", &format!("/v1/topics/{topic}"), &[NEVER], b"x"));
@@ -59,7 +59,7 @@ fn write_lasting(node: &Node, topic: &str, check: impl Fn(Answer)) {
     check(post(node, "/v1/transactions", &[], &transaction));
 }
 
-fn assert_lasts(node: &Node, topic: &str) {
+fn assert_lasts(node: &Endpoint, topic: &str) {
     write_lasting(node, topic, |answer| {
         assert!(answer.json()["revision"].is_u64(), "{answer:?}");
         assert_eq!(node.get(&format!("/v1/topics/{topic}")).header("banyan-expires"), None);
@@ -68,7 +68,7 @@ fn assert_lasts(node: &Node, topic: &str) {
 
 #[test]
 fn a_write_refuses_the_default() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     set_default_of_cache(&node);
     assert_lasts(&node, "cache/1");
     for member in ["expiry_s", "expires_at"] {
@@ -85,7 +85,7 @@ fn a_write_refuses_the_default() {
 
 #[test]
 fn undo_restores_bytes_properties_qos_and_the_lack_of_an_expiry() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     set_default_of_cache(&node);
     let publish = |message: &Value| post(&node, "/v1/publish", &[("Banyan-Verbatim", "true")], message);
     let read = || {

@@ -11,7 +11,7 @@ use futures_util::FutureExt;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
 /// A feed that has caught up.
 fn feed(node: &Node, query: &str) -> impl Iterator<Item = Value> + use<> {
@@ -29,7 +29,7 @@ fn set_heartbeat(node: &mut Node, heartbeat: Duration) {
 
 #[test]
 fn change_that_matches_several_filters_is_returned_once() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for topic in ["a/1", "b/1", "b/2", "a/2"] {
         node.put(topic, "x");
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Deserializer, Value};
 
-use super::support::Node;
+use super::support::Endpoint;
 
 /// The names that OpenAPI Generator's code for Python, Go and Rust declares or imports beside the models.
 const RESERVED: &str = "Annotated Any ApiClient ApiException ApiResponse BaseModel ClassVar ConfigDict Dict Enum False Field \
@@ -130,7 +130,7 @@ fn the_first_of_several_media_types_can_be_decoded(text: &str) {
 
 #[test]
 fn the_description_keeps_the_rules_of_client_generators() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let answer = node.get("/openapi.json");
     let document = answer.json();
     numbers_have_a_standard_format_that_holds_them(&document);

@@ -2,13 +2,13 @@
 
 use std::io::{Read, Write};
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
 const GZIP: (&str, &str) = ("Accept-Encoding", "br, GZip;q=0.5");
 
 #[test]
 fn lists_are_compressed_on_request_and_topics_never() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let value: String = (0..40_000).map(|number| format!("value {number} ")).collect();
     for number in 0..4 {
         node.put(&format!("t/{number}"), &value);

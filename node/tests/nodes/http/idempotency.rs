@@ -1,6 +1,6 @@
 //! `Idempotency-Key`: a repeated write changes nothing and gets the first answer.
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
 #[test]
 fn another_node_repeats_the_first_answer_of_every_write() {
@@ -41,7 +41,7 @@ fn another_node_repeats_the_first_answer_of_every_write() {
 
 #[test]
 fn a_key_belongs_to_one_request() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let key = ("Idempotency-Key", "k");
     let read = br#"{"then":[{"get":{"topic":"t"}}]}"#;
     assert_eq!(

@@ -3,16 +3,16 @@
 use banyan_testing::banyanctl::{run_at, run_with_input};
 use serde_json::{Value, json};
 
-use super::support::{Answer, Node};
+use super::support::{Answer, Endpoint, Node};
 
 const USER_PROPERTY: &str = "Banyan-User-Property";
 
-fn post(node: &Node, path: &str, body: &Value) -> Answer {
+fn post(node: &Endpoint, path: &str, body: &Value) -> Answer {
     node.call("POST", path, &[], body.to_string().as_bytes())
 }
 
 /// Publishes a value of the topic `t`, with further `members`.
-fn publish(node: &Node, payload: &str, members: &Value) -> Answer {
+fn publish(node: &Endpoint, payload: &str, members: &Value) -> Answer {
     let mut message = json!({ "topic": "t", "retain": true, "payload": payload });
     let members = members.as_object().unwrap().clone();
     message.as_object_mut().unwrap().extend(members);
@@ -23,13 +23,13 @@ fn with_property(name: &str, value: &str) -> Value {
     json!({ "properties": { "user_properties": [[name, value]] } })
 }
 
-fn record(node: &Node) -> Value {
+fn record(node: &Endpoint) -> Value {
     node.get("/v1/topics/t?view=record").json()
 }
 
 #[test]
 fn an_older_value_loses_however_its_timestamp_is_written() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let revision = node.put("t", "new");
     let superseded = |answer: Answer| assert_eq!(answer.json()["superseded_by"], revision, "{answer:?}");
     for members in [
@@ -50,7 +50,7 @@ fn an_older_value_loses_however_its_timestamp_is_written() {
 
 #[test]
 fn times_in_other_formats_are_named_as_ignored() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for member in ["timestamp", "expires_at"] {
         let answer = publish(&node, member, &json!({ member: "2026-12-01T08:00:00Z" }));
         assert_eq!(answer.json()["ignored"], json!([member]));
@@ -60,7 +60,7 @@ fn times_in_other_formats_are_named_as_ignored() {
 
 #[test]
 fn json_may_begin_with_a_byte_order_mark_and_a_value_keeps_it() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for (method, path, json) in [
         ("POST", "/v1/publish", r#"[{"topic":"t","retain":true,"json":{}}]"#),
         ("PATCH", "/v1/topics/t", r#"{"a":1}"#),
@@ -83,7 +83,7 @@ fn json_may_begin_with_a_byte_order_mark_and_a_value_keeps_it() {
 
 #[test]
 fn a_condition_without_its_prefix_is_refused() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     node.put("t", "{}");
     let header = [(USER_PROPERTY, "if-absent=on")];
     let put = json!({ "put": { "topic": "t", "json": 1, "user_properties": [["if-absent", "on"]] } });
@@ -109,7 +109,7 @@ fn a_condition_without_its_prefix_is_refused() {
 
 #[test]
 fn conditions_hold_however_they_are_written() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     publish(&node, "0", &json!({ "if_present": true })).is_problem(412, "condition-failed");
     let revision = node.put("t", "{}");
     for members in [
@@ -150,7 +150,7 @@ fn conditions_hold_however_they_are_written() {
 
 #[test]
 fn a_listed_record_is_published_with_all_its_details() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let headers = [
         ("Content-Type", "text/csv"),
         ("Banyan-Timestamp", "1.5"),
@@ -186,7 +186,7 @@ fn a_listed_record_is_published_with_all_its_details() {
 
 #[test]
 fn misspelt_members_are_refused_and_others_are_listed() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for (wrong, advice) in [
         ("retained", "`retain`"),
         ("Retain", "`retain`"),
@@ -220,7 +220,7 @@ fn misspelt_members_are_refused_and_others_are_listed() {
 
 #[test]
 fn input_in_the_wrong_place_is_refused_or_named() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     node.put("t", "kept");
     let delete = r#"{"then":[{"delete":{"topic":"t"}}]}"#;
     for (method, path, headers, body, advice) in [
@@ -305,7 +305,7 @@ fn input_in_the_wrong_place_is_refused_or_named() {
 
 #[test]
 fn operations_of_a_transaction_take_details_and_refuse_conditions() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     node.put("t", "kept");
     let run = |operation: Value| post(&node, "/v1/transactions", &json!({ "then": [operation] }));
     for operation in [
@@ -332,7 +332,7 @@ fn operations_of_a_transaction_take_details_and_refuse_conditions() {
 
 #[test]
 fn an_array_is_not_read_as_an_object() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for (method, path, array) in [
         ("PUT", "/v1/groups/workers/policy", "[2,30]"),
         ("PUT", "/v1/defaults/t", "\u{feff} [5]\n"),
@@ -387,7 +387,7 @@ fn a_json_patch_is_refused() {
 
 #[test]
 fn a_write_id_counts_once_and_is_not_stored() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let first = publish(&node, "1", &with_property("banyan-write-id", "a")).json();
     assert_eq!(record(&node).get("user_properties"), None);
     node.put("t", "2");

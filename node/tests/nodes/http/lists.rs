@@ -1,9 +1,9 @@
 //! Lists: selection, order and format; counting; NDJSON.
 
-use super::support::Node;
+use super::support::Endpoint;
 
-fn filled() -> Node {
-    let node = Node::start();
+fn filled() -> Endpoint {
+    let node = Endpoint::in_memory();
     for topic in ["a", "a/b", "a/b/c", "a/d", "b", "b/b", "B", "a%21"] {
         node.put(topic, topic);
     }
@@ -46,7 +46,7 @@ fn lists_by_filter_prefix_and_range() {
 
 #[test]
 fn previews_and_details_are_given_on_request() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let described = [("Content-Type", "application/json"), ("Banyan-User-Property", "a=b")];
     node.call("PUT", "/v1/topics/t/json", &described, b"[1, 2, 3]");
     node.put("t/text", "ab");
@@ -75,7 +75,7 @@ fn previews_and_details_are_given_on_request() {
 
 #[test]
 fn list_items_have_documented_fields() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     node.call(
         "PUT",
         "/v1/topics/json",
@@ -133,7 +133,7 @@ fn count_returns_total_without_items() {
 
 #[test]
 fn ndjson_has_one_item_per_line_and_an_end_marker() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for number in 0..700 {
         node.put(&format!("n/{number:04}"), "{\n}");
     }
@@ -166,7 +166,7 @@ fn ndjson_has_one_item_per_line_and_an_end_marker() {
 
 #[test]
 fn page_size_is_limited_in_bytes() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let payload = "x".repeat(1024 * 1024 - 200);
     for number in 0..6 {
         node.put(&format!("big/{number}"), &payload);

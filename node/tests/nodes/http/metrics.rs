@@ -11,7 +11,7 @@ use banyan_testing::client::{Client, ConnectOptions, message};
 use banyan_testing::wait;
 use serde_json::json;
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
 const OPEN_METRICS: &str = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.3";
 
@@ -182,7 +182,7 @@ fn labels_and_values(sample: &str) -> BTreeSet<String> {
 
 #[test]
 fn openmetrics_format_is_served_on_request() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let answer = node.call("GET", "/metrics", &[("Accept", OPEN_METRICS)], b"");
     assert_eq!(
         answer.header("content-type"),

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use banyan_testing::wait;
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
-fn node_with_topics() -> Node {
-    let node = Node::start();
+fn node_with_topics() -> Endpoint {
+    let node = Endpoint::in_memory();
     wait::until("the node's own topics", Duration::from_secs(60), || {
         let clients = node.get("/v1/topics/$SYS/broker/clients/connected");
         (clients.status == 200).then_some(())

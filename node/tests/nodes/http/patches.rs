@@ -6,9 +6,9 @@ use banyan_core::json::Json;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::support::{Answer, Node};
+use super::support::{Answer, Endpoint, Node};
 
-fn patch(node: &Node, topic: &str, headers: &[(&str, &str)], changes: &str) -> Answer {
+fn patch(node: &Endpoint, topic: &str, headers: &[(&str, &str)], changes: &str) -> Answer {
     node.call("PATCH", &format!("/v1/topics/{topic}"), headers, changes.as_bytes())
 }
 
@@ -38,7 +38,7 @@ fn a_patch_changes_what_it_names() {
 
 #[test]
 fn patches_that_cannot_be_applied_change_nothing() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     node.put("text", "21.5 C");
     node.put("json", "{}");
     for (topic, headers, changes, status, problem) in [
@@ -156,7 +156,7 @@ proptest! {
 
 #[test]
 fn a_patch_with_create_makes_the_first_value() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let create = |headers: &[_], changes| patch(&node, "lamp?create=true", headers, changes).status;
     assert_eq!(create(&[("If-Match", "*")], "{}"), 404);
     assert_eq!(create(&[], r#"{"on":true,"gone":null}"#), 200);

@@ -2,7 +2,7 @@
 
 use banyan_testing::banyanctl::run_at;
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
 /// `null` is an ordinary JSON value: it can be published and is shown.
 #[test]
@@ -19,7 +19,7 @@ fn null_is_published_as_a_value() {
 /// A payload of another type is refused, and the error names the field to use instead.
 #[test]
 fn a_number_is_published_as_json() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let post = |body: &str| node.call("POST", "/v1/publish", &[], body.as_bytes());
     for body in [
         r#"{"topic":"t","retain":true,"payload": 21.5}"#,

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
 #[test]
 fn names_and_values_are_searched_ignoring_case() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for (topic, value) in [("a/Fern", "GRÜN"), ("a/fan", "grün"), ("b/fern", "dry")] {
         node.put(topic, value);
     }
@@ -75,7 +75,7 @@ fn page_ends_after_100_000_topics_and_a_stream_does_not() {
 
 #[test]
 fn conditions_select_records_and_changes() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for (topic, value) in [
         ("a", r#"{"t":31}"#),
         ("b", r#"{"t":2}"#),

@@ -1,11 +1,11 @@
 //! The header `Banyan-Timestamp`.
 
-use super::support::Node;
+use super::support::Endpoint;
 
 /// Seconds, milliseconds, microseconds or nanoseconds: the unit is inferred from the magnitude.
 #[test]
 fn timestamp_unit_is_inferred_from_magnitude() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for (at, timestamp) in ["1700000000", "1700000000000", "1700000000000000", "1700000000000000000"]
         .iter()
         .enumerate()

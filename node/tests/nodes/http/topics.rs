@@ -1,6 +1,6 @@
 //! Reading one topic: payload, record view, entity tags, consistency.
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
 #[test]
 fn payload_is_returned_with_its_headers() {
@@ -38,7 +38,7 @@ fn payload_is_returned_with_its_headers() {
 
 #[test]
 fn the_record_view_has_every_field() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let headers = [
         ("Content-Type", "application/json"),
         ("Banyan-User-Property", "a=b"),
@@ -96,7 +96,7 @@ fn unchanged_value_returns_not_modified() {
 /// RFC 9110 §13.2.2: `If-Match` is evaluated first, also for reads.
 #[test]
 fn read_can_require_minimum_revision() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let revision = node.put("t", "x");
     let newer = format!("\"{}\"", revision + 1);
     let current = format!("\"{revision}\"");
@@ -119,7 +119,7 @@ fn read_can_require_minimum_revision() {
 /// Paths without entity tags refuse requests with a condition on one.
 #[test]
 fn unsupported_conditions_are_refused() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     node.put("t", "x");
     let tag = [("If-Match", "\"1\"")];
     for (method, path, body) in [
@@ -156,7 +156,7 @@ fn content_length_is_correct() {
 
 #[test]
 fn missing_topic_and_unknown_path_return_different_errors() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     node.put("a/b", "x");
     node.get("/v1/topics/a").is_problem(404, "topic-not-found");
     node.get("/v1/topics/a/b/c").is_problem(404, "topic-not-found");
@@ -168,7 +168,7 @@ fn missing_topic_and_unknown_path_return_different_errors() {
 
 #[test]
 fn unknown_and_contradictory_parameters_are_refused() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for path in [
         "/v1/topics/a?vew=record",
         "/v1/topics/a?view=xml",
@@ -184,7 +184,7 @@ fn unknown_and_contradictory_parameters_are_refused() {
 
 #[test]
 fn reads_report_their_freshness() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let revision = node.put("t", "x");
     let local = node.get("/v1/topics/t?consistency=local");
     assert_eq!(local.text(), "x");

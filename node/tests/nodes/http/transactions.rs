@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::support::{Answer, Node};
+use super::support::{Answer, Endpoint, Node};
 
 fn transact(node: &Node, request: &Value) -> Answer {
     node.call("POST", "/v1/transactions", &[], request.to_string().as_bytes())
@@ -186,7 +186,7 @@ fn a_bulk_delete_that_would_keep_too_many_topics_is_refused() {
 
 #[test]
 fn a_bulk_delete_keeps_changed_topics_and_can_be_undone() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for topic in ["t/1", "t/2", "t/3", "t/1"] {
         node.put(topic, "new");
     }

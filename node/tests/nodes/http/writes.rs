@@ -1,6 +1,6 @@
 //! Writing and deleting: outcomes, conditions, limits.
 
-use super::support::Node;
+use super::support::{Endpoint, Node};
 
 #[test]
 fn put_creates_replaces_and_deduplicates() {
@@ -28,7 +28,7 @@ fn put_creates_replaces_and_deduplicates() {
 
 #[test]
 fn conditions_are_evaluated_at_commit() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let put = |headers: &[(&str, &str)], body: &str| node.call("PUT", "/v1/topics/t", headers, body.as_bytes());
     let missing = put(&[("If-Match", "*")], "a");
     missing.is_problem(412, "condition-failed");
@@ -62,7 +62,7 @@ fn conditions_are_evaluated_at_commit() {
 /// RFC 9110 §13.1.1: any of the tags may match. §5.6.1.2: elements may be empty.
 #[test]
 fn write_accepts_several_entity_tags() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let put = |tags: &str| node.call("PUT", "/v1/topics/t", &[("If-Match", tags)], b"x");
     let first = node.put("t", "a");
     let second = put(&format!("\"{first}\",")).json()["revision"].as_u64().unwrap();
@@ -78,7 +78,7 @@ fn write_accepts_several_entity_tags() {
 /// `curl -X PUT -d 21.5 URL`
 #[test]
 fn default_content_type_of_curl_is_not_stored() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let form = [("Content-Type", "application/x-www-form-urlencoded")];
     assert_eq!(node.call("PUT", "/v1/topics/t", &form, b"21.5").status, 201);
     let record = node.get("/v1/topics/t?view=record").json();
@@ -92,7 +92,7 @@ fn default_content_type_of_curl_is_not_stored() {
 
 #[test]
 fn invalid_writes_are_refused() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let put = |path: &str, headers: &[(&str, &str)], body: &[u8]| node.call("PUT", path, headers, body);
     put("/v1/topics/t", &[], b"").is_problem(400, "empty-payload");
     put("/v1/topics/$SYS/x", &[], b"x").is_problem(403, "reserved-topic");
@@ -158,7 +158,7 @@ fn delete_by_filter_uses_one_revision() {
 
 #[test]
 fn messages_are_published_in_order() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let post = |body: &str| node.call("POST", "/v1/publish", &[], body.as_bytes());
     let event = post(r#"{"topic":"e","payload":"hello"}"#);
     assert_eq!((event.status, event.json()), (200, serde_json::json!({"revision": 1})));

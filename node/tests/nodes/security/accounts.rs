@@ -4,12 +4,16 @@ use banyan_testing::client::{ANSWER_TIMEOUT, Client};
 use banyan_testing::wait::until;
 use serde_json::{Value, json};
 
-use super::{ADMIN, By, PASSWORD, add_token, add_user, ask, delete, enforce, get, login, put, secured, set_role};
+use super::{
+    ADMIN, By, PASSWORD, add_token, add_user, ask, delete, enforce, get, login, put, secured, secured_in_memory,
+    set_role,
+};
+use crate::endpoint::Endpoint;
 use crate::in_process::Node;
 
 #[test]
 fn nothing_changes_until_the_rules_are_switched_on() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let wrong = By::Token("whatever");
     for by in [By::Nobody, wrong] {
         put(&node, by, "/v1/topics/a", &json!("1")).ok();
@@ -70,7 +74,7 @@ fn observation_shows_what_would_be_refused() {
 
 #[test]
 fn administrators_cannot_lock_themselves_out() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let enforce_now = json!({ "mode": "enforce" });
     let refused = put(&node, By::Nobody, "/v1/security", &enforce_now).problem(409);
     assert_eq!(refused.0, "last-administrator");
@@ -95,7 +99,7 @@ fn administrators_cannot_lock_themselves_out() {
 
 #[test]
 fn security_needs_an_administrator_as_soon_as_there_is_one() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     let admin = json!({ "roles": ["admin"], "password": PASSWORD });
     put(&node, By::Nobody, "/v1/security/users/admin", &admin).ok();
     let (name, _) = put(&node, By::Nobody, "/v1/security/roles/r", &json!({ "rules": [] })).problem(401);
@@ -106,7 +110,7 @@ fn security_needs_an_administrator_as_soon_as_there_is_one() {
 
 #[test]
 fn wrong_accounts_are_explained() {
-    let node = secured();
+    let node = secured_in_memory();
     let long = "x".repeat(70_000);
     let refusals = [
         (
@@ -176,7 +180,7 @@ fn accounts_are_shown_without_secrets() {
 
 #[test]
 fn lists_of_accounts_have_pages() {
-    let node = secured();
+    let node = secured_in_memory();
     for name in ["a", "b", "c"] {
         set_role(&node, name, &[]);
     }
@@ -202,7 +206,7 @@ fn lists_of_accounts_have_pages() {
 
 #[test]
 fn concurrent_changes_are_noticed() {
-    let node = secured();
+    let node = secured_in_memory();
     add_user(&node, "ann", &[]);
     let path = "/v1/security/users/ann";
     let tag = get(&node, ADMIN, path).headers["etag"].to_str().unwrap().to_owned();
@@ -214,7 +218,7 @@ fn concurrent_changes_are_noticed() {
 
 #[test]
 fn users_change_their_own_passwords() {
-    let node = secured();
+    let node = secured_in_memory();
     add_user(&node, "ann", &[]);
     let me = get(&node, By::User("ann"), "/v1/security/me").ok().json();
     assert_eq!((&me["user"], &me["token"]), (&json!("ann"), &json!(null)));
@@ -233,7 +237,7 @@ fn users_change_their_own_passwords() {
 
 #[test]
 fn checks_name_the_deciding_rule() {
-    let node = secured();
+    let node = secured_in_memory();
     add_user(
         &node,
         "app",

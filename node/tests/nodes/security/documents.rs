@@ -4,34 +4,35 @@ use banyan_testing::cluster::READY_TIMEOUT;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
-use super::{ADMIN, Answer, By, add_token, add_user, ask, get, put, secured, set_role};
+use super::{ADMIN, Answer, By, add_token, add_user, ask, get, put, secured, secured_in_memory, set_role};
+use crate::endpoint::Endpoint;
 use crate::in_process::Node;
 
-fn post(node: &Node, by: By<'_>, rest: &str, body: &Value) -> Answer {
+fn post(node: &Endpoint, by: By<'_>, rest: &str, body: &Value) -> Answer {
     ask(node, by, "POST", &format!("/couch/home/{rest}"), &[], body).ok()
 }
 
-/// A node with conflicts in `home/hall/lamp` and `home/safe/code`, and a token of a user that has the hall.
-fn house() -> (Node, String) {
-    let node = secured();
+/// Makes conflicts in `home/hall/lamp` and `home/safe/code`, and returns a token of a user that has the hall.
+fn house(node: &Endpoint) -> String {
     add_user(
-        &node,
+        node,
         "guest",
         &["allow read,write home/hall/#", "allow write home/box/#"],
     );
-    put(&node, ADMIN, "/couch/home", &json!({})).ok();
+    put(node, ADMIN, "/couch/home", &json!({})).ok();
     for rev in ["1-a", "1-b"] {
         let docs =
             ["safe/code", "hall/lamp"].map(|id| json!({"_id": id, "_rev": rev, "_attachments": {"a": {"data": ""}}}));
-        post(&node, ADMIN, "_bulk_docs", &json!({"docs": docs, "new_edits": false}));
+        post(node, ADMIN, "_bulk_docs", &json!({"docs": docs, "new_edits": false}));
     }
-    let (_, token) = add_token(&node, "guest", json!({"rules": ["allow admin"]}));
-    (node, token)
+    let (_, token) = add_token(node, "guest", json!({"rules": ["allow admin"]}));
+    token
 }
 
 #[test]
 fn unreadable_ids_answer_like_unknown_ones() {
-    let (node, token) = house();
+    let node = secured_in_memory();
+    let token = house(&node);
     let guest = By::Token(&token);
     let answers = |name: &str| {
         let (id, url) = (format!("safe/{name}"), format!("/couch/home/safe%2F{name}"));
@@ -64,7 +65,8 @@ fn unreadable_ids_answer_like_unknown_ones() {
 
 #[test]
 fn edit_needs_read_and_write_and_is_refused_by_itself() {
-    let (node, token) = house();
+    let node = secured_in_memory();
+    let token = house(&node);
     let docs = ["safe/x", "hall/x", "box/x"].map(|id| json!({"_id": id, "_rev": "1-a"}));
     let refused = post(
         &node,
@@ -82,7 +84,8 @@ fn edit_needs_read_and_write_and_is_refused_by_itself() {
 
 #[test]
 fn checkpoints_belong_to_their_user_and_need_a_right_to_write() {
-    let (node, token) = house();
+    let node = secured_in_memory();
+    let token = house(&node);
     let (_, reader) = add_token(&node, "guest", json!({"rules": ["allow read #"]}));
     let write = |by| put(&node, by, "/couch/home/_local/x", &json!({})).json()["error"].take();
     let errors = [
@@ -101,7 +104,8 @@ fn checkpoints_belong_to_their_user_and_need_a_right_to_write() {
 
 #[test]
 fn copy_has_the_attachments_and_needs_the_rights_of_an_edit() {
-    let (node, token) = house();
+    let node = secured_in_memory();
+    let token = house(&node);
     let guest = By::Token(&token);
     let copy = |by, to: &str| {
         ask(
@@ -127,7 +131,8 @@ fn copy_has_the_attachments_and_needs_the_rights_of_an_edit() {
 
 #[test]
 fn local_documents_are_shared_on_request_and_checkpoints_never() {
-    let (node, token) = house();
+    let node = secured_in_memory();
+    let token = house(&node);
     let (_, reader) = add_token(&node, "guest", json!({"rules": ["allow read #"]}));
     let clients = [ADMIN, By::Token(&token), By::Token(&reader)];
     let url = |id: &str| format!("/couch/home/_local/{id}");
@@ -151,7 +156,8 @@ fn local_documents_are_shared_on_request_and_checkpoints_never() {
 
 #[test]
 fn feed_starts_again_when_rights_change() {
-    let (node, token) = house();
+    let node = secured_in_memory();
+    let token = house(&node);
     let changes = |query: &str| get(&node, By::Token(&token), &format!("/couch/home/_changes?{query}")).ok();
     let since = format!("since={}", changes("").json()["last_seq"].as_str().unwrap());
     assert_eq!(changes(&since).json()["results"], json!([]));
@@ -161,7 +167,8 @@ fn feed_starts_again_when_rights_change() {
 
 #[test]
 fn invitation_links_a_cluster_with_a_token_for_one_database() {
-    let ((host, _), partner) = (house(), Node::start());
+    let (host, partner) = (secured(), Node::start());
+    house(&host);
     let [host_url, partner_url] = [&host, &partner].map(|node| format!("http://{}", node.server().http_addresses()[0]));
     let (_, admin) = add_token(&host, "admin", json!({"rules": ["allow admin"]}));
     let run = |url: &str, line: String| {
@@ -203,10 +210,9 @@ fn invitation_links_a_cluster_with_a_token_for_one_database() {
 
 #[test]
 fn only_readers_of_the_database_see_which_documents_a_job_could_not_copy() {
-    let ((host, _), partner) = (
-        house(),
-        Node::start_with(|settings| settings.packet_bytes_max = 32 * 1024),
-    );
+    let host = secured();
+    house(&host);
+    let partner = Node::start_with(|settings| settings.packet_bytes_max = 32 * 1024);
     add_user(&host, "watcher", &["allow monitor"]);
     put(&partner, By::Nobody, "/couch/home", &json!({})).ok();
     put(&host, ADMIN, "/v1/topics/home/safe/plans", &"x".repeat(40_000).into()).ok();

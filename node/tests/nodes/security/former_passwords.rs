@@ -6,8 +6,8 @@ use banyan_testing::client::ANSWER_TIMEOUT;
 use banyan_testing::wait::until;
 use serde_json::{Value, json};
 
-use super::{ADMIN, By, PASSWORD, ask, basic, get, put, secured};
-use crate::in_process::Node;
+use super::{ADMIN, By, PASSWORD, ask, basic, get, put, secured, secured_in_memory};
+use crate::endpoint::Endpoint;
 
 const USER: &str = "/v1/security/users/ana";
 /// Mosquitto's hash of `secret`.
@@ -20,7 +20,7 @@ fn password(text: &str) -> Value {
 
 /// Sends `user` with `unless_replaced`, and returns whether it was refused without a change.
 #[track_caller]
-fn is_replaced(node: &Node, user: &Value) -> bool {
+fn is_replaced(node: &Endpoint, user: &Value) -> bool {
     let before = get(node, ADMIN, USER).text;
     let answer = put(node, ADMIN, &format!("{USER}?unless_replaced=true"), user);
     if answer.status != 200 {
@@ -30,14 +30,14 @@ fn is_replaced(node: &Node, user: &Value) -> bool {
     answer.status != 200
 }
 
-fn logs_in(node: &Node, password: &str) -> bool {
+fn logs_in(node: &Endpoint, password: &str) -> bool {
     let headers = [("authorization", &*basic("ana", password))];
     ask(node, By::Nobody, "GET", "/v1/security/me", &headers, &Value::Null).status == 200
 }
 
 #[test]
 fn a_password_stays_replaced_whichever_route_has_replaced_it() {
-    let node = secured();
+    let node = secured_in_memory();
     let generated = generate_password(&SystemRandom);
     for text in [&generated, &generated, PASSWORD, PASSWORD] {
         assert!(!is_replaced(&node, &password(text)), "new or current");
@@ -59,7 +59,7 @@ fn a_password_stays_replaced_whichever_route_has_replaced_it() {
 
 #[test]
 fn an_imported_hash_is_replaced_only_by_another_password() {
-    let node = secured();
+    let node = secured_in_memory();
     let imported = json!({ "password_hash": IMPORTED });
     assert!(!is_replaced(&node, &imported) && !is_replaced(&node, &imported));
     assert!(logs_in(&node, "secret"));

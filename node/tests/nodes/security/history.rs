@@ -6,11 +6,11 @@ use banyan_testing::wait::until;
 use serde_json::json;
 
 use super::clients::with_will;
-use super::{ADMIN, By, add_user, ask, delete, get, login, put, secured, set_role};
+use super::{ADMIN, By, add_user, ask, delete, get, login, put, secured, secured_in_memory, set_role};
 
 #[test]
 fn no_answer_has_the_past_of_an_unreadable_topic() {
-    let (node, app) = (secured(), By::User("app"));
+    let (node, app) = (secured_in_memory(), By::User("app"));
     add_user(&node, "app", &["allow read,write plant/#"]);
     put(&node, ADMIN, "/v1/histories/all?force=true", &json!({ "filter": "#" })).ok();
     let paths = ["hidden/a", "hidden/b", "plant/a", "secret"].map(|topic| format!("/v1/topics/{topic}"));

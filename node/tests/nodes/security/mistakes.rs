@@ -8,12 +8,14 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::wait;
 use serde_json::{Value, json};
 
-use super::{ADMIN, By, Node, PASSWORD, add_token, add_user, ask, basic, enforce, get, login, put, secured, set_role};
+use super::{
+    ADMIN, By, Node, PASSWORD, add_token, add_user, ask, basic, enforce, get, login, put, secured_in_memory, set_role,
+};
 
 /// apache/couchdb#1490, emqx/emqx#9217
 #[test]
 fn an_empty_list_permits_nothing() {
-    let node = secured();
+    let node = secured_in_memory();
     put(&node, ADMIN, "/v1/topics/a", &json!("1")).ok();
     add_user(&node, "ann", &["allow read #"]);
     let (_, nothing) = add_token(&node, "ann", json!({ "rules": [] }));
@@ -50,7 +52,7 @@ fn every_node_knows_new_credentials_at_once() {
 /// robertjbass/spindb#237
 #[test]
 fn a_probe_with_an_old_password_locks_nobody_out() {
-    let node = secured();
+    let node = secured_in_memory();
     add_user(&node, "ann", &["allow read #"]);
     let old = basic("ann", "old password");
     for _ in 0..50 {

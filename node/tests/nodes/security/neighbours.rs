@@ -4,11 +4,11 @@ use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, SubscribeOptions};
 use serde_json::json;
 
-use super::{ADMIN, By, add_token, add_user, get, login, put, secured};
+use super::{ADMIN, By, add_token, add_user, get, login, put, secured, secured_in_memory};
 
 #[test]
 fn unfinished_lists_end_only_the_cursors_of_their_user() {
-    let node = secured();
+    let node = secured_in_memory();
     let first_page = |user: &str| {
         for topic in ["1", "2"] {
             put(
@@ -63,7 +63,7 @@ fn a_reader_can_be_kept_out_of_groups() {
 
 #[test]
 fn a_feed_under_many_rules_has_exactly_the_readable_changes() {
-    let node = secured();
+    let node = secured_in_memory();
     let rules = Vec::from_iter((0..200).map(|number| format!("allow read r/+/{number}")));
     add_user(&node, "a", &Vec::from_iter(rules.iter().map(String::as_str)));
     for topic in ["r/x/7", "r/x/200", "r/7", "r/y/199"] {

@@ -2,13 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::{ADMIN, By, Node, add_token, add_user, ask, delete, get, put, secured, set_role};
+use super::{ADMIN, By, add_token, add_user, ask, delete, get, put, secured_in_memory, set_role};
+use crate::endpoint::Endpoint;
 
 const ANN: By<'static> = By::User("ann");
 
 /// A node with the topics `a/1`, `a/2`, `b/1` and `b/2`, where `ann` may read and write some of them.
-fn stocked() -> Node {
-    let node = secured();
+fn stocked() -> Endpoint {
+    let node = secured_in_memory();
     for topic in ["a/1", "a/2", "b/1", "b/2"] {
         put(&node, ADMIN, &format!("/v1/topics/{topic}"), &json!("x")).ok();
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{ADMIN, By, PASSWORD, add_user, basic, get, put, secured, set_role};
+use super::{ADMIN, By, PASSWORD, add_user, basic, get, put, secured, secured_in_memory, set_role};
+use crate::endpoint::Endpoint;
 use crate::in_process::Node;
 
 /// The lines of a stream of the user `app`. It fails before the first heartbeat of a feed.
@@ -17,7 +18,7 @@ fn lines(node: &Node, path: &str) -> impl Iterator<Item = Value> + use<> {
     lines.map(|line| line.unwrap().parse().unwrap())
 }
 
-fn write_both(node: &Node) {
+fn write_both(node: &Endpoint) {
     for path in ["/v1/topics/office/1", "/v1/topics/plant/1"] {
         put(node, ADMIN, path, &json!("secret")).ok();
     }
@@ -25,7 +26,7 @@ fn write_both(node: &Node) {
 
 #[test]
 fn search_examines_only_readable_topics() {
-    let node = secured();
+    let node = secured_in_memory();
     add_user(&node, "app", &["allow read plant/#"]);
     write_both(&node);
     let page = get(&node, By::User("app"), "/v1/topics?value_contains=secret").json();

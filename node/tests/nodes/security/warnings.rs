@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::program::Shell;
-use super::{ADMIN, PASSWORD, get, put, secured};
+use super::{ADMIN, PASSWORD, get, put, secured, secured_in_memory};
 
 #[test]
 fn answers_have_the_right_spelling() {
-    let node = secured();
+    let node = secured_in_memory();
     let set = |rule: &str| {
         put(&node, ADMIN, "/v1/security/roles/r", &json!({ "rules": [rule] }))
             .ok()

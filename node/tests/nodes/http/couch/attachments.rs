@@ -43,7 +43,7 @@ fn attachment_stays_through_edits_until_a_value_replaces_it() {
 
 #[test]
 fn type_of_an_attachment_may_have_letters_beyond_ascii() {
-    let node = home();
+    let node = home_in_memory();
     let note = json!({"content_type": "text/plain; name=Köln", "data": encode_base64(b"on")});
     node.edit("home/note", &json!({"_attachments": {"a": note}}));
     assert_eq!(node.get("/couch/home/note/a").body, b"on");

@@ -76,7 +76,7 @@ fn operator_restores_or_dismisses_an_edit_while_the_device_writes() {
 
 #[test]
 fn cached_record_shows_a_new_conflict() {
-    let (node, record) = (home(), "/v1/topics/home/lamp?view=record");
+    let (node, record) = (home_in_memory(), "/v1/topics/home/lamp?view=record");
     node.put("home/lamp", "device");
     let tag = format!("\"{}.record\"", node.get(record).json()["revision"]);
     node.push(&json!([{"_id": "lamp", "_rev": "1-0"}]));
@@ -86,7 +86,7 @@ fn cached_record_shows_a_new_conflict() {
 
 #[test]
 fn conflicts_are_listed_in_pages() {
-    let node = home();
+    let node = home_in_memory();
     for rev in ["1-a", "1-b"] {
         node.push(
             &["a", "b", "c"]

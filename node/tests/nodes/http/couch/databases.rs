@@ -31,7 +31,7 @@ fn existing_topics_are_documents_of_every_subtree_above_them() {
 
 #[test]
 fn drop_keeps_topics_and_delete_does_not() {
-    let node = home();
+    let node = home_in_memory();
     let rev = node.edit("home/lamp", &json!({"on": true}));
     let seq = node.couch("home")["update_seq"].take();
     node.send_json("DELETE", "/v1/sync/databases/home", &json!({})).ok();
@@ -50,7 +50,7 @@ fn drop_keeps_topics_and_delete_does_not() {
 
 #[test]
 fn skipped_topics_are_not_documents() {
-    let node = home();
+    let node = home_in_memory();
     node.put("home/hall/debug", "1");
     let count = || node.couch("home")["doc_count"].take();
     assert_eq!(count(), 1);
@@ -72,7 +72,7 @@ fn skipped_topics_are_not_documents() {
 
 #[test]
 fn digest_depends_on_live_branches_and_not_on_the_name() {
-    let node = home();
+    let node = home_in_memory();
     let digests = || ["a", "b"].map(|name| node.couch(&format!("home%2F{name}?digest=true"))["digest"].take());
     node.push(&json!([{"_id": "a/x", "_rev": "1-b"}, {"_id": "b/x", "_rev": "1-b"}, {"_id": "a/y", "_rev": "1-a", "_deleted": true}]));
     assert_eq!(digests()[0], digests()[1]);

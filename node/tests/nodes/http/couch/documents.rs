@@ -34,7 +34,7 @@ fn edits_need_the_current_revision_and_reach_subscribers() {
 
 #[test]
 fn each_document_of_a_bulk_is_refused_by_itself() {
-    let node = home();
+    let node = home_in_memory();
     let mut documents: Vec<_> = (0..1_000)
         .map(|number| json!({"_id": number.to_string(), "_rev": "1-a"}))
         .collect();
@@ -60,7 +60,7 @@ fn each_document_of_a_bulk_is_refused_by_itself() {
 
 #[test]
 fn local_documents_have_versions_and_no_topic() {
-    let node = home();
+    let node = home_in_memory();
     assert_eq!(node.edit("home/_local/a%2Fb", &json!({"n": 1})), "0-1");
     node.couch_call("PUT", "home/_local/a%2Fb", &json!({}))
         .is_error(409, "conflict");
@@ -78,7 +78,7 @@ fn local_documents_have_versions_and_no_topic() {
 
 #[test]
 fn successors_of_the_highest_generation_replicate() {
-    let (a, b) = (home(), home());
+    let (a, b) = (home_in_memory(), home_in_memory());
     let is_accepted =
         |id: &str, generation: u64| a.push(&json!([{"_id": id, "_rev": format!("{generation}-a")}])) == json!([]);
     let highest = (0..53).rev().fold(0, |accepted, bit| {
@@ -102,7 +102,7 @@ fn successors_of_the_highest_generation_replicate() {
 
 #[test]
 fn json_that_other_parsers_refuse_is_offered_as_text() {
-    let (a, b) = (home(), home());
+    let (a, b) = (home_in_memory(), home_in_memory());
     for (id, payload) in [r#"{"t":"cut \ud83d"}"#, r#"{"t":[{"\ude00":1}]}"#, r#"{"t":1e400}"#]
         .into_iter()
         .enumerate()
@@ -123,7 +123,7 @@ fn json_that_other_parsers_refuse_is_offered_as_text() {
 
 #[test]
 fn revision_is_found_by_the_name_that_couchdb_gives_it() {
-    let node = home();
+    let node = home_in_memory();
     for (rev, alias) in [("z".repeat(16), "7a".repeat(16)), ("A".repeat(32), "a".repeat(32))] {
         let (id, rev, alias) = (&rev[..1], format!("1-{rev}"), format!("1-{alias}"));
         node.push(&json!([{"_id": id, "_rev": rev}]));
@@ -137,7 +137,7 @@ fn revision_is_found_by_the_name_that_couchdb_gives_it() {
 
 #[test]
 fn statuses_and_names_of_errors_are_those_of_couchdb() {
-    let node = home();
+    let node = home_in_memory();
     node.get("/couch/home/_x").is_error(404, "not_found");
     let put = |rest, body| node.couch_call("PUT", rest, &body);
     assert_eq!(put("home/a", json!({"_deleted": true})).status, 200);

@@ -73,7 +73,7 @@ fn value_that_waits_for_its_pace_is_offered_later() {
 
 #[test]
 fn filters_select_documents_and_deletions_pass_selectors() {
-    let node = home();
+    let node = home_in_memory();
     for (id, on) in [
         ("a%2Flamp", true),
         ("a%2Ffan", false),
@@ -108,7 +108,7 @@ fn filters_select_documents_and_deletions_pass_selectors() {
 
 #[test]
 fn selector_tests_each_branch_and_fields_shorten_documents() {
-    let node = home();
+    let node = home_in_memory();
     let branch = |rev, room| json!({"_id": "lamp", "_rev": rev, "room": {"name": room, "floor": 1}, "on": true});
     node.push(&json!([branch("1-a", "hall"), branch("1-b", "Kitchen")]));
     let select = |query: &str, body| {
@@ -146,7 +146,7 @@ fn parameters_mean_what_they_do_in_couchdb() {
 
 #[test]
 fn number_of_ids_is_limited() {
-    let node = home();
+    let node = home_in_memory();
     let post = |ids: Vec<&str>| node.couch_call("POST", "home/_changes?filter=_doc_ids", &json!({"doc_ids": ids}));
     post(vec!["a,\",b"; 100_000]).ok();
     assert_eq!(post(vec!["a"; 100_001]).status, 413);

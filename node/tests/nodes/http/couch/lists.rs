@@ -51,7 +51,7 @@ fn ranges_and_order_are_those_of_the_ids() {
 
 #[test]
 fn pages_contain_each_id_once() {
-    let node = home();
+    let node = home_in_memory();
     let ends = ["", " 2", "/lamp", "+", "$", "%2B", "\t"];
     let mut expected: Vec<_> = (0..100)
         .flat_map(|number| ends.map(|end| format!("room{number}{end}")))
@@ -71,7 +71,7 @@ fn pages_contain_each_id_once() {
 
 #[test]
 fn options_count_in_the_body_and_the_url_overrides_them() {
-    let node = home();
+    let node = home_in_memory();
     node.put_all(
         ["a", "b", "c", "d"].map(|id| format!("home/{id}")).into_iter(),
         r#"{"n":1}"#,
@@ -106,7 +106,7 @@ fn options_count_in_the_body_and_the_url_overrides_them() {
 
 #[test]
 fn each_row_has_a_line_of_its_own() {
-    let node = home();
+    let node = home_in_memory();
     node.put_all(["home/a", "home/b"].map(String::from).into_iter(), "{\"n\":[1,\r\n2]}");
     for (rest, body) in [
         ("_changes?include_docs=true", "{}"),

@@ -107,7 +107,7 @@ Content-Type: application/json; error="true"
 
 #[test]
 fn revisions_for_a_former_instance_are_refused() {
-    let node = home();
+    let node = home_in_memory();
     let instance = || text(&node.couch("home")["instance_start_time"]).to_owned();
     let documents = json!({"docs": [{"_id": "lamp", "_rev": "5-a"}], "new_edits": false});
     let push = |instance| {

@@ -49,7 +49,7 @@ fn a_view_is_created_replaced_and_deleted() {
 
 #[test]
 fn mistakes_are_reported_with_their_place() {
-    let node = Node::start();
+    let node = Endpoint::in_memory();
     for (definition, place) in [
         (json!({ "key": "$" }), "definition: missing field `filter`"),
         (
