@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::task::{JoinHandle, JoinSet};
@@ -22,6 +23,12 @@ fn spawn_boxed(task: BoxFuture<'static, ()>) -> JoinHandle<()> {
     tokio::spawn(task)
 }
 
+/// The output of a long-lived task. It cannot be an error, which nobody would read.
+pub trait TaskOutput: 'static {}
+
+impl TaskOutput for () {}
+impl TaskOutput for ! {}
+
 /// The long-lived tasks of one part of a node. Dropping it aborts them.
 pub struct Tasks {
     running: Mutex<JoinSet<()>>,
@@ -39,9 +46,9 @@ impl Tasks {
         }
     }
 
-    /// Starts a task that must run until [`let_end`](Self::let_end) or [`abort`](Self::abort).
-    pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.supervise(name, Box::pin(task));
+    /// Starts a task that must run until [`let_end`](Self::let_end) or [`abort`](Self::abort). Its output is `()` or `!`.
+    pub fn spawn(&self, name: &'static str, task: impl Future<Output: TaskOutput> + Send + 'static) {
+        self.supervise(name, Box::pin(task.map(drop)));
     }
 
     /// Starts a task that returns when its work is done.

@@ -51,7 +51,6 @@ use banyan_runtime::tasks::Tasks;
 use banyan_runtime::trace::Telemetry;
 use banyan_security::{Authenticator, AuthenticatorSettings, Rules};
 use banyan_views::{ViewParts, Views};
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use self::clients::Clients;
@@ -318,64 +317,39 @@ impl Service {
         } = &*self.0;
         let enforcer = Arc::new(Enforcer::new(layers, &parts.authenticator, settings.drain_rate));
         tasks.spawn("rules", enforcer.follow_rules());
-        spawn_endless(
-            tasks,
-            "password checks",
-            Arc::clone(&parts.logins).follow_password_checks(),
-        );
-        spawn_endless(
-            tasks,
-            "password cache",
-            Arc::clone(&parts.logins).maintain_password_cache(),
-        );
-        spawn_endless(
-            tasks,
-            "outdated hashes",
-            Arc::clone(&parts.logins).replace_outdated_hashes(),
-        );
-        spawn_endless(
-            tasks,
+        tasks.spawn("password checks", Arc::clone(&parts.logins).follow_password_checks());
+        tasks.spawn("password cache", Arc::clone(&parts.logins).maintain_password_cache());
+        tasks.spawn("outdated hashes", Arc::clone(&parts.logins).replace_outdated_hashes());
+        tasks.spawn(
             "unstored messages",
             Arc::clone(&parts.events).report_unstored(layers.clone()),
         );
-        spawn_endless(tasks, "ended groups", Arc::clone(&parts.events).remove_ended_groups());
-        spawn_endless(
-            tasks,
+        tasks.spawn("ended groups", Arc::clone(&parts.events).remove_ended_groups());
+        tasks.spawn(
             "disconnects",
             Arc::clone(&settings.disconnects).keep_reporting(layers.alarms.clone()),
         );
-        spawn_endless(tasks, "groups", Arc::clone(&parts.groups).keep_watching());
-        spawn_endless(
-            tasks,
+        tasks.spawn("groups", Arc::clone(&parts.groups).keep_watching());
+        tasks.spawn(
             "unacknowledged messages",
             clients::unacknowledged::keep_bounding(layers.clone()),
         );
-        spawn_endless(
-            tasks,
-            "load statistics",
-            Arc::clone(&parts.load_statistics).keep_recording(),
-        );
+        tasks.spawn("load statistics", Arc::clone(&parts.load_statistics).keep_recording());
         tasks.spawn("documents", Arc::clone(&parts.documents).wake_readers());
-        spawn_endless(tasks, "job placement", Arc::clone(scheduler).keep_spreading());
-        spawn_endless(tasks, "alerts", Arc::clone(&parts.alerts).keep_running());
-        spawn_endless(
-            tasks,
-            "alarms of drops",
-            health::accounting::keep_watching(layers.clone()),
-        );
-        spawn_endless(tasks, "alarms of jobs", Arc::clone(scheduler).keep_watching());
-        spawn_endless(
-            tasks,
+        tasks.spawn("job placement", Arc::clone(scheduler).keep_spreading());
+        tasks.spawn("alerts", Arc::clone(&parts.alerts).keep_running());
+        tasks.spawn("alarms of drops", health::accounting::keep_watching(layers.clone()));
+        tasks.spawn("alarms of jobs", Arc::clone(scheduler).keep_watching());
+        tasks.spawn(
             "counts of sinks",
             Arc::clone(&parts.sinks).keep_counting(Arc::clone(&parts.groups)),
         );
-        spawn_endless(tasks, "alarm of keep rules", parts.keeps.clone().keep_watching());
-        spawn_endless(
-            tasks,
+        tasks.spawn("alarm of keep rules", parts.keeps.clone().keep_watching());
+        tasks.spawn(
             "notice of histories",
             read::past::shortfall::keep_watching(layers.clone()),
         );
-        spawn_endless(tasks, "memory", Arc::clone(&parts.memory).keep_bounding());
+        tasks.spawn("memory", Arc::clone(&parts.memory).keep_bounding());
         tasks.spawn("views", Arc::clone(&parts.views).run());
         tasks.spawn_finite(Arc::clone(&parts.readiness).await_indexes());
     }
@@ -587,10 +561,6 @@ impl LocalNode for Service {
     fn postpone_report(&self, sink: &Sink, report: ChangeSink) -> bool {
         self.sinks().postpone(sink, report)
     }
-}
-
-fn spawn_endless(tasks: &Tasks, name: &'static str, task: impl Future<Output = !> + Send + 'static) {
-    tasks.spawn(name, task.map(drop));
 }
 
 fn new_authenticator(settings: &ServiceSettings, layers: &Layers, keys: &IssuerKeys) -> Authenticator {

@@ -85,8 +85,8 @@ impl IssuerKeys {
         }))
     }
 
-    /// Renews all keys with `fetch` at regular times, while this node leads; never returns.
-    pub async fn follow(self, fetch: FetchKeys) {
+    /// Renews all keys with `fetch` at regular times, while this node leads.
+    pub async fn follow(self, fetch: FetchKeys) -> ! {
         let fetch = Arc::new(fetch);
         let _ = self.0.fetch.set(Arc::downgrade(&fetch));
         let mut due = Instant::now();

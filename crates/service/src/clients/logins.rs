@@ -151,8 +151,8 @@ impl Logins {
         }
     }
 
-    /// Lets logins use `call` from now on. The result raises the alarm while a service fails; it never returns.
-    pub fn call_services(&self, call: CallService) -> impl Future<Output = ()> + use<> {
+    /// Lets logins use `call` from now on. The result raises the alarm while a service fails.
+    pub fn call_services(&self, call: CallService) -> impl Future<Output = !> + use<> {
         let call = Arc::new(call);
         let services = self.authenticator.services().clone();
         let alarms = self.alarms.clone();
