@@ -201,6 +201,18 @@ pub(super) fn published(client: &mut Client) -> Publish {
 /// Verifies everything in a cluster whose node 0 was started on the [written](write) data. Consumes the queued
 /// messages.
 pub fn check(cluster: &Cluster) {
+    // A feed from revision 0 includes the deletions too.
+    let (status, body) = cluster
+        .get(0, "/v1/changes?filter=old/deleted/%23&since=0.0")
+        .expect("an answer");
+    assert_eq!(status, 200, "{body}");
+    let changes: ChangesPage = serde_json::from_str(&body).expect("changes");
+    assert_eq!(changes.items.iter().filter(|item| item.deleted).count(), DELETED);
+    check_restored(cluster);
+}
+
+/// As [`check`], without the feed: a restored cluster refuses the revisions of the former one.
+pub(super) fn check_restored(cluster: &Cluster) {
     let address = cluster.mqtt(0);
     check_topics(cluster);
     check_properties(address);
@@ -212,14 +224,14 @@ pub fn check(cluster: &Cluster) {
             stamped(&format!("old/stamped/{number:03}"), "too late", LATER),
         );
     }
-    assert_eq!(topics(cluster, "old/stamped/#"), []);
+    assert_eq!(topics(cluster, 0, "old/stamped/#"), []);
     check_sessions(cluster);
 }
 
-/// Topics that match `filter`, with their payloads.
-fn topics(cluster: &Cluster, filter: &str) -> Vec<(String, String)> {
+/// The topics at `node` that match `filter`, with their payloads.
+pub(super) fn topics(cluster: &Cluster, node: usize, filter: &str) -> Vec<(String, String)> {
     let path = format!("/v1/topics?filter={}&limit=10000", filter.replace('#', "%23"));
-    let (status, body) = cluster.get(0, &path).expect("an answer");
+    let (status, body) = cluster.get(node, &path).expect("an answer");
     assert_eq!(status, 200, "{body}");
     let page: ListPage = serde_json::from_str(&body).expect("a list");
     let payload = |record: banyan_api::record::Record| {
@@ -230,33 +242,31 @@ fn topics(cluster: &Cluster, filter: &str) -> Vec<(String, String)> {
     page.items.into_iter().map(payload).collect()
 }
 
-fn check_topics(cluster: &Cluster) {
+/// Verifies the plain, rewritten and deleted values at `node`. Changes nothing.
+pub(super) fn check_values(cluster: &Cluster, node: usize) {
     let plain: Vec<_> = (0..PLAIN)
         .map(|number| (format!("old/plain/{number:03}"), format!("value {number}")))
         .collect();
-    assert_eq!(topics(cluster, "old/plain/#"), plain);
+    assert_eq!(topics(cluster, node, "old/plain/#"), plain);
     let rewritten: Vec<_> = (0..REWRITTEN)
         .map(|number| (format!("old/rewritten/{number:03}"), "third".to_owned()))
         .collect();
-    assert_eq!(topics(cluster, "old/rewritten/#"), rewritten);
-    assert_eq!(topics(cluster, "old/deleted/#"), []);
+    assert_eq!(topics(cluster, node, "old/rewritten/#"), rewritten);
+    assert_eq!(topics(cluster, node, "old/deleted/#"), []);
+}
+
+fn check_topics(cluster: &Cluster) {
+    check_values(cluster, 0);
     let late = [("old/expiry/late".to_owned(), "not for ever".to_owned())];
     banyan_testing::wait::until("end of what has expired", ANSWER_TIMEOUT, || {
-        (topics(cluster, "old/expiry/#") == late).then_some(())
+        (topics(cluster, 0, "old/expiry/#") == late).then_some(())
     });
-    // A feed from revision 0 includes the deletions too.
-    let (status, body) = cluster
-        .get(0, "/v1/changes?filter=old/deleted/%23&since=0.0")
-        .expect("an answer");
-    assert_eq!(status, 200, "{body}");
-    let changes: ChangesPage = serde_json::from_str(&body).expect("changes");
-    assert_eq!(changes.items.iter().filter(|item| item.deleted).count(), DELETED);
     banyan_testing::wait::until("will of the connected client", ANSWER_TIMEOUT, || {
-        (topics(cluster, "old/will/#") == [("old/will/now".to_owned(), "gone".to_owned())]).then_some(())
+        (topics(cluster, 0, "old/will/#") == [("old/will/now".to_owned(), "gone".to_owned())]).then_some(())
     });
 }
 
-fn check_properties(address: SocketAddr) {
+pub(super) fn check_properties(address: SocketAddr) {
     let mut reader = Client::connect_soon(address, &ConnectOptions::v5("reader"));
     reader
         .subscribe(&SubscribeOptions::new("old/properties"))
@@ -336,7 +346,7 @@ fn check_sessions(cluster: &Cluster) {
     receiving.send(&Packet::PubRel(released)).expect("a socket");
     await_ack(&mut receiving, |packet| matches!(packet, Packet::PubComp(_)));
     assert_eq!(
-        topics(cluster, "old/received"),
+        topics(cluster, 0, "old/received"),
         [("old/received".to_owned(), "once".to_owned())]
     );
 
@@ -344,7 +354,7 @@ fn check_sessions(cluster: &Cluster) {
     let kicked = ureq::delete(cluster.url(0, "/v1/sessions/will-late")).call();
     assert!(kicked.is_ok(), "{kicked:?}");
     banyan_testing::wait::until("the delayed will", ANSWER_TIMEOUT, || {
-        let found = topics(cluster, "old/will/late");
+        let found = topics(cluster, 0, "old/will/late");
         (found == [("old/will/late".to_owned(), "gone".to_owned())]).then_some(())
     });
 }

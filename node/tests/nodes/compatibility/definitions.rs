@@ -1,37 +1,42 @@
-//! The behaviour of the definitions that an earlier version has stored. Each check runs at that version, and after each step of an upgrade.
+//! The behaviour of the definitions that an earlier version has stored. Each check runs at that version, after the upgrade, and after
+//! a change of the definition.
 //!
-//! The tests here need a released program. [`meanings`](super::meanings) runs the same checks without one.
+//! The tests here need released programs. [`meanings`](super::meanings) runs the same checks on archives.
 //!
 //! ```text
-//! BANYAN_PROGRAM=…/banyan BANYAN_LEVEL=5 cargo test -p banyan-node --test nodes compatibility::definitions -- --ignored
+//! BANYAN_RELEASED=… cargo test --workspace --test nodes compatibility::definitions -- --ignored
 //! ```
 
-use std::path::PathBuf;
-
 use banyan_api::url::encode;
-use banyan_core::feature::{CHANGES_MEANINGS, FeatureLevel, HAS_SINKS, HAS_SYNC};
+use banyan_core::feature::FeatureLevel;
 use banyan_mqtt::packet::Packet;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::packets::event;
 use banyan_testing::ports::ReservedPort;
-use banyan_testing::{banyanctl, programs, wait};
+use banyan_testing::{programs, wait};
 use bytes::Bytes;
 use serde_json::{Value, json};
 use ureq::http::StatusCode;
 
+use super::archives::{self, RELEASED_LEVELS};
 use super::level_3::{ADMIN, basic, call};
+use super::releases::Release;
 use crate::listeners::certificates::{Authority, SERVER};
 use crate::sinks::hook::Hook;
 use crate::sinks::servers::{Database, HOST, behind, certificate_of};
 
+/// The highest level of version 0.4, which introduced sinks and policies.
+pub(super) const LEVEL_OF_0_4: u16 = 5;
+/// The highest level of version 0.5.
+pub(super) const LEVEL_OF_0_5: u16 = 6;
+
 /// One node behind a proxy that answers each webhook with success.
 pub(super) struct Upgrade {
     pub(super) cluster: Cluster,
-    /// The level of the earlier version.
+    /// The level at which the definitions are stored.
     level: u16,
-    is_released: bool,
-    /// Whether the earlier version is 0.4 or an older one.
+    /// Whether 0.4 or an older version stores them.
     is_of_0_4: bool,
     proxy: Hook,
     /// The authority of the setting `sync_ca`.
@@ -41,56 +46,52 @@ pub(super) struct Upgrade {
 }
 
 impl Upgrade {
-    /// Starts `program`, or else the current one at `level`.
-    pub(super) fn from(program: Option<PathBuf>, level: FeatureLevel) -> Self {
+    fn new(level: u16, is_of_0_4: bool) -> Self {
+        println!("level {level}");
         let (authority, folder) = (Authority::new("ours"), tempfile::tempdir().unwrap());
         let ca = authority.write(folder.path(), "ca.pem");
-        let upgrade = Self {
+        Self {
             cluster: Cluster::new(1, &[("sync_ca", ca.to_str().unwrap())]),
-            level: level.number(),
-            is_released: program.is_some(),
-            is_of_0_4: level < CHANGES_MEANINGS,
+            level,
+            is_of_0_4,
             proxy: Hook::start(),
             authority,
             has_administrator: false,
             _folder: folder,
-        };
-        upgrade.cluster.use_program(0, program.unwrap_or_else(programs::banyan));
-        upgrade.start(upgrade.level);
-        upgrade.await_level(upgrade.level);
+        }
+    }
+
+    /// Starts today's program on the definitions that the release of `level` has [stored](super::meanings::write).
+    pub(super) fn of_archive(level: u16) -> Self {
+        let upgrade = Self::new(level, level <= LEVEL_OF_0_4);
+        archives::unpack(&archives::path(level, "meanings"), &upgrade.cluster.data_dir(0));
+        upgrade.start(FeatureLevel::KNOWN.number());
         upgrade
     }
 
-    fn start(&self, level_max: u16) {
-        let (level_max, mut environment) = (level_max.to_string(), behind(self.proxy.as_proxy()));
+    /// Starts the program of `release` on an empty directory, and holds it at `level`.
+    fn of_release(release: &Release, level: u16) -> Self {
+        let upgrade = Self::new(level, release.level <= LEVEL_OF_0_4);
+        upgrade.cluster.use_program(0, &release.node);
+        upgrade.start(level);
+        upgrade
+    }
+
+    fn start(&self, level: u16) {
+        let (level_max, mut environment) = (level.to_string(), behind(self.proxy.as_proxy()));
         environment.push(("BANYAN_FEATURE_LEVEL_MAX", &level_max));
         self.cluster.spawn_in(0, &environment);
         self.cluster.wait_until_ready(0);
-    }
-
-    fn await_level(&self, level: u16) {
         wait::until(&format!("level {level}"), READY_TIMEOUT, || {
             (self.get("cluster")["members"][0]["feature_level"] == level).then_some(())
         });
-    }
-
-    /// Starts the current program on the same directory.
-    pub(super) fn restart(&self, level_max: u16) {
-        assert!(self.cluster.stop(0).success());
-        self.cluster.use_program(0, programs::banyan());
-        self.start(level_max);
-    }
-
-    pub(super) fn finish(&self) {
-        self.restart(FeatureLevel::KNOWN.number());
-        self.await_level(FeatureLevel::KNOWN.number());
     }
 
     /// Runs `check` with the number of each step. The last step is to `define` again, with a `true` that asks for an unrelated change.
     fn run(&self, define: impl Fn(bool), check: impl Fn(u64)) {
         define(false);
         check(1);
-        if self.level == HAS_SINKS.number() && !self.is_of_0_4 {
+        if self.level == LEVEL_OF_0_4 && !self.is_of_0_4 {
             // Only its reports show that 0.5 has run the sinks.
             wait::until("stored reports", READY_TIMEOUT, || {
                 let sinks = self.get("sinks");
@@ -98,18 +99,16 @@ impl Upgrade {
                 sinks["items"].as_array()?.iter().all(has_report).then_some(())
             });
         }
-        if self.is_released {
-            self.restart(self.level);
-        }
+        assert!(self.cluster.stop(0).success());
+        self.cluster.use_program(0, programs::banyan());
+        self.start(FeatureLevel::KNOWN.number());
         check(2);
-        self.finish();
-        check(3);
         define(true);
-        check(4);
+        check(3);
     }
 
     #[track_caller]
-    pub(super) fn call(&self, method: &str, path: &str, body: &Value) -> Value {
+    fn call(&self, method: &str, path: &str, body: &Value) -> Value {
         let login = Vec::from_iter(self.has_administrator.then(|| basic(ADMIN)));
         let body = if body.is_null() {
             String::new()
@@ -156,7 +155,7 @@ impl Upgrade {
             .unwrap_or_default();
         match shown["meaning"].as_str() {
             Some("0.4") => assert!(self.is_of_0_4 && warning.contains("as in version 0.4"), "{shown}"),
-            Some(_) => assert!(!self.is_of_0_4 && !self.is_released && warning.is_empty(), "{shown}"),
+            Some(_) => assert!(self.level > LEVEL_OF_0_5 && warning.is_empty(), "{shown}"),
             None => assert!(!self.is_of_0_4 && warning.contains("If version 0.4"), "{shown}"),
         }
     }
@@ -272,7 +271,7 @@ pub(super) fn check_sync_job_route(upgrade: &Upgrade) {
 }
 
 pub(super) fn check_end_of_group(upgrade: &Upgrade) {
-    let has_policies = upgrade.level >= HAS_SINKS.number();
+    let has_policies = upgrade.level >= LEVEL_OF_0_4;
     let define = |is_changed| {
         if has_policies {
             upgrade.call(
@@ -353,73 +352,55 @@ pub(super) fn check_topic_of_letters(mut upgrade: Upgrade) {
     upgrade.assert_warns("groups/g", "dead_letters:");
 }
 
-/// The released program, if it has the level `needed`.
-fn released(needed: FeatureLevel) -> Option<Upgrade> {
-    let program = std::env::var_os("BANYAN_PROGRAM").expect("set BANYAN_PROGRAM to a released program");
-    let level = std::env::var("BANYAN_LEVEL")
-        .ok()
-        .and_then(|level| FeatureLevel::new(level.parse().ok()?));
-    let level = level.expect("set BANYAN_LEVEL to the highest feature level of that program");
-    if level < needed {
-        println!("level {level} has no such definition");
+/// Runs `check` on each release from that of `first_level` on.
+fn from_level(first_level: u16, check: impl Fn(Upgrade)) {
+    assert!(RELEASED_LEVELS.contains(&first_level));
+    for level in first_level..=*RELEASED_LEVELS.end() {
+        check(Upgrade::of_release(&Release::of(level), level));
     }
-    (level >= needed).then(|| Upgrade::from(Some(program.into()), level))
 }
 
 #[test]
-#[ignore = "needs a released program"]
+#[ignore = "needs released programs"]
 fn sslmode_verifies_what_it_has_verified() {
-    released(HAS_SINKS).inspect(check_ssl_modes);
+    from_level(LEVEL_OF_0_4, |upgrade| check_ssl_modes(&upgrade));
 }
 
 #[test]
-#[ignore = "needs a released program"]
+#[ignore = "needs released programs"]
 fn skip_refused_stores_what_it_has_stored() {
-    released(HAS_SINKS).inspect(check_skip_refused);
+    from_level(LEVEL_OF_0_4, |upgrade| check_skip_refused(&upgrade));
 }
 
 #[test]
-#[ignore = "needs a released program"]
+#[ignore = "needs released programs"]
 fn webhooks_keep_their_routes() {
-    released(HAS_SINKS).inspect(check_webhook_routes);
+    from_level(LEVEL_OF_0_4, |upgrade| check_webhook_routes(&upgrade));
 }
 
 #[test]
-#[ignore = "needs a released program"]
+#[ignore = "needs released programs"]
 fn sinks_keep_their_meaning_if_0_5_was_held_at_the_level_of_0_4() {
-    if released(CHANGES_MEANINGS).is_some_and(|upgrade| upgrade.level == CHANGES_MEANINGS.number()) {
-        for check in [check_ssl_modes, check_webhook_routes] {
-            let mut held = Upgrade::from(std::env::var_os("BANYAN_PROGRAM").map(PathBuf::from), HAS_SINKS);
-            held.is_of_0_4 = false;
-            check(&held);
-        }
+    for check in [check_ssl_modes, check_webhook_routes] {
+        check(&Upgrade::of_release(&Release::of(LEVEL_OF_0_5), LEVEL_OF_0_4));
     }
 }
 
 #[test]
-#[ignore = "needs a released program"]
-fn a_dump_of_0_4_warns_that_it_lacks_the_meaning() {
-    let Some(upgrade) = released(HAS_SINKS) else { return };
-    upgrade.call("PUT", "groups/g/policy", &json!({"max_deliveries": 5}));
-    let dumped = banyanctl::run(&upgrade.cluster, &[0], "dump");
-    let warns = dumped.stderr.contains("version 0.4 may have stored policies.g");
-    assert_eq!((dumped.code, warns), (0, upgrade.is_of_0_4), "{}", dumped.stderr);
-}
-
-#[test]
-#[ignore = "needs a released program"]
+#[ignore = "needs released programs"]
 fn a_sync_job_keeps_its_route() {
-    released(HAS_SYNC).inspect(check_sync_job_route);
+    // Sync begins with level 3.
+    from_level(3, |upgrade| check_sync_job_route(&upgrade));
 }
 
 #[test]
-#[ignore = "needs a released program"]
+#[ignore = "needs released programs"]
 fn a_group_ends_when_it_has_ended() {
-    released(FeatureLevel::FIRST).inspect(check_end_of_group);
+    from_level(*RELEASED_LEVELS.start(), |upgrade| check_end_of_group(&upgrade));
 }
 
 #[test]
-#[ignore = "needs a released program"]
+#[ignore = "needs released programs"]
 fn dead_letters_go_where_they_have_gone() {
-    released(HAS_SINKS).into_iter().for_each(check_topic_of_letters);
+    from_level(LEVEL_OF_0_4, check_topic_of_letters);
 }

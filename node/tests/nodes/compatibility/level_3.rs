@@ -6,8 +6,10 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 
+use super::Source;
+
 /// User name and password.
-type Login = (&'static str, &'static str);
+type Login<'a> = (&'a str, &'a str);
 
 pub(super) const ADMIN: Login = ("admin", "the administrator's password");
 const ANA: Login = ("ana", "the password of Ana");
@@ -39,7 +41,7 @@ pub(super) fn call(
     )
 }
 
-pub(super) fn basic((user, password): Login) -> (&'static str, String) {
+pub(super) fn basic((user, password): Login<'_>) -> (&'static str, String) {
     let credentials = BASE64_STANDARD.encode(format!("{user}:{password}"));
     ("authorization", format!("Basic {credentials}"))
 }
@@ -136,7 +138,7 @@ fn assert_views(cluster: &Cluster) {
 }
 
 /// Verifies all of it. The rules are enforced afterwards.
-pub fn check(cluster: &Cluster) {
+pub(super) fn check(cluster: &Cluster, source: Source) {
     assert_eq!(read(cluster, "/v1/security")["mode"], "observe");
     administer(cluster, "PUT", "/v1/security", &json!({"mode": "enforce"}));
     let token = read(cluster, TOKEN_TOPIC);
@@ -174,7 +176,12 @@ pub fn check(cluster: &Cluster) {
         call(cluster, &[basic(ADMIN)], "GET", "/couch/home/radio", "").1["reason"],
         "deleted"
     );
-    assert_eq!(read(cluster, "/couch/home/_local/checkpoint")["last_seq"], 5);
+    // A restore discards the checkpoints of sync clients, so that they upload what the snapshot lacks.
+    let (status, checkpoint) = call(cluster, &[basic(ADMIN)], "GET", "/couch/home/_local/checkpoint", "");
+    match source {
+        Source::Snapshot => assert_eq!(status, 404),
+        Source::Node | Source::Cluster => assert_eq!(checkpoint["last_seq"], 5),
+    }
     assert_eq!(
         read(cluster, "/couch/home/sensor")["_rev"],
         read(cluster, "/v1/topics/kept/sensor-revision")

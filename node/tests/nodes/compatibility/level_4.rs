@@ -2,9 +2,12 @@
 
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
-use banyan_testing::{banyanctl, wait};
+use banyan_testing::wait;
 
-pub(super) fn write(cluster: &Cluster) {
+use super::Source;
+use super::releases::Release;
+
+pub(super) fn write(release: &Release, cluster: &Cluster) {
     for line in [
         "history create valves valves/# --max-bytes 1M",
         "put valves/1/position opened",
@@ -13,11 +16,11 @@ pub(super) fn write(cluster: &Cluster) {
         "delete valves/2/position",
         "presence on",
     ] {
-        banyanctl::ok(cluster, &[0], line);
+        release.ok(cluster, line);
     }
 }
 
-pub(super) fn check(cluster: &Cluster) {
+pub(super) fn check(cluster: &Cluster, source: Source) {
     wait_for_names(cluster);
     let _present = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("valve"));
     for (path, expected) in [
@@ -29,6 +32,9 @@ pub(super) fn check(cluster: &Cluster) {
         ),
         ("topics?filter=%2B/valve", &["online"]),
     ] {
+        if !source.answers(path) {
+            continue;
+        }
         let (_, answer) = cluster.get(0, &format!("/v1/{path}")).expect("an answer");
         assert!(expected.iter().all(|text| answer.contains(text)), "{path}: {answer}");
     }

@@ -1,12 +1,12 @@
 //! What data directories hold from feature level 5 on: a sink with a waiting message, the policy of a group, and limits of a role.
 
-use banyan_testing::banyanctl;
 use banyan_testing::cluster::Cluster;
 
 use super::level_3::read;
 use super::level_4::wait_for_names;
+use super::releases::Release;
 
-pub(super) fn write(cluster: &Cluster) {
+pub(super) fn write(release: &Release, cluster: &Cluster) {
     // It is paused, so it never connects.
     let sink = r#"{"filters":["meters/#"],"to":"http://127.0.0.1:1/hook","paused":true}"#;
     ureq::put(cluster.url(0, "/v1/sinks/archive"))
@@ -21,18 +21,24 @@ pub(super) fn write(cluster: &Cluster) {
         "group set fitters --key-levels 2 --max-deliveries 5",
         "role limit meter --sessions 7",
     ] {
-        banyanctl::ok(cluster, &[0], line);
+        release.ok(cluster, line);
     }
     wait_for_names(cluster);
 }
 
-pub(super) fn check(cluster: &Cluster, is_of_0_4: bool) {
+pub(super) fn check(cluster: &Cluster, level: u16) {
+    // Version 0.5 did not record the meaning of its definitions.
+    let meaning = match level {
+        5 => Some("0.4"),
+        6 => None,
+        _ => Some("0.5"),
+    };
     let sink = read(cluster, "/v1/sinks/archive");
     assert_eq!(sink["filters"][0], "meters/#");
     assert_eq!(sink["state"], "paused");
     assert_eq!(sink["waiting"], 1);
     for shown in [sink, read(cluster, "/v1/groups/fitters")] {
-        assert_eq!(shown["meaning"].as_str(), is_of_0_4.then_some("0.4"));
+        assert_eq!(shown["meaning"].as_str(), meaning);
     }
     assert_eq!(read(cluster, "/v1/groups")["policies"]["fitters"]["max_deliveries"], 5);
     assert_eq!(read(cluster, "/v1/security/roles/meter")["limits"]["sessions"], 7);

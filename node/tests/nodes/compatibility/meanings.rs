@@ -1,25 +1,46 @@
-//! A definition keeps the meaning of the version that has stored it. Here the current program stores it at the level of that version.
+//! A definition keeps the meaning of the version that has stored it. Today's program opens the definitions of 0.4 and 0.5.
 
 use std::fs;
 
-use banyan_core::feature::{CHANGES_MEANINGS, FeatureLevel, HAS_SINKS};
 use banyan_testing::banyanctl::{ok, run};
-use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
+use banyan_testing::cluster::Cluster;
 use banyan_testing::ports::ReservedPort;
-use banyan_testing::wait;
 use serde_json::json;
 
 use super::definitions::{
-    Upgrade, check_end_of_group, check_skip_refused, check_ssl_modes, check_sync_job_route, check_topic_of_letters,
-    check_webhook_routes,
+    LEVEL_OF_0_4, LEVEL_OF_0_5, Upgrade, check_end_of_group, check_skip_refused, check_ssl_modes, check_sync_job_route,
+    check_topic_of_letters, check_webhook_routes,
 };
 use super::level_3::call;
 
+/// The levels of the versions 0.4 and 0.5, which stored no mark of their meaning.
+pub(super) const LEVELS: [u16; 2] = [LEVEL_OF_0_4, LEVEL_OF_0_5];
+
+/// Stores a definition under each name that the checks use. They replace its settings, which keeps its meaning.
+pub(super) fn write(cluster: &Cluster) {
+    let put = |path: &str, body: serde_json::Value| {
+        let (status, answer) = call(cluster, &[], "PUT", &format!("/v1/{path}"), &body.to_string());
+        assert!(status < 300, "{path}: {answer}");
+    };
+    // Sinks and job are paused, so they never connect.
+    for name in ["require", "verify-ca"] {
+        let to = "postgres://banyan@127.0.0.1:1/iot";
+        let sink = json!({"filters": ["a/#"], "to": to, "table": "t", "paused": true});
+        put(&format!("sinks/{name}?try=false"), sink);
+    }
+    for name in ["s", "near", "far"] {
+        let sink = json!({"filters": ["a/#"], "to": "http://127.0.0.1:1/hook", "paused": true});
+        put(&format!("sinks/{name}?try=false"), sink);
+    }
+    put("groups/g/policy", json!({"max_deliveries": 5}));
+    put("sync/databases/home", json!({}));
+    let job = json!({"database": "home", "remote": "http://127.0.0.1:1/couch/home", "paused": true});
+    put("sync/jobs/j", job);
+}
+
 /// The versions 0.4 and 0.5.
 fn both() -> impl Iterator<Item = Upgrade> {
-    [HAS_SINKS, CHANGES_MEANINGS]
-        .into_iter()
-        .map(|level| Upgrade::from(None, level))
+    LEVELS.into_iter().map(Upgrade::of_archive)
 }
 
 #[test]
@@ -52,20 +73,6 @@ fn only_a_policy_of_0_5_has_private_letters() {
     both().for_each(check_topic_of_letters);
 }
 
-#[test]
-fn a_sink_warns_of_dropped_messages_until_the_level_has_dead_letters() {
-    let upgrade = Upgrade::from(None, HAS_SINKS);
-    let to = "http://127.0.0.1:9/hook";
-    let sink = json!({"filters": ["a/#"], "to": to, "skip_refused": true, "paused": true, "meaning": "0.5"});
-    let warnings = upgrade.call("PUT", "sinks/s", &sink)["warnings"].to_string();
-    assert!(
-        warnings.contains("at feature level 5, a refused message is dropped"),
-        "{warnings}"
-    );
-    upgrade.finish();
-    assert!(upgrade.get("sinks/s")["warnings"][0].is_null());
-}
-
 /// A file of definitions without `meaning`, and its folder.
 struct File {
     folder: tempfile::TempDir,
@@ -81,45 +88,40 @@ impl File {
     fn apply(&self, cluster: &Cluster, mode: &str) -> String {
         let to = format!("postgres://banyan@127.0.0.1:{}/iot?sslmode=require", self.port.number());
         let sink = format!("filters = ['a/#']\nto = '{to}'\ntable = 't'\nmode = '{mode}'\npaused = true");
-        self.apply_text(cluster, &format!("[policies.g]\nkey_levels = 2\n[sinks.s]\n{sink}\n"))
+        self.apply_text(
+            cluster,
+            &format!("[policies.g]\nkey_levels = 2\n[sinks.require]\n{sink}\n"),
+        )
     }
 
     fn apply_text(&self, cluster: &Cluster, text: &str) -> String {
         let path = self.folder.path().join("definitions.toml");
         fs::write(&path, text).unwrap();
-        ok(cluster, &[0], &format!("apply --yes {}", path.display()))
+        ok(cluster, &[0], &format!("apply --yes --prune {}", path.display()))
     }
 }
 
 #[track_caller]
 fn assert_meaning(cluster: &Cluster, meaning: &str) {
-    for path in ["/v1/sinks/s", "/v1/groups/g"] {
+    for path in ["/v1/sinks/require", "/v1/groups/g"] {
         let (_, shown) = call(cluster, &[], "GET", path, "");
         assert_eq!(shown["meaning"], meaning, "{shown}");
     }
 }
 
-fn await_highest_level(cluster: &Cluster) {
-    wait::until("the highest level", READY_TIMEOUT, || {
-        (cluster.member(0)?.feature_level == Some(FeatureLevel::KNOWN.number())).then_some(())
-    });
-}
-
 #[test]
 fn apply_and_dump_keep_the_meaning_until_it_is_named() {
-    let (upgrade, file) = (Upgrade::from(None, HAS_SINKS), File::new());
+    let (upgrade, file) = (Upgrade::of_archive(LEVEL_OF_0_4), File::new());
     let cluster = &upgrade.cluster;
     file.apply(cluster, "messages");
-    upgrade.finish();
     assert_eq!(file.apply(cluster, "messages"), "no changes\n");
     assert!(file.apply(cluster, "state").contains("replace"));
     ok(cluster, &[0], "group set g --max-deliveries 5");
     assert_meaning(cluster, "0.4");
-    for line in ["sink show s", "group show g"] {
+    for line in ["sink show require", "group show g"] {
         let shown = run(cluster, &[0], line);
         assert!(shown.stdout.contains("--meaning 0.5") && shown.stderr.contains("as in version 0.4"));
     }
-    // `banyanctl` 0.4 refuses a policy with any other member.
     assert_eq!(
         upgrade.get("groups/g")["policy"],
         json!({"key_levels": 2, "max_deliveries": 5})
@@ -135,33 +137,7 @@ fn apply_and_dump_keep_the_meaning_until_it_is_named() {
     assert_meaning(cluster, "0.5");
     assert_eq!(file.apply_text(cluster, &present), "no changes\n");
     assert!(!ok(cluster, &[0], "dump").contains("meaning"));
-    assert_eq!(run(cluster, &[0], "sink show s").stderr, "");
+    assert_eq!(run(cluster, &[0], "sink show require").stderr, "");
     ok(cluster, &[0], "group set g --meaning 0.4");
     assert_eq!(upgrade.get("groups/g")["meaning"], "0.4");
-}
-
-#[test]
-fn a_backup_of_0_4_keeps_its_meaning_and_does_not_stop_at_level_6() {
-    let (upgrade, file) = (Upgrade::from(None, HAS_SINKS), File::new());
-    file.apply(&upgrade.cluster, "messages");
-    let (backup, mut copy) = (file.folder.path().join("backup"), Cluster::new(1, &[]));
-    ok(&upgrade.cluster, &[0], &format!("snapshot save {}", backup.display()));
-    let place = format!(
-        "--node-id 1 --member 1@{} --data-dir {}",
-        copy.peer(0),
-        copy.data_dir(0).display()
-    );
-    ok(&copy, &[0], &format!("snapshot restore {place} {}", backup.display()));
-    copy.set_founders(0);
-    copy.spawn_with(0, &[("feature_level_max", "6")]);
-    copy.wait_until_ready(0);
-    let (status, refusal) = call(&copy, &[], "PUT", "/v1/quotas/a", r#"{"topics":1}"#);
-    assert!(
-        status == 409 && refusal.to_string().contains("node 1 holds it back"),
-        "{refusal}"
-    );
-    assert_meaning(&copy, "0.4");
-    copy.restart(0);
-    await_highest_level(&copy);
-    assert_meaning(&copy, "0.4");
 }

@@ -2,24 +2,27 @@
 //!
 //! | module | about |
 //! |---|---|
-//! | [`commands`] | questions and exit codes of `banyanctl` that scripts rely on |
-//! | [`scripts`] | everyday commands, compared with the programs of a released version |
-//! | [`shell`], [`situations`] | run the lines of both, and prepare the cluster for them |
-//! | [`contents`] | contents of the stored data directories |
+//! | [`archives`], [`releases`] | the stored data in `node/tests/data`, and the released programs |
+//! | [`make`] | writes the archives of a release |
+//! | [`contents`] | their values and sessions |
 //! | [`level_3`] | their users, views and sync |
 //! | [`level_4`] | their history and presence |
 //! | [`level_5`] | their sinks, policies and limits |
 //! | [`level_6`] | their tenants, quotas, keep rules and links, and consumers that have lost messages |
-//! | [`inputs`] | inputs for clusters of every feature level |
-//! | [`kept`] | opens the stored directories and verifies them |
-//! | [`levels`] | operations that need a higher level than the cluster has; the level of a new cluster |
-//! | [`make`] | creates them |
+//! | [`level_7`] | their alerts, passwords, suspensions and marks |
+//! | [`kept`] | opens the single nodes |
+//! | [`clusters`] | opens the three killed nodes |
+//! | [`backups`] | reads the snapshots, exports and dumps |
 //! | [`definitions`] | the behaviour of the sinks, policies and jobs that a released program has stored |
-//! | [`meanings`] | the same without such a program; `apply`, `dump` and restores |
-//! | [`mixed`] | clusters in which one node has an older version |
-//! | [`rolling`] | an upgrade from the program of the previous version |
-//! | [`views`] | a view during the upgrade from each released program |
+//! | [`meanings`] | the same from archives; `apply` and `dump` |
+//! | [`levels`], [`mixed`] | clusters in which one node supports only the previous level |
+//! | [`rolling`], [`views`] | an upgrade from the previous version, node by node |
+//! | [`scripts`] | everyday commands, compared with the programs of the previous version |
+//! | [`shell`], [`situations`] | run their lines, and prepare the cluster for them |
 
+mod archives;
+mod backups;
+mod clusters;
 mod commands;
 mod contents;
 mod definitions;
@@ -29,17 +32,20 @@ mod level_3;
 pub(crate) mod level_4;
 mod level_5;
 mod level_6;
+mod level_7;
 mod levels;
 mod make;
 mod meanings;
 mod mixed;
+mod releases;
 mod rolling;
 mod scripts;
 mod shell;
 mod situations;
 mod views;
 
-use std::path::PathBuf;
+use banyan_testing::cluster::Cluster;
+use serde_json::json;
 
 /// Settings of the nodes on stored data: small files, and sessions that never expire.
 const SETTINGS: &[(&str, &str)] = &[
@@ -50,10 +56,41 @@ const SETTINGS: &[(&str, &str)] = &[
     ("message_keep_s", "315360000"),
 ];
 
-/// The folder of the kept archives.
-const KEPT_FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data");
+/// The origin of stored data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Source {
+    /// The data directory of a single node.
+    Node,
+    /// The data directories of three nodes. They lack the contents of level 6, whose log has 80 MB.
+    Cluster,
+    /// A snapshot of a single node.
+    Snapshot,
+}
 
-/// The archive named `name`, among the kept ones or in the folder `BANYAN_ARCHIVES`.
-fn archive(name: &str) -> PathBuf {
-    PathBuf::from(std::env::var_os("BANYAN_ARCHIVES").unwrap_or(KEPT_FOLDER.into())).join(format!("{name}.tar.gz"))
+impl Source {
+    /// Whether a node on such data answers `path`. A restored cluster refuses feeds from the revisions of the former one.
+    fn answers(self, path: &str) -> bool {
+        self != Self::Snapshot || !path.starts_with("changes?")
+    }
+}
+
+/// Verifies what the release of `level` has stored besides the [`contents`].
+fn check_levels(cluster: &Cluster, level: u16, source: Source) {
+    if level >= 6 && source != Source::Cluster {
+        level_6::check(cluster, level, source);
+    }
+    if level >= 5 {
+        level_5::check(cluster, level);
+    }
+    if level >= 4 {
+        level_4::check(cluster, source);
+    }
+    if level >= 3 {
+        level_3::check(cluster, source);
+        if level >= 7 {
+            level_7::check(cluster);
+        }
+        // These checks have enforced the rules, and the caller has no login.
+        level_3::administer(cluster, "PUT", "/v1/security", &json!({"mode": "observe"}));
+    }
 }

@@ -12,6 +12,8 @@ use super::{await_expiries, await_member, await_value, command, connect, expirin
 
 const PACKERS: &str = "$share/packers/depot/north/jobs/#";
 const IDLERS: &str = "$share/idlers/depot/free/jobs";
+/// The number of messages of 512 KiB that a hoarder does not acknowledge.
+const HOARDED: u64 = 17;
 /// An idle timeout that no test will see pass, seconds.
 const DECADES_S: u32 = 1_000_000_000;
 
@@ -53,23 +55,24 @@ fn hoard(cluster: &Cluster, publisher: &mut Client) {
             format!("depot/south/{client_id}"),
         );
         hoarder.follow(&format!("{group}{topic}"));
-        for _ in 0..17 {
+        for _ in 0..HOARDED {
             publisher.put(event(&topic, vec![b'x'; 512 * 1024]));
             published(&mut hoarder);
         }
         hoarder
     });
-    await_value(
+    // From level 7 on, retention drops all but the last before they are recorded in flight.
+    await_member(
         cluster,
         "sessions/hoarder?tenant=south",
         "/counts/dropped/retention",
-        17,
+        |count| count.as_u64() >= Some(HOARDED - 1),
     );
     await_value(
         cluster,
         "groups/hoarders?tenant=south",
         "/items/0/counts/dropped/retention",
-        17,
+        HOARDED,
     );
 }
 
@@ -211,15 +214,15 @@ fn lose_by_retention(cluster: &Cluster, publisher: &mut Client) {
     );
 }
 
-pub(super) fn check(cluster: &Cluster) {
+pub(super) fn check(cluster: &Cluster, level: u16) {
     connect(cluster, "south", session("device")).expect("depot/south/orders", "waits");
-    for (user, client_id) in [("south", "hoarder"), ("free", "sleeper")] {
-        let first = connect(cluster, user, session(client_id)).next();
-        assert!(
-            first.topic.starts_with(b"$SYS/gap"),
-            "{client_id}: {}",
-            topic_of(&first)
-        );
+    let mut hoarder = connect(cluster, "south", session("hoarder"));
+    if level >= 7 {
+        assert_eq!(topic_of(&hoarder.next()), "depot/south/hoarder");
+    }
+    for mut client in [hoarder, connect(cluster, "free", session("sleeper"))] {
+        let topic = topic_of(&client.next());
+        assert!(topic.starts_with("$SYS/gap"), "{topic}");
     }
     let mut packer = connect(cluster, "north", ConnectOptions::v5("packer"));
     packer.follow(PACKERS);

@@ -12,25 +12,22 @@ mod consumers;
 mod customers;
 mod sinks;
 
+use banyan_core::feature::FeatureLevel;
 use banyan_mqtt::packet::Publish;
-use banyan_testing::banyanctl::run_with_input;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::packets::{event, state};
-use banyan_testing::wait;
+use banyan_testing::{banyanctl, wait};
 use bytes::Bytes;
 use serde_json::{Value, json};
 
+use super::Source;
 use super::level_3::{ADMIN, administer, read};
+use super::releases::{self, Release};
 use crate::security::PASSWORD;
 
-/// Settings of the node that writes. It takes few checkpoints and purges no log, so that every entry can be replayed.
-pub(super) const SETTINGS: &[(&str, &str)] = &[
-    ("checkpoint_bytes", "1 GiB"),
-    ("log_keep_bytes", "1 GiB"),
-    ("message_keep_bytes", "1 MiB"),
-    ("ordinary_roots", "$aws"),
-];
+/// Settings of the node that writes. Retention soon drops its messages.
+pub(super) const SETTINGS: &[(&str, &str)] = &[("message_keep_bytes", "1 MiB"), ("ordinary_roots", "$aws")];
 
 /// The topic that holds the answers.
 const ANSWERS_TOPIC: &str = "/v1/topics/kept/answers";
@@ -94,25 +91,29 @@ pub(super) fn write(cluster: &Cluster) {
     consumers::write(cluster);
     sinks::write(cluster);
     put(cluster, "security", &json!({"mode": "observe"}));
-    administer(cluster, "PUT", ANSWERS_TOPIC, &answers(cluster));
+    administer(cluster, "PUT", ANSWERS_TOPIC, &answers(cluster, Source::Node));
 }
 
 /// Verifies all of it. Consumes the waiting messages.
-pub(super) fn check(cluster: &Cluster) {
+pub(super) fn check(cluster: &Cluster, level: u16, source: Source) {
     let expected = read(cluster, ANSWERS_TOPIC);
-    for (name, answer) in answers(cluster).as_object().expect("an object") {
+    for (name, answer) in answers(cluster, source).as_object().expect("an object") {
         assert_eq!(answer, &expected[name], "{name}");
     }
     customers::check(cluster);
-    consumers::check(cluster);
+    consumers::check(cluster, level);
     sinks::check(cluster);
 }
 
-fn answers(cluster: &Cluster) -> Value {
+fn answers(cluster: &Cluster, source: Source) -> Value {
     let mut answers = json!({});
-    for (path, members) in ANSWERS {
+    for (path, members) in ANSWERS.iter().filter(|(path, _)| source.answers(path)) {
         let answer = read(cluster, &format!("/v1/{path}"));
         for member in *members {
+            // A restore discards the reports of sinks.
+            if source == Source::Snapshot && path.starts_with("sinks/") && ["/counts", "/gap"].contains(member) {
+                continue;
+            }
             let value = answer.pointer(member).filter(|value| !value.is_null());
             let value = value.unwrap_or_else(|| panic!("{path} has no {member}: {answer}"));
             answers[format!("{path} {member}")] = value.clone();
@@ -122,16 +123,19 @@ fn answers(cluster: &Cluster) -> Value {
 }
 
 #[track_caller]
-fn put(cluster: &Cluster, path: &str, body: &Value) -> Value {
+pub(super) fn put(cluster: &Cluster, path: &str, body: &Value) -> Value {
     administer(cluster, "PUT", &format!("/v1/{path}"), body)
 }
 
-/// Runs `banyanctl` as the administrator.
+/// Runs the `banyanctl` of the node's own version as the administrator.
 #[track_caller]
 fn command(cluster: &Cluster, line: &str) {
-    let words = ["--login", ADMIN.0].into_iter().chain(line.split(' '));
-    let ran = run_with_input(&cluster.url(0, ""), words, &format!("{}\n", ADMIN.1));
-    assert_eq!(ran.code, 0, "{line}: {ran:?}");
+    let level = read(cluster, "/v1/cluster")["members"][0]["feature_level_max"].as_u64();
+    let ctl = match level.expect("a level") as u16 {
+        level if level == FeatureLevel::KNOWN.number() => banyanctl::program().to_owned(),
+        level => Release::of(level).ctl,
+    };
+    releases::run(&ctl, cluster, &format!("--login {} {line}", ADMIN.0), ADMIN.1);
 }
 
 /// Waits until the `member` of the answer at `path` is accepted by `is_awaited`.
@@ -150,7 +154,7 @@ fn await_member(cluster: &Cluster, path: &str, member: &str, is_awaited: impl Fn
 }
 
 #[track_caller]
-fn await_value(cluster: &Cluster, path: &str, member: &str, expected: impl Into<Value>) {
+pub(super) fn await_value(cluster: &Cluster, path: &str, member: &str, expected: impl Into<Value>) {
     let expected = expected.into();
     await_member(cluster, path, member, |found| *found == expected);
 }
@@ -162,7 +166,7 @@ fn connect(cluster: &Cluster, user: &str, mut options: ConnectOptions) -> Client
     Client::connect_soon(cluster.mqtt(0), &options)
 }
 
-fn publisher(cluster: &Cluster) -> Client {
+pub(super) fn publisher(cluster: &Cluster) -> Client {
     connect(cluster, ADMIN.0, ConnectOptions::v5("publisher"))
 }
 

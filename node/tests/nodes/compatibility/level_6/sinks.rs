@@ -9,6 +9,7 @@ use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::packets::{event, state, with_properties};
 use serde_json::{Value, json};
 
+use super::super::level_3::read;
 use super::{await_expiries, await_member, await_value, command, expiring, flood, publisher, put};
 use crate::in_process::Node;
 use crate::sinks::hook::Hook;
@@ -116,6 +117,7 @@ fn write_links(cluster: &Cluster, publisher: &mut Client) {
 
 pub(super) fn check(cluster: &Cluster) {
     let hook = Hook::start();
+    let delivered = read(cluster, "/v1/sinks/audit")["counts"]["delivered"].as_u64();
     put(cluster, "sinks/audit", &audit("depot/gates/#", &hook, false));
     let items = hook.take_through("payload", "last");
     let messages = items.iter().filter(|item| item["kind"] != "gap");
@@ -128,6 +130,11 @@ pub(super) fn check(cluster: &Cluster) {
         ["event", "depot/gates/1", null, null],
     ]);
     assert_eq!(Value::from_iter(found), expected);
-    await_value(cluster, "sinks/audit", "/counts/delivered", 7);
+    await_value(
+        cluster,
+        "sinks/audit",
+        "/counts/delivered",
+        delivered.expect("a count") + 5,
+    );
     pause(cluster, "sink", "audit");
 }
