@@ -23,10 +23,8 @@
 mod archives;
 mod backups;
 mod clusters;
-mod commands;
 mod contents;
 mod definitions;
-mod inputs;
 mod kept;
 mod level_3;
 pub(crate) mod level_4;

@@ -1,7 +1,7 @@
 //! A rolling upgrade under writes, from the program of the previous version:
 //!
 //! ```text
-//! BANYAN_BEFORE=…/banyan cargo test --workspace --test nodes compatibility::rolling -- --ignored --nocapture
+//! BANYAN_RELEASED=… cargo test --workspace --test nodes compatibility::rolling -- --ignored --nocapture
 //! ```
 
 use std::collections::BTreeSet;
@@ -10,12 +10,13 @@ use banyan_core::feature::FeatureLevel;
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
 use banyan_testing::evidence::{Evidence, read_state};
-use banyan_testing::load::{Load, LoadOptions};
+use banyan_testing::load::{Load, LoadOptions, WriterLog};
 use banyan_testing::packets::{event, state};
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
-use super::SETTINGS;
+use super::releases::{LEVEL_BEFORE, Release, await_level, replace_program, upgrade};
+use super::{SETTINGS, contents};
 use crate::sessions::{next_unacknowledged, session};
 
 /// One term shows that the voters have understood the transfer, and have not waited for the lease.
@@ -51,12 +52,61 @@ fn return_by_snapshot(cluster: &Cluster, index: usize) {
 }
 
 #[test]
-#[ignore = "needs the program of the previous version"]
+#[ignore = "needs released programs"]
+fn nodes_are_upgraded_under_writes_and_can_go_back_until_the_level_rises() {
+    let release = Release::of(LEVEL_BEFORE);
+    let cluster = release.start(3, SETTINGS);
+    drop(contents::write(cluster.mqtt(0)));
+    let options = LoadOptions {
+        window: 4,
+        surplus_writes: 300,
+        ..LoadOptions::default()
+    };
+    let writers = Load::run(&cluster, options, |load| {
+        let write_on = || load.wait_until_acknowledged(load.acknowledged() + 300, READY_TIMEOUT);
+        for index in [0, 1] {
+            upgrade(&cluster, index);
+            write_on();
+        }
+        // Each has led and taken a checkpoint with today's program before it goes back.
+        for index in [1, 0] {
+            hand_over(&cluster, index);
+            write_on();
+            replace_program(&cluster, index, &release.node);
+            cluster.wait_until_ready(index);
+            write_on();
+            await_level(&cluster, LEVEL_BEFORE);
+        }
+        for index in cluster.indexes() {
+            await_level(&cluster, LEVEL_BEFORE);
+            upgrade(&cluster, index);
+            write_on();
+        }
+        await_level(&cluster, FeatureLevel::KNOWN.number());
+        write_on();
+    });
+    check_writes(&cluster, &writers);
+    contents::check(&cluster);
+
+    replace_program(&cluster, 0, &release.node);
+    assert_eq!(cluster.wait_for_end(0).code(), Some(3));
+}
+
+/// Verifies that all nodes have the same state, and that it contains every acknowledged write.
+fn check_writes(cluster: &Cluster, writers: &[WriterLog]) {
+    cluster.wait_until_equal();
+    let evidence = Evidence {
+        writers,
+        observers: &[],
+        state: &read_state(cluster, 0),
+    };
+    println!("{}", evidence.check());
+}
+
+#[test]
+#[ignore = "needs released programs"]
 fn lead_and_snapshots_pass_both_ways_between_the_versions() {
-    let before = std::env::var_os("BANYAN_BEFORE").expect("set BANYAN_BEFORE to the program of the previous version");
-    let cluster = Cluster::new(3, SETTINGS);
-    cluster.indexes().for_each(|index| cluster.use_program(index, &before));
-    cluster.start_all();
+    let cluster = Release::of(LEVEL_BEFORE).start(3, SETTINGS);
     let (new, old) = (0, 2);
     let options = LoadOptions {
         window: 1,
@@ -64,9 +114,7 @@ fn lead_and_snapshots_pass_both_ways_between_the_versions() {
     };
     let writers = Load::run(&cluster, options, |load| {
         for upgraded in cluster.indexes() {
-            assert!(cluster.stop(upgraded).success());
-            cluster.use_program(upgraded, env!("CARGO_BIN_EXE_banyan"));
-            cluster.start_node(upgraded);
+            upgrade(&cluster, upgraded);
             println!("node {} is upgraded", cluster.id(upgraded));
             for leader in [old, new, old] {
                 load.wait_until_acknowledged(load.acknowledged() + 300, READY_TIMEOUT);
@@ -76,29 +124,15 @@ fn lead_and_snapshots_pass_both_ways_between_the_versions() {
                 }
             }
         }
-        wait::until("the last feature level", READY_TIMEOUT, || {
-            cluster
-                .member(old)?
-                .feature_level
-                .filter(|level| *level == FeatureLevel::KNOWN.number())
-        });
+        await_level(&cluster, FeatureLevel::KNOWN.number());
     });
-    cluster.wait_until_equal();
-    let evidence = Evidence {
-        writers: &writers,
-        observers: &[],
-        state: &read_state(&cluster, old),
-    };
-    println!("{}", evidence.check());
+    check_writes(&cluster, &writers);
 }
 
 #[test]
-#[ignore = "needs the program of the previous version"]
+#[ignore = "needs released programs"]
 fn messages_in_flight_keep_their_identifiers_through_an_upgrade_and_kills() {
-    let before = std::env::var_os("BANYAN_BEFORE").expect("set BANYAN_BEFORE to the program of the previous version");
-    let cluster = Cluster::new(3, SETTINGS);
-    cluster.indexes().for_each(|index| cluster.use_program(index, &before));
-    cluster.start_all();
+    let cluster = Release::of(LEVEL_BEFORE).start(3, SETTINGS);
     let connect = |node, client_id| Client::connect_soon(cluster.mqtt(node), &session(client_id));
     let (mut device, mut in_flight) = (connect(0, "device"), Vec::new());
     device.follow("commands");
@@ -146,12 +180,9 @@ fn read(cluster: &Cluster, node: usize, path: &str) -> Value {
 }
 
 #[test]
-#[ignore = "needs the program of the previous version"]
+#[ignore = "needs released programs"]
 fn histories_and_views_answer_as_before_through_an_upgrade_and_kills() {
-    let before = std::env::var_os("BANYAN_BEFORE").expect("set BANYAN_BEFORE to the program of the previous version");
-    let cluster = Cluster::new(3, &[SETTINGS, &[("write_timeout_ms", "60000")]].concat());
-    cluster.indexes().for_each(|index| cluster.use_program(index, &before));
-    cluster.start_all();
+    let cluster = Release::of(LEVEL_BEFORE).start(3, &[SETTINGS, &[("write_timeout_ms", "60000")]].concat());
     let view = json!({"filter": "plant/+/tank", "key": "$.site", "value": "$.level"});
     for (path, body) in [
         (
@@ -182,9 +213,7 @@ fn histories_and_views_answer_as_before_through_an_upgrade_and_kills() {
     };
     let expected = answers(0);
     for upgraded in cluster.indexes() {
-        assert!(cluster.stop(upgraded).success());
-        cluster.use_program(upgraded, env!("CARGO_BIN_EXE_banyan"));
-        cluster.start_node(upgraded);
+        upgrade(&cluster, upgraded);
         for killed in [upgraded, (upgraded + 1) % 3] {
             cluster.kill(killed);
             cluster.start_node(killed);
@@ -193,9 +222,7 @@ fn histories_and_views_answer_as_before_through_an_upgrade_and_kills() {
             .indexes()
             .for_each(|node| assert_eq!(answers(node), expected, "node {node}"));
     }
-    wait::until("the last feature level", READY_TIMEOUT, || {
-        (cluster.member(0)?.feature_level == Some(FeatureLevel::KNOWN.number())).then_some(())
-    });
+    await_level(&cluster, FeatureLevel::KNOWN.number());
     // These values push the oldest ones out of the history.
     write_plant(&cluster, 2);
     cluster.kill(1);

@@ -1,69 +1,64 @@
-//! Runs the lines of `scripts.txt` with a released version, and compares the present programs with it:
+//! Runs the lines of `scripts.txt` with the previous version, and compares today's programs with it:
 //!
 //! ```text
-//! BANYAN_PROGRAM=…/banyan BANYAN_CTL=…/banyanctl BANYAN_LEVEL=5 cargo test --workspace --test nodes compatibility::scripts -- --ignored
+//! BANYAN_RELEASED=… cargo test --workspace --test nodes compatibility::scripts -- --ignored
 //! ```
 //!
-//! `BANYAN_LEVEL` is the highest feature level of that version. Each line must keep its exit code, must not begin to ask, and must
-//! keep every member of its JSON.
+//! Each line must keep its exit code, must not begin to ask, and must keep every member of its JSON.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use banyan_testing::client::Client;
 use banyan_testing::cluster::Cluster;
 use banyan_testing::{banyanctl, programs};
 use serde_json::Value;
 
+use super::releases::{LEVEL_BEFORE, Release};
 use super::shell::{Outcome, Shell, Style};
 use super::situations::{self, PASSWORD};
 
 const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/compatibility/scripts.txt");
-/// The first level that lists dead letters and dropped messages.
-const LISTS_LOSSES: u16 = 6;
 
 /// A row of the table, whose head explains the marks.
 struct Row<'a> {
-    level: u16,
     mark: &'a str,
     line: &'a str,
 }
 
-fn rows(table: &str, level: u16) -> Vec<Row<'_>> {
+fn rows(table: &str) -> Vec<Row<'_>> {
     let texts = table.lines().filter(|text| !text.is_empty() && !text.starts_with('#'));
     let rows = texts.map(|text| {
-        let (head, line) = text.split_once(' ').expect("a level and a line");
-        let (level, mark) = head.split_at(head.find(|c: char| !c.is_ascii_digit()).unwrap_or(head.len()));
-        let (level, line) = (level.parse().expect("a level"), line.trim_start());
-        Row { level, mark, line }
+        let (mark, line) = text.split_at(1);
+        let (mark, line) = (mark.trim(), line.trim());
+        Row { mark, line }
     });
-    rows.filter(|row| row.level <= level).collect()
+    rows.collect()
 }
 
-/// Brings about a situation at a node of `level`. Returns the clients that must stay connected.
-fn arrange(cluster: &Cluster, level: u16, situation: &str) -> Vec<Client> {
+/// Brings about a situation. Returns the clients that must stay connected.
+fn arrange(cluster: &Cluster, situation: &str) -> Vec<Client> {
     match situation.split_once(' ').unwrap_or((situation, "")) {
         ("stuck-worker", _) => return vec![situations::stuck_worker(cluster)],
         ("groups-of-two-users", _) => return situations::groups_of_two_users(cluster).into(),
         ("waiting-message", _) => situations::leave_message_waiting(cluster),
         ("clean-start", _) => situations::start_clean(cluster),
         ("large-values", _) => situations::write_large_values(cluster),
-        ("listed", kind) if level >= LISTS_LOSSES => situations::await_listed(cluster, kind),
-        ("listed", _) => {}
+        ("listed", kind) => situations::await_listed(cluster, kind),
         _ => panic!("unknown situation {situation}"),
     }
     Vec::new()
 }
 
 /// The outcomes of the commands among `rows`, on a new cluster of one `node`.
-fn play(rows: &[Row<'_>], style: Style, (node, level): (&Path, u16), ctl: &Path) -> Vec<Outcome> {
+fn play(rows: &[Row<'_>], style: Style, node: &Path, ctl: &Path) -> Vec<Outcome> {
     let cluster = Cluster::new(1, &[]);
     cluster.use_program(0, node);
     cluster.start_all();
     let (shell, mut clients, mut outcomes) = (Shell::new(&cluster, ctl), Vec::new(), Vec::new());
     for row in rows {
         match row.mark {
-            "@" => clients.extend(arrange(shell.cluster, level, row.line)),
+            "@" => clients.extend(arrange(shell.cluster, row.line)),
             _ => outcomes.push(shell.run(style, &row.line.replace("PASSWORD", PASSWORD))),
         }
     }
@@ -94,17 +89,13 @@ fn members_of(text: &str) -> BTreeSet<String> {
     paths
 }
 
-/// How `now` breaks a script that has relied on `then`. `is_new`: `now` is that of the present `banyanctl`.
+/// How `now` breaks a script that has relied on `then`. `is_new`: `now` is that of today's `banyanctl`.
 fn difference(row: &Row<'_>, style: Style, then: &Outcome, now: &Outcome, is_new: bool) -> Option<String> {
     if row.mark == "+" && !is_new {
         return None;
     }
     if now.has_asked && !then.has_asked {
         return Some("it asks".to_owned());
-    }
-    if let Some(corrected) = row.mark.strip_prefix('=') {
-        let is_kept = !is_new || now.code.to_string() == corrected;
-        return (!is_kept).then(|| format!("the exit code is not {corrected}"));
     }
     if now.code != then.code {
         return Some(format!("the exit code was {}", then.code));
@@ -114,15 +105,12 @@ fn difference(row: &Row<'_>, style: Style, then: &Outcome, now: &Outcome, is_new
 }
 
 fn compare(style: Style) {
-    let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("set {name}"));
-    let [node, ctl] =
-        ["BANYAN_PROGRAM", "BANYAN_CTL"].map(|name| PathBuf::from(variable(name)).canonicalize().expect(name));
-    let level = variable("BANYAN_LEVEL").parse().expect("BANYAN_LEVEL is a number");
+    let Release { node, ctl, .. } = Release::of(LEVEL_BEFORE);
     let table = std::fs::read_to_string(TABLE).expect("the table");
-    let rows = rows(&table, level);
+    let rows = rows(&table);
     let commands = || rows.iter().filter(|row| row.mark != "@");
 
-    let released = play(&rows, style, (&node, level), &ctl);
+    let released = play(&rows, style, &node, &ctl);
     let mut breaks = Vec::new();
     // A line that fails in every version would compare nothing.
     for (row, outcome) in commands().zip(&released) {
@@ -131,30 +119,30 @@ fn compare(style: Style) {
         }
     }
     for (ctl, is_new) in [(banyanctl::program(), true), (ctl.as_path(), false)] {
-        let present = play(&rows, style, (&programs::banyan(), u16::MAX), ctl);
+        let present = play(&rows, style, &programs::banyan(), ctl);
         for ((row, then), now) in commands().zip(&released).zip(&present) {
             let found = difference(row, style, then, now, is_new);
             breaks.extend(found.map(|text| format!("{}\n  with {}: {text}: {now:?}", row.line, ctl.display())));
         }
     }
     assert!(breaks.is_empty(), "{}", breaks.join("\n"));
-    println!("{} lines of level {level} keep their meaning", released.len());
+    println!("{} lines keep their meaning", released.len());
 }
 
 #[test]
-#[ignore = "needs the programs of a released version"]
+#[ignore = "needs released programs"]
 fn scripts_at_a_terminal_keep_their_exit_codes_and_get_no_new_question() {
     compare(Style::Terminal);
 }
 
 #[test]
-#[ignore = "needs the programs of a released version"]
+#[ignore = "needs released programs"]
 fn scripts_without_a_terminal_keep_their_exit_codes() {
     compare(Style::Pipe);
 }
 
 #[test]
-#[ignore = "needs the programs of a released version"]
+#[ignore = "needs released programs"]
 fn scripts_keep_the_members_of_their_json() {
     compare(Style::Json);
 }

@@ -38,7 +38,8 @@ pub(super) struct Outcome {
     pub(super) has_asked: bool,
     /// At a terminal, also standard error.
     pub(super) stdout: String,
-    pub(super) stderr: String,
+    #[expect(dead_code, reason = "a failed test prints it")]
+    stderr: String,
 }
 
 /// A folder in which lines run with one `banyanctl`, against the first node of a cluster.
@@ -76,14 +77,6 @@ impl<'a> Shell<'a> {
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
         }
-    }
-
-    /// Runs a line that must succeed without a question. Returns all its output.
-    #[track_caller]
-    pub(super) fn ok(&self, style: Style, line: &str) -> String {
-        let outcome = self.run(style, line);
-        assert!(outcome.code == 0 && !outcome.has_asked, "{line}: {outcome:?}");
-        outcome.stdout + &outcome.stderr
     }
 }
 

@@ -1,4 +1,4 @@
-//! The states of a cluster in which scripts of version 0.4 have run through, and those of 0.5 have not.
+//! The states of a cluster that the lines of `scripts.txt` need.
 
 use banyan_mqtt::packet::QoS;
 use banyan_testing::client::{Client, ConnectOptions, message};
@@ -10,14 +10,14 @@ use crate::sessions::session;
 
 pub(super) const PASSWORD: &str = "long-enough-password";
 /// The number of values below `large`. Together they exceed the 32 MiB that a transaction may copy into a history.
-pub(super) const LARGE_COUNT: u64 = 42;
+const LARGE_COUNT: u64 = 42;
 
 fn send_job(cluster: &Cluster, topic: &str) {
     let mut client = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("publisher"));
     client.put(message(topic, "job", QoS::AtLeastOnce, false));
 }
 
-pub(super) fn get(cluster: &Cluster, path: &str) -> Option<Value> {
+fn get(cluster: &Cluster, path: &str) -> Option<Value> {
     serde_json::from_str(&cluster.get(0, path)?.1).ok()
 }
 

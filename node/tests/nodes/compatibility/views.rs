@@ -1,7 +1,7 @@
-//! A view is read throughout a rolling upgrade from a released program:
+//! A view is read throughout a rolling upgrade from the previous version:
 //!
 //! ```text
-//! BANYAN_PROGRAM=…/banyan cargo test --workspace --test nodes compatibility::views -- --ignored --nocapture
+//! BANYAN_RELEASED=… cargo test --workspace --test nodes compatibility::views -- --ignored --nocapture
 //! ```
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::Cluster;
-use banyan_testing::{OnDrop, wait};
+use banyan_testing::{OnDrop, programs, wait};
 use parking_lot::RwLock;
 use serde_json::{Value, json};
+
+use super::releases::{LEVEL_BEFORE, Release, replace_program};
 
 const DOCUMENTS: usize = 400;
 /// Indexes are built at a low priority.
@@ -40,12 +42,9 @@ fn define_slow_view(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "needs a released program with views"]
+#[ignore = "needs released programs"]
 fn a_view_answers_at_every_ready_node_of_a_rolling_upgrade() {
-    let program = std::env::var_os("BANYAN_PROGRAM").expect("set BANYAN_PROGRAM to a released program");
-    let cluster = Cluster::new(3, &[]);
-    cluster.indexes().for_each(|index| cluster.use_program(index, &program));
-    cluster.start_all();
+    let cluster = Release::of(LEVEL_BEFORE).start(3, &[]);
     define_slow_view(&cluster);
 
     // As a load balancer does, the reader leaves out the node that is being restarted, until that is ready.
@@ -73,9 +72,7 @@ fn a_view_answers_at_every_ready_node_of_a_rolling_upgrade() {
         });
         for index in cluster.indexes() {
             *restarting.write() = Some(index);
-            assert!(cluster.stop(index).success());
-            cluster.use_program(index, env!("CARGO_BIN_EXE_banyan"));
-            cluster.spawn(index);
+            replace_program(&cluster, index, &programs::banyan());
             wait::until("a ready node", PATIENCE, || get(&cluster, index, "/health/ready"));
         }
         *restarting.write() = None;
