@@ -17,6 +17,7 @@
 //! | [`meanings`] | the same from archives; `apply` and `dump` |
 //! | [`levels`], [`mixed`] | clusters in which one node supports only the previous level |
 //! | [`rolling`], [`views`] | an upgrade from the previous version, node by node |
+//! | [`neighbours`] | nodes that are too old to run beside today's |
 //! | [`scripts`] | everyday commands, compared with the programs of the previous version |
 //! | [`shell`], [`situations`] | run their lines, and prepare the cluster for them |
 
@@ -35,6 +36,7 @@ mod levels;
 mod make;
 mod meanings;
 mod mixed;
+mod neighbours;
 mod releases;
 mod rolling;
 mod scripts;
