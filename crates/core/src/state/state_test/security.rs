@@ -4,7 +4,7 @@ use std::assert_matches;
 
 use super::*;
 use crate::command::{ChangeSecurity, Connect, Rehash, SecurityChange};
-use crate::security::{Bounds, Claims, Credential, Issuer, Mode, Token, User};
+use crate::security::{Bounds, Claims, Credential, Issuer, LoginService, Mode, Token, User};
 use crate::state::former;
 
 impl Harness {
@@ -241,6 +241,37 @@ fn an_issuer_keeps_its_denied_names_unless_they_are_replaced_or_cleared() {
     assert_eq!(denied_after(&[], false), ["a"]);
     assert_eq!(denied_after(&["b"], false), ["b"]);
     assert!(denied_after(&[], true).is_empty());
+}
+
+/// A state from below the floor names no default.
+#[test]
+fn the_oldest_login_service_stays_the_default_after_the_raise() {
+    let add = |node: &mut Harness, name: &str| {
+        let login = LoginService {
+            url: format!("https://{name}.example"),
+            grace_us: 0,
+        };
+        node.secure(SecurityChange::PutIssuer {
+            name: name.into(),
+            issuer: Issuer {
+                login: Some(login),
+                ..Issuer::default()
+            },
+            clears_denied: false,
+            login_secret: "secret".to_owned(),
+            login_default: None,
+        });
+    };
+    let default = |node: &Harness| Some(node.state.directory().default_login_service()?.0.to_string());
+    let mut node = Harness::at(former::level(6));
+    add(&mut node, "z");
+    add(&mut node, "a");
+    node.items(&[Item::RaiseLevel(crate::feature::FeatureLevel::FLOOR)]);
+    assert_eq!(default(&node).as_deref(), Some("z"));
+    add(&mut node, "b");
+    assert_eq!(default(&node).as_deref(), Some("z"));
+    node.secure(SecurityChange::DeleteIssuer("z".into()));
+    assert_eq!(default(&node), None, "no service inherits the passwords");
 }
 
 #[test]
