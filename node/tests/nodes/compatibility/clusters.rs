@@ -108,6 +108,30 @@ fn three_killed_nodes_of_each_release_open() {
     }
 }
 
+/// Without a quorum, the level cannot reach the floor.
+#[test]
+fn a_node_below_the_floor_shows_its_status_and_serves_no_data() {
+    // This release has no users, so no rule refuses the requests.
+    let nodes = Nodes::of(2);
+    let cluster = &nodes.cluster;
+    cluster.spawn_in(AHEAD, &[("LD_PRELOAD", &nodes.clock.library.display().to_string())]);
+    let member = wait::until("a status with the old values", READY_TIMEOUT, || {
+        cluster.member(AHEAD).filter(|member| member.topic_count > Some(0))
+    });
+    assert_eq!(member.feature_level, Some(2));
+    assert_eq!(cluster.get(AHEAD, "/metrics").expect("metrics").0, 200);
+
+    let local_read = format!("/v1/topics/{}?consistency=local", acknowledged_topic(0));
+    for path in ["/health/ready", &local_read] {
+        let (status, answer) = call(cluster, &[], "GET", path, "");
+        assert_eq!(status, 503, "{path}: {answer}");
+        assert!(
+            answer.to_string().contains("its state is at feature level 2"),
+            "{path}: {answer}"
+        );
+    }
+}
+
 fn open_without(level: u16, absent: usize) {
     let nodes = Nodes::of(level);
     let present = Vec::from_iter(ALL.into_iter().filter(|node| *node != absent));
