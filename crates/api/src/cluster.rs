@@ -19,10 +19,10 @@ pub struct ClusterStatus {
     /// Every member.
     pub members: Vec<Member>,
     /// All active alarms that the answering node has received, the most severe first. Also the notices `dead-letters`,
-    /// `messages-dropped` and `settings-differ`, which version 0.5 has listed here.
+    /// `messages-dropped` and `settings-differ`.
     #[serde(default)]
     pub alarms: Vec<Alarm>,
-    /// Problems that leave the cluster healthy. Earlier versions of `banyanctl` would take them for alarms, so they have their own list.
+    /// Problems that leave the cluster healthy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notices: Vec<Alarm>,
     /// When one of the answering members last sent a complete backup, microseconds since the Unix epoch.
@@ -60,7 +60,7 @@ pub struct Alarm {
 }
 
 impl Alarm {
-    /// Whether this is a notice that version 0.5 has released as an alarm. It leaves the cluster healthy, as it did in 0.4, but stays in
+    /// Whether this alarm is also a notice. It leaves the cluster healthy, but is in
     /// the list, the metric and the topics of alarms, where programs read it.
     #[must_use]
     pub fn is_also_notice(&self) -> bool {

@@ -114,8 +114,7 @@ pub struct GroupPolicy {
     pub shared: bool,
     /// Selects the behaviour of Banyan 0.4 or 0.5 for this policy. Omit this key unless you have upgraded from 0.4.
     ///
-    /// If it is omitted, a policy keeps its own. Answers have it beside the policy, because earlier versions of `banyanctl` refuse
-    /// a policy with an unknown field.
+    /// If it is omitted, a policy keeps its own. Answers have it beside the policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meaning: Option<Meaning>,
 }

@@ -32,7 +32,7 @@ pub struct LinkSettings {
     pub rate: Option<NonZeroU32>,
     /// The time without traffic after which the link sends a ping. The default is 60 s.
     ///
-    /// In seconds. For a link that version 0.5 has added, it is 30.
+    /// In seconds. For a link that is older than version 0.6, it is 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_alive_s: Option<u16>,
     /// The protocol that the link names in the TLS handshake, such as `x-amzn-mqtt-ca`.

@@ -168,7 +168,7 @@ problem_kinds! {
     TooManyRequests = "too-many-requests", 429, "Too many requests of this kind";
     /// A bug, or damaged data.
     Internal = "internal", 500, "The node failed";
-    /// A part of CouchDB that Banyan lacks; in version 0.1 also routes of its own.
+    /// A part of CouchDB that Banyan lacks.
     NotImplemented = "not-implemented", 501, "Not implemented yet";
     /// The request had no effect; it is safe to retry.
     Unavailable = "unavailable", 503, "The cluster cannot serve this at present";

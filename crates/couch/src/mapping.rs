@@ -67,7 +67,7 @@ pub fn content_of(members: &str, is_live: bool) -> Result<Content, Invalid> {
     content_of_members(portable_members(members)?, is_live)
 }
 
-/// As [`content_of`], for a value of another cluster. Version 0.2 offers the members of a payload even if they are not portable.
+/// As [`content_of`], for the revision of a value. Other databases may have stored such revisions with members that are not portable.
 ///
 /// # Errors
 /// No content has these members.

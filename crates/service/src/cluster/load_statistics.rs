@@ -1,7 +1,6 @@
 //! The recent load of all members, from the status that this node requests at intervals.
 //!
-//! Every node records all members itself, in memory. So the samples of a lost member remain available, and members of
-//! any version appear in them.
+//! Every node records all members itself, in memory. So the samples of a lost member remain available.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

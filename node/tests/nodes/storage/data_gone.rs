@@ -240,9 +240,6 @@ fn first_administrator_names_the_absent_member() {
 #[test]
 fn new_disk_joins_after_a_start_with_the_former_settings() {
     let mut cluster = Cluster::start(3, &[]);
-    wait::until("a level with join tokens", READY_TIMEOUT, || {
-        cluster.member(0)?.feature_level.filter(|level| *level > 1)
-    });
     cluster.kill(LOST);
     fs::remove_dir_all(cluster.data_dir(LOST)).expect("its data");
     cluster.spawn_with(LOST, &[("admin_password_file", "deleted")]);

@@ -21,7 +21,7 @@ use crate::jobs::{JobKind, node_of};
 /// [`Sink::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SinkDefinition {
-    /// The settings, without credentials. They are stored without `meaning`, with which earlier versions could not read them.
+    /// The settings, without credentials. They are stored without `meaning`, which has a field of its own.
     pub settings: SinkSettings,
     /// A random identifier. A table recognises the sink by it, also after a restore, and tells it from one of the same name in another cluster.
     pub id: String,

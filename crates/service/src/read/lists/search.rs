@@ -1,6 +1,6 @@
 //! Lists of the topics whose name or value contains a text, or that meet a condition.
 //!
-//! There is no index: the node that answers examines each topic of the list. So a node of any version can hold the snapshot.
+//! There is no index: the node that answers examines each topic of the list.
 
 use banyan_budget::Reservation;
 use banyan_document::Condition;
