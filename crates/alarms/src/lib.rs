@@ -5,6 +5,9 @@
 //! raised after its condition has lasted for some time, and clears by itself after the condition has ended, with one
 //! log line each.
 //!
+//! Each node decides for itself whether there is room for writes (ADR 14), which state has diverged (ADR 15), and, as leader, whether
+//! another voter would serve better. None of this is replicated, and no promise of safety depends on it.
+//!
 //! | module | responsibility |
 //! |---|---|
 //! | [`kind`](AlarmKind) | the kinds of alarms with their meanings and remedies |

@@ -13,6 +13,10 @@
 //! | `leases` | [`Leases`] on the snapshots that cursors read |
 //! | `pace` | detects stalled clients |
 //! | `conditions` | compiled regular expressions of `where` |
+//!
+//! Output without room is discarded and produced again later, so a waiting client holds no memory. Permits and open streams are shared
+//! between parties (ADR 27). HTTP applies the budgets around all routes (`http::budget` and `http::respond::stream` in `banyan_transport`),
+//! and MQTT in `mqtt::large_packets` there and in `room` of `banyan_delivery`.
 
 mod bytes;
 mod conditions;

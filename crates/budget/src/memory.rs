@@ -1,7 +1,8 @@
 //! The one number that bounds the memory of a node: its parts, and the pressure by which they give way.
 //!
 //! Each part counts its own bytes. The service adds them up a few times a second (`banyan_service::health::memory`), and sets the [`Pressure`].
-//! Whoever holds something that can be given up reads the pressure, so no part waits for another.
+//! Cursors, replays, the workers of views, apply and the MQTT listeners read the pressure, and each gives up what it can. So no part
+//! waits for another.
 
 use std::sync::Arc;
 use std::time::Duration;

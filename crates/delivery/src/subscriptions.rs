@@ -1,4 +1,7 @@
 //! Changes of the subscriptions of a connection.
+//!
+//! In the state, a subscription starts at the commit of its `Subscribe`. On the connection it starts at the revision R that SUBACK reports,
+//! which is not earlier. An event that is committed between the two is not sent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,11 @@
 //! Runs work that blocks on a disk outside of the tasks that serve clients. The simulator runs all of it on its own
 //! thread, so blocking work must go through this module.
+//!
+//! Clients and consensus share the runtime's workers, one fewer than the machine has cores. So work of more than a millisecond belongs on
+//! another thread. Checkpoints, snapshots, backups and the LSM's own workers run on low-priority threads, so client requests come first when
+//! the CPU is short. They have the normal priority only while memory is short, and so has a checkpoint that is late.
+//!
+//! A state larger than the store's cache is read from the disk. So a task that reads many rows, or old entries of the log, uses `read`.
 
 use std::any::Any;
 use std::io;

@@ -1,4 +1,8 @@
 //! Starts tasks: long-lived ones with a name and an owner ([`Tasks`]), short ones with [`spawn`].
+//!
+//! The owner is the replica, the server, or its side for clients. If a long-lived task returns early, the node stops with an error that
+//! names it. An owner aborts its tasks when it stops. The tasks of a single view, job or connection, and those of `net::throttle`, are not
+//! supervised.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

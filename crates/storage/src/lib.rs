@@ -1,5 +1,17 @@
 //! Persistent storage of a node.
 //!
+//! | data | where | written | lost in a crash |
+//! |---|---|---|---|
+//! | log and vote | `log/`: our segment files | every append, synced before it counts | nothing that was synced |
+//! | progress of the other members (ADR 26) | `log/witnessed` | every second, if it has changed | what was learned since the last write |
+//! | the members, for a start without a state | `log/members` | when they change | the last change, which the log has too |
+//! | state | `state/`: fjall, and the partitions of histories in `state/partitions` | by checkpoints | what the log will replay |
+//! | indexes of views | `views/`: one fjall database each | by their own checkpoints | what the next step computes again |
+//! | node and cluster id | `node-id`, `cluster-id`, `founding`; a checked copy in `log/identity` | at the first start | - |
+//!
+//! Damage is never repaired by guessing. Log and store report it where they meet it, whichever reader was first.
+//! `docs/internals/repairs.md` has the remedy for each file.
+//!
 //! | module | contents |
 //! |---|---|
 //! | [`disk`] | file access behind a trait, which the simulator replaces |

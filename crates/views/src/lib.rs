@@ -1,5 +1,9 @@
 //! Runs the indexes of views beside apply, and serves queries and feeds from them. No write waits for anything here.
 //!
+//! The state contains only the definitions (ADR 19). Three synchronous crates do the work: `banyan_document` has paths, conditions and the
+//! order of keys, `banyan_function` runs JavaScript, and `banyan_index` keeps rows and their totals. A query waits until the snapshot of its
+//! index has reached its read index.
+//!
 //! ```text
 //! catalog of the state ──► supervisor ──► one worker for each definition ──► handle: latest snapshot ──► queries, feeds
 //! ```

@@ -2,7 +2,8 @@
 //!
 //! That can take half a minute if compaction is behind. If apply stopped, all writes would time out. So it continues into a reserve, more slowly
 //! the longer it lasts, and clients that wait for their acknowledgements slow down with it. Entries that are large compared with the reserve still
-//! stop apply until the checkpoint is written.
+//! stop apply until the checkpoint is written. At the leader, the brake slows all writers. A follower falls behind instead, and holds
+//! further entries back (`network::backlog`).
 //!
 //! While the node is short of memory, the layer also grows no faster than a given rate. Snapshots then come to keep less alive, and
 //! their readers get the processor.

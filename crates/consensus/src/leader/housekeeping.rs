@@ -1,4 +1,8 @@
 //! Entries that the leader writes on its own as time passes: expiry, retention and lost nodes.
+//!
+//! The leader publishes wills, ends sessions that are due, drops messages that no session waits for, serves shared subscriptions that had to
+//! wait, and ends the connections of nodes without contact. Work that exceeds one entry continues at once, or, if clients' writes are
+//! waiting, after a pause as long as that entry took.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Advances the cursors of idle sessions periodically, so that no messages are kept for them needlessly.
+//!
+//! One command advances many sessions. A cursor also advances when its client disconnects.
 
 use std::sync::Arc;
 use std::time::Duration;

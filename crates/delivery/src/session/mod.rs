@@ -3,6 +3,12 @@
 //! Sessions are part of the replicated state ([`banyan_core::state`]); any node can resume one from there. This module
 //! contains what a node adds while clients are connected to it; [`crate`] sends them their messages.
 //!
+//! ```text
+//! CONNECT ──► Connect ──► log ──► Connected{fence} ──► registry ──► CONNACK
+//!                                 Closed ──► registry of the previous node ──► DISCONNECT 0x8E
+//! connection ends ──► Disconnect, repeated until its outcome is known
+//! ```
+//!
 //! | module | responsibility |
 //! |---|---|
 //! | [`registry`] | connections by fence: closes those ended by the state, reports those that ended here |

@@ -4,6 +4,9 @@
 //! of the same client on any node, a kick, or the loss of its node. The registry closes connections that such an entry
 //! has ended, and reports every connection that ended here to the state: it proposes a `Disconnect` until the outcome
 //! is known.
+//!
+//! After an installed snapshot, the registry compares its connections with the state. It also finds and ends the connection of a `Connect`
+//! that was applied although its client got a failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};

@@ -1,5 +1,5 @@
 //! Sync jobs: the cluster as a CouchDB replicator. A job speaks the same protocol to both sides, to its own without a socket, so push and pull
-//! are one piece of code.
+//! are one piece of code. Jobs and `/couch` run on threads of their own, so large documents delay no other client.
 //!
 //! | file | responsibility |
 //! |---|---|

@@ -1,6 +1,9 @@
 //! Runs one source. Each round takes the messages that have arrived, commits them, and only then acknowledges them.
 //!
 //! After any failure the connection ends, so the broker sends the unacknowledged messages again, in their order.
+//!
+//! The messages of a round are one command. From another Banyan, that command also stores the position of its last message, so apply skips a
+//! repetition.
 
 use std::sync::Arc;
 use std::time::Duration;

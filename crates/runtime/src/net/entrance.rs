@@ -3,6 +3,9 @@
 //!
 //! A slow client blocks no one else: each connection does this on a task of its own, within a time limit, and
 //! [`Listener::accept`] returns connections in the order in which they are ready.
+//!
+//! Upper layers see a plain byte stream with an address. A listener that requires neither step passes its connections through unchanged, as
+//! all those of the simulator do.
 
 use std::io;
 use std::net::SocketAddr;

@@ -2,6 +2,10 @@
 //!
 //! fjall does one step of compaction for each new table. A large store needs several, so its upper level would grow with every burst of
 //! writes, and with it the time of each later step. It also takes no account of [removed rows](super::garbage).
+//!
+//! So the node's own threads continue until no step is due. If they fall behind, writers are slowed down in stages: beyond
+//! `UNCOMPACTED_TABLES_MANY`, the leader pauses after each entry, longer with each further table. At the limit of `ingest`, a checkpoint
+//! waits, and then the brake of apply in `banyan_consensus` takes over.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;

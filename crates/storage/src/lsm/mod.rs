@@ -8,6 +8,9 @@
 //! `current`. A replacement (an installed snapshot) is loaded into `state-N+1` and becomes current by one synced write
 //! of `current`. The former contents are removed when their last snapshot is dropped, or by the first write after a
 //! restart.
+//!
+//! The size of the block cache also bounds the other memory of the store: its memtables together take at most as much (`ingest`), and with a
+//! small cache its tables have filters and indexes in small blocks (`layout`).
 
 mod account;
 #[cfg(all(test, target_os = "linux"))]

@@ -1,4 +1,6 @@
 //! Loads the next contents of a store beside the current ones, and switches to them.
+//!
+//! The rows arrive in order, so they are written as sorted files, without the journal.
 
 use std::sync::Arc;
 
