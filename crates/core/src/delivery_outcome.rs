@@ -1,4 +1,7 @@
 //! The delivery outcomes of messages. Each message of a sink, a group or a persistent session waits, or has exactly one [`DeliveryOutcome`].
+//!
+//! Apply counts the outcome in the row of that consumer. A connection names in its `Progress` each message that it has not delivered.
+//! Retention finds the consumers of each message that it drops, and apply corrects that count if a node has sent the message nevertheless.
 
 use strum::{VariantArray, VariantNames};
 

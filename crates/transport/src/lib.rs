@@ -1,5 +1,13 @@
 //! The protocols that a node speaks with its clients, on top of [`banyan_service`].
 //!
+//! ```text
+//! mqtt   ────────────────────────┐
+//! mqtts  ── entrance: TLS ───────┼──► connection task ──► service
+//! /mqtt  ── WebSocket as bytes ──┘                          ▲
+//! http   ──────────────────────┬──► routes ─────────────────┘
+//! https  ── entrance: TLS ─────┘
+//! ```
+//!
 //! | module | responsibility |
 //! |---|---|
 //! | [`mqtt`] | the MQTT listeners, and the task of each connection |

@@ -1,4 +1,6 @@
 //! The request of a new node to join a cluster with a token.
+//!
+//! The node presents its token to any member, on a connection of its own, and the leader decides.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! How a running node handles its own membership: it announces its address, and stops when it is removed.
+//!
+//! A leaving node finds its goal in its own state, disconnects its clients, and stops when the others refuse its handshake.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! Heartbeats prove only that a leader runs. A leader without a quorum still sends them, in search of one. So each node, the leader too,
 //! requests a *confirmation* several times a second. It is a read index that the leader takes from its lease, so it costs no heartbeat.
+//!
+//! A leader that commits nothing refuses it. Readiness, the alarm `no-quorum`, the progress of feeds and the placement of jobs all rest on
+//! confirmations.
 
 use std::sync::Weak;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! The revisions at which rights last changed, so that the change of one user or token concerns only its own clients.
+//!
+//! The change of a role, an issuer or a tenant makes all clients check their rights.
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;

@@ -12,7 +12,18 @@
 //! ```
 //!
 //! The state consists of parts. Each field of [`State`] is one, and has a module of its own, outside which its fields cannot be changed. A
-//! function takes the parts that it needs, so its signature shows what it can change. The other modules work on several parts:
+//! function takes the parts that it needs, so its signature shows what it can change.
+//!
+//! ```text
+//! apply ──► any part
+//!   │       cluster, receipts, views, access   members and origins; idempotency keys; definitions of views; users
+//!   │       sync, jobs                         documents; sync jobs, sources and alerts. Both change topics through write
+//!   └──► write ──┬──► topics, subtrees         indexes and caches; defaults, quotas, keep rules
+//!                └──► history, consumers       sessions, groups, sinks, retention
+//! all parts ──► rows                           the layer, digests, revision, and an entry's work
+//! ```
+//!
+//! The other modules work on several parts:
 //!
 //! | module | concept |
 //! |---|---|

@@ -10,7 +10,8 @@
 //! over at a rate that the other nodes can take. It still serves HTTP requests; feeds end after a complete change and
 //! continue on another node.
 //!
-//! [`Drain`] is the state that transports read; [`drainer`](crate::cluster::drainer) does the work.
+//! [`Drain`] is the state that transports read; [`drainer`](crate::cluster::drainer) does the work. Connections learn of a drain
+//! through their outbox, HTTP streams through [`Drain::begins`], and load balancers through the readiness check.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

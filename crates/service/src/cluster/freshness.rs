@@ -2,6 +2,8 @@
 //!
 //! A node that has lost contact with a quorum, or cannot apply, delivers nothing. To a subscriber that looks like a quiet topic. So after
 //! `node_lost_s`, when the cluster counts the node's clients as disconnected, the node disconnects its subscribers too.
+//!
+//! The age of the state is that of the last confirmation by the leader whose index this node has applied.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

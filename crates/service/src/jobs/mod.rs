@@ -1,5 +1,6 @@
 //! The frame of all jobs: sync jobs, sinks, sources and alerts. A job is a row with a definition and a report, which the leader assigns to one
 //! node. A change of the definition gives the row a new revision, and apply refuses each command that names another revision or node.
+//! The node confirms its assignment by a linearizable read, and reports through the log.
 //!
 //! | a kind of job has | in |
 //! |---|---|

@@ -1,4 +1,6 @@
 //! Answers a query of objects: from its list if that is short, and otherwise from [columns](super::columns) if it can get them.
+//!
+//! A query needs no index. After a pass over columns, it reads only the objects that it returns. Either way it holds only its result.
 
 use std::sync::Arc;
 use std::time::Duration;

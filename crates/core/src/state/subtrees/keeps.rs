@@ -1,6 +1,9 @@
 //! Applies [keep rules](crate::keep) to the single messages of clients, wills and sources. The steps of a transaction are written as
 //! they stand, and a copy is not matched again.
 //!
+//! Rules run in apply, so a merge needs no read before its write, and a rule begins at one revision on all nodes. The receiving node
+//! only decides that a matching message of QoS 0 goes through the log.
+//!
 //! Invariant: a rule never costs a message its delivery, and the publisher of an event learns nothing about the value that it replaces.
 //! An event whose publisher has a `deny put` for its topic does not become the value of that topic.
 

@@ -3,6 +3,14 @@
 //! Writes of topics do nothing here, and cost the same within a database as outside. A document is *behind* if its topic has changed
 //! since its winner was made, and is *revised* when a client is about to read it, or before revisions from outside are merged.
 //!
+//! ```text
+//! topic ──► Revise, for what a client reads ──► document ──► feeds of its subtrees ──► /couch ◄──► PouchDB, CouchDB, jobs
+//!   ▲                                              │
+//!   └────────────── a new winner ◄── Edit, Merge ──┘
+//! ```
+//!
+//! Apply parses no JSON here: the receiving node translates documents with `banyan_couch`.
+//!
 //! | file | concept |
 //! |---|---|
 //! | `databases` | creating, setting, dropping, restoring |

@@ -1,4 +1,6 @@
 //! The incremental refresh of a live result: from one snapshot to a later one, by the objects that have changed in between.
+//!
+//! It removes each changed object as it was, and adds it as it is. So it needs no memory for the objects outside the result.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
 //! The snapshots at which live results are evaluated. All queries of a node pass through the same ones, so that they can share their steps.
+//!
+//! Queries that read the same topics and fields share each step, so a changed object is read and parsed once for all of them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};

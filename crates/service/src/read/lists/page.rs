@@ -1,4 +1,6 @@
 //! Reads lists page by page from a scan on this node.
+//!
+//! A short list is read in the task of its request. A longer one is read and rendered on low-priority threads.
 
 use std::sync::Arc;
 
