@@ -164,6 +164,8 @@ fn build_in(folder: &Path) {
         Some(profile) => profile,
     };
     let mut build = Command::new(env!("CARGO"));
+    // CI sets this to time each test. Build scripts of dependencies read it, and would compile everything again.
+    build.env_remove("RUSTC_BOOTSTRAP");
     // cargo has set these for the test. The build script of ring depends on them, and would rebuild all that uses it.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
