@@ -15,7 +15,7 @@ use banyan_api::definition::Kind;
 use banyan_api::past::SettingChanged;
 use banyan_api::problem::ProblemKind;
 use banyan_budget::{PermitPool, PoolPermit};
-use banyan_core::command::{ChangeSync, Command, Operation, OperationKind, RequestKey, Transaction};
+use banyan_core::command::{ChangeSync, Command, Operation, RequestKey, Transaction};
 use banyan_core::publisher;
 use banyan_core::security::{ANONYMOUS, Action, ClusterRight};
 use banyan_core::state::Outcome;
@@ -231,7 +231,6 @@ impl Caller {
 
     /// Carries out `change` and waits for its outcome.
     pub(super) async fn change_sync(&self, change: ChangeSync) -> Result<Outcome, Failure> {
-        require_level(&self.service, OperationKind::Sync.need()).await?;
         let pending = self.audit.as_ref().map(|audit| audit.begin(&change.clone().into()));
         let changed = self.service.writer().change_sync(&self.access, change).await;
         pending.into_iter().for_each(|pending| pending.reply(&changed));
