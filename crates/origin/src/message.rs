@@ -9,7 +9,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 pub struct Envelope {
     /// The last change that took rights away before the event was authorized; 0 if no rules apply.
     pub rules: u64,
-    /// The event is delivered after this one. It takes the place of the sequence, which is 0 before version 0.5.
+    /// The event is delivered after this one. It takes the place of the sequence.
     pub after: u64,
 }
 

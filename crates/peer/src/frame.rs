@@ -43,7 +43,7 @@ pub(crate) enum FrameType {
     StreamData = 8,
     /// The sender sends no more on a stream.
     StreamClose = 9,
-    /// Requests a pong of its own size. Versions up to 0.4 answer with an empty one.
+    /// Requests a pong of its own size.
     Ping = 10,
     /// Shows that the peer is alive.
     Pong = 11,
