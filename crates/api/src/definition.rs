@@ -93,17 +93,19 @@ impl Kind {
     /// Whether the cluster never shows the member to which `keys` lead.
     #[must_use]
     pub fn is_secret(self, keys: &[String]) -> bool {
-        matches!(
-            (self, &Vec::from_iter(keys.iter().map(String::as_str))[..]),
-            (Self::Users, ["password" | "password_hash"])
-                | (Self::Issuers, ["login_secret"])
-                | (
-                    Self::Sinks,
-                    ["secret" | "token" | "password"] | ["headers", _] | ["mqtt", "key"]
-                )
-                | (Self::Sources, ["password"] | ["mqtt", "key"])
-                | (Self::Jobs, ["password" | "token"])
-        )
+        let keys = Vec::from_iter(keys.iter().map(String::as_str));
+        match self {
+            Self::Users => matches!(keys[..], ["password" | "password_hash"]),
+            Self::Issuers => matches!(keys[..], ["login_secret"]),
+            Self::Sinks => matches!(
+                keys[..],
+                ["secret" | "token" | "password"] | ["headers", _] | ["mqtt", "key"]
+            ),
+            Self::Sources => matches!(keys[..], ["password"] | ["mqtt", "key"]),
+            Self::Jobs => matches!(keys[..], ["password" | "token"]),
+            Self::Defaults | Self::Quotas | Self::Histories | Self::Databases | Self::Views | Self::Policies => false,
+            Self::Presence | Self::Keeps | Self::Alerts | Self::Roles | Self::Security => false,
+        }
     }
 
     /// The members that a secret is stored for, as JSON pointers. The secret must be given again if one of them changes.
