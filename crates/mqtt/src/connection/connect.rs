@@ -39,7 +39,7 @@ pub(super) struct ClientTerms {
     pub(super) cursors: bool,
     /// `banyan-failures=on`
     pub(super) failures: bool,
-    /// The client has subscribed with `since` or `banyan-marker=on`, so it takes `reset` for a property of the node.
+    /// The client has subscribed with `banyan-since` or `banyan-marker=on`, so it takes `reset` for a property of the node.
     pub(super) keeps_copy: bool,
     /// Request Problem Information.
     pub(super) problem_information: bool,

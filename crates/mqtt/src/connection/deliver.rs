@@ -173,7 +173,7 @@ impl Connection {
         self.is_connected() && (qos == QoS::AtMostOnce || self.inflight.has_room())
     }
 
-    /// Whether the client has subscribed with `since` or `banyan-marker=on`.
+    /// Whether the client has subscribed with `banyan-since` or `banyan-marker=on`.
     #[must_use]
     pub const fn keeps_copy(&self) -> bool {
         self.client.keeps_copy
