@@ -41,6 +41,7 @@ use super::access::{Needs, Streaming, authorize, token_in_url};
 use super::extract::headers::name_ignored;
 use super::extract::target::TargetSyntax;
 use super::extract::{conditions, idempotency};
+use super::feeds::feed;
 use super::layers::{AnyHandler, Endpoint, Responding};
 use super::openapi::Description;
 use super::respond::problem::Answer;
@@ -175,7 +176,13 @@ impl Checks {
             Streaming::EventSource => token_in_url(&request, &self.syntax)?,
             Streaming::Plain | Streaming::WithFirstRights => None,
         };
-        let authorized = authorize(http, self.needs, self.streaming, url_token, &mut request).await?;
+        let authorized = match authorize(http, self.needs, self.streaming, url_token, &mut request).await {
+            // An `EventSource` never reconnects after an error.
+            Err(failure) if failure.is_caused_by_node() && self.is_event_source(&request) => {
+                return Ok(feed::connect_again());
+            }
+            authorized => authorized?,
+        };
         let (mut parts, mut body) = request.into_parts();
         if !self.has_entity_tags {
             conditions::refuse_tags(&parts.headers)?;
@@ -206,6 +213,12 @@ impl Checks {
             Some(authorized) => authorized.confirm(response),
             None => Ok(response),
         }
+    }
+
+    fn is_event_source(&self, request: &Request) -> bool {
+        let query = self.syntax.query(request.uri());
+        matches!(self.streaming, Streaming::EventSource)
+            && query.is_ok_and(|query| query.get("feed") == Some("eventsource"))
     }
 }
 
