@@ -1,7 +1,7 @@
 //! The will of a CONNECT (§3.1.2.5, §3.1.3.2): refused immediately if it could not be published later.
 //!
 //! A will is written without conditions, with the time of its publication as timestamp, so `timestamp` and `if-…` belong to
-//! its publisher. A `banyan-write-id` is removed: a will is published once anyway.
+//! its publisher. A control property with `banyan-` is refused.
 
 use banyan_core::control::PropertyCarrier;
 use banyan_core::topic::TopicName;
@@ -33,12 +33,10 @@ pub(super) fn check(will: &Will, settings: &ConnectionSettings) -> Result<comman
             format!("invalid will: {error}"),
         )
     })?;
-    let mut metadata = will.metadata.detach();
-    control::take_write_id(&mut metadata);
     Ok(command::Will {
         topic: topic.detach(),
         payload: Bytes::copy_from_slice(&will.payload),
-        metadata,
+        metadata: will.metadata.detach(),
         qos: will.qos as u8,
         retain: will.retain,
         delay_s: will.delay_s,

@@ -1,7 +1,7 @@
 //! Control properties: their spelling, and the names that subscribers never receive from a writer.
 
 use banyan_core::command::{Condition, Operation, Put};
-use banyan_mqtt::packet::{Publish, QoS, Will};
+use banyan_mqtt::packet::{Publish, QoS};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_security::Access;
 use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions, property, user_properties};
@@ -46,19 +46,6 @@ fn a_received_message_can_be_published_again() {
     assert_eq!(names(&reader.expect("t", "0")), ["unit"]);
     writer.put(with_properties(state("t", ""), &[("banyan-write-id", "2")]));
     assert!(names(&reader.expect("t", "")).is_empty());
-
-    let mut options = ConnectOptions::v5("mortal");
-    options.connect.will = Some(Will {
-        topic: "t".into(),
-        payload: "gone".into(),
-        qos: QoS::AtLeastOnce,
-        retain: true,
-        delay_s: 0,
-        message_expiry_s: None,
-        metadata: user_properties(&properties),
-    });
-    drop(node.connect(&options));
-    assert_eq!(names(&reader.expect("t", "gone")), ["unit"]);
 }
 
 #[test]
@@ -242,14 +229,10 @@ fn a_condition_beside_a_transaction_is_refused() {
     let mut client = node.client("client");
     client.write("t", "kept");
     client.follow("reply");
-    for name in ["banyan-if-absent", "if-absent"] {
-        client.put(transaction(
-            r#"{"then":[{"delete":{"topic":"t"}}]}"#,
-            "reply",
-            &[(name, "on")],
-        ));
-        assert_eq!(client.next().metadata.content_type(), Some("application/problem+json"));
-    }
+    let deletion = |name| transaction(r#"{"then":[{"delete":{"topic":"t"}}]}"#, "reply", &[(name, "on")]);
+    assert!(refusal(&mut client, deletion("banyan-if-absent")).starts_with("property-invalid"));
+    client.put(deletion("if-absent"));
+    assert_eq!(client.next().metadata.content_type(), Some("application/problem+json"));
     client.put(transaction(
         r#"{"then":[{"get":{"topic":"t"}}]}"#,
         "reply",

@@ -118,7 +118,10 @@ fn a_message_with_a_write_id_counts_once() {
     let nodes = Node::three();
     let mut reader = nodes[2].client("reader");
     reader.follow("#");
-    let once = |publish| with_properties(publish, &[("banyan-write-id", "7"), ("banyan-if-absent", "on")]);
+    let once = |publish: Publish| match publish.retain {
+        true => with_properties(publish, &[("banyan-write-id", "7"), ("banyan-if-absent", "on")]),
+        false => with_properties(publish, &[("banyan-write-id", "7")]),
+    };
     for (node, client_id) in nodes.iter().zip(["first", "second"]) {
         let mut client = annotated(node, client_id);
         for (revision, publish) in [(1, state("value", "1")), (2, event("bell", "ring"))] {
