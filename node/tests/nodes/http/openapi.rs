@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::support::{Endpoint, Node};
+use super::support::Node;
 
 fn operations(document: &Value) -> impl Iterator<Item = (String, &String, &Value)> {
     let paths = document["paths"].as_object().expect("paths");
@@ -45,7 +45,8 @@ fn every_route_is_described_and_every_link_resolves() {
 
 #[test]
 fn answers_to_an_unknown_parameter_are_described() {
-    let node = Endpoint::in_memory();
+    // Only a listener serves `/mqtt`.
+    let node = Node::start();
     for (method, path, operation) in operations(&node.get("/openapi.json").json()) {
         let target = path.replace("{action}", "replace").replace(['{', '}'], "");
         let answer = node.call(&method, &format!("{target}?unknown"), &[], b"");

@@ -34,7 +34,8 @@ fn edits_need_the_current_revision_and_reach_subscribers() {
 
 #[test]
 fn each_document_of_a_bulk_is_refused_by_itself() {
-    let node = home_in_memory();
+    // A large body is buffered in a file.
+    let node = home();
     let mut documents: Vec<_> = (0..1_000)
         .map(|number| json!({"_id": number.to_string(), "_rev": "1-a"}))
         .collect();
