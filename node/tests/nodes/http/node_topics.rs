@@ -34,12 +34,12 @@ fn sys_topic_is_readable() {
 /// They report why there is no quorum, so reading them must not need one.
 #[test]
 fn sys_topics_are_readable_without_quorum() {
-    let node = Node::without_quorum();
-    let quorum = wait::until("cluster/quorum", Duration::from_secs(60), || {
+    let [node, other] = Node::cluster();
+    drop(other);
+    wait::until("the loss in cluster/quorum", Duration::from_secs(60), || {
         let quorum = node.get("/v1/topics/$SYS/broker/cluster/quorum");
-        (quorum.status == 200).then(|| quorum.text().to_owned())
+        (quorum.status == 200 && quorum.text().starts_with("no: ")).then_some(())
     });
-    assert!(quorum.starts_with("no: "), "{quorum}");
 }
 
 #[test]

@@ -209,7 +209,7 @@ fn only_the_status_works_before_the_first_quorum() {
     assert!(
         node.get("/v1/topics/t")
             .is_problem(503, "unavailable")
-            .contains("consistency=local")
+            .contains("no cluster yet")
     );
     for (method, path) in [
         ("PUT", "/v1/topics/t"),

@@ -229,12 +229,13 @@ fn backup_restored_again_on_two_nodes_does_not_overwrite_the_third() {
 }
 
 #[test]
-fn first_administrator_names_the_absent_member() {
+fn a_majority_creates_the_first_administrator() {
     let password = tempfile::NamedTempFile::new().expect("a file");
     fs::write(&password, "a long enough password").expect("a password");
     let cluster = Cluster::new(3, &[("admin_password_file", &password.path().display().to_string())]);
     (0..2).for_each(|index| cluster.spawn_with(index, MAJORITY));
-    wait_for_reason(&cluster, 0, "node 3 does not answer");
+    cluster.wait_until_ready(0);
+    assert_eq!(cluster.get(0, "/v1/topics/any").map(|(status, _)| status), Some(401));
 }
 
 #[test]
