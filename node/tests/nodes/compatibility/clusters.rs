@@ -20,7 +20,7 @@ use banyan_testing::{preload, wait};
 use rustix::process::Signal;
 
 use super::archives::{self, Clock, RELEASED_LEVELS, folder_of};
-use super::level_3::{ADMIN, basic, call};
+use super::level_3::{ADMIN, basic, call, call_once};
 use super::releases::await_level;
 use super::{SETTINGS, Source, check_levels, contents};
 
@@ -123,7 +123,7 @@ fn a_node_below_the_floor_shows_its_status_and_serves_no_data() {
 
     let local_read = format!("/v1/topics/{}?consistency=local", acknowledged_topic(0));
     for path in ["/health/ready", &local_read] {
-        let (status, answer) = call(cluster, &[], "GET", path, "");
+        let (status, answer) = call_once(cluster, &[], "GET", path, "");
         assert_eq!(status, 503, "{path}: {answer}");
         assert!(
             answer.to_string().contains("its state is at feature level 2"),

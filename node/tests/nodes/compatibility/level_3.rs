@@ -17,8 +17,21 @@ const ANA: Login = ("ana", "the password of Ana");
 const TOKEN_TOPIC: &str = "/v1/topics/kept/token";
 const TRANSFER: &str = r#"{"then":[{"put":{"topic":"kept/balance","json":7}}]}"#;
 
-/// Sends a request with JSON, and returns the status and the JSON of the answer.
+/// Sends a request with JSON, and returns the status and the JSON of the answer. It outlasts an election, which a busy machine can cause.
 pub(super) fn call(
+    cluster: &Cluster,
+    headers: &[(&str, String)],
+    method: &str,
+    path: &str,
+    body: &str,
+) -> (u16, Value) {
+    wait::until(path, READY_TIMEOUT, || {
+        Some(call_once(cluster, headers, method, path, body)).filter(|(status, _)| *status != 503)
+    })
+}
+
+/// As [`call`], but it also returns a 503.
+pub(super) fn call_once(
     cluster: &Cluster,
     headers: &[(&str, String)],
     method: &str,
