@@ -16,13 +16,15 @@ CALLS = {
     "allocations": r"mi_(w[mz]alloc_small|(m|z|re)alloc(_aligned)?)$",
     "wake-ups": r"_RINvNtNtNtCs[^_]*_5tokio7runtime4task3raw4poll",
 }
+# The poll of a future that `Tasks::spawn` has wrapped. The name of that future follows.
+SUPERVISED = r"_RNvX\w*?_12futures_util6future6futureINt\w{3}3Map"
 # The tasks of which a node has one each, so that no further core helps them. Each is polled through a pointer too.
 SERIAL_TASKS = {
     r"_RNCNCINvMNtNtNtCs[^_]*_8openraft4core2sm6worker.*11worker_loop": "instructions of apply",
     r"_RNCNCNvM\w*?_NtNtCs[^_]*_8openraft4core9raft_core.*7do_main": "instructions of Raft",
-    r"_RNCNvNtNtCs[^_]*_16banyan_consensus6leader14proposal_queue3run": "instructions of proposals",
-    r"_RNCNvM\w*?_13banyan_originNt\w{3}6Driver3run": "instructions of origin",
-    r"_RNCNvM\w*?_13banyan_brokerNt\w{3}6Broker8dispatch": "instructions of dispatcher",
+    SUPERVISED + r"NCNvNtNtCs[^_]*_16banyan_consensus6leader14proposal_queue3run": "instructions of proposals",
+    SUPERVISED + r"NCNvM\w*?_13banyan_originNt\w{3,4}6Driver3run": "instructions of origin",
+    SUPERVISED + r"NCNvM\w*?_13banyan_brokerNt\w{3,4}6Broker8dispatch": "instructions of dispatcher",
 }
 WORKER = r"12multi_thread6workerNt\w{3}7Context8run_task"
 
