@@ -77,7 +77,7 @@ pub(crate) async fn supervise<K: JobKind, F: Future<Output = ()> + Send + 'stati
 
 /// Lets a job that returns to this node continue the last report of its former runner here. That report may still be on its way, and
 /// would release messages that the new runner has not counted.
-async fn settle<K: JobKind>(job: &mut Assignment<K>) {
+pub(crate) async fn settle<K: JobKind>(job: &mut Assignment<K>) {
     job.row = loop {
         match job.settled_row().await {
             Some(row) => break row,

@@ -24,7 +24,7 @@ use super::Outlets;
 use super::resend::ResendSize;
 use super::target::{Blame, Sent, Target, TargetError};
 use crate::connection::of_cluster;
-use crate::frame::{JobParts, Retries};
+use crate::frame::{JobParts, Retries, settle};
 
 /// Waits after errors.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
@@ -39,14 +39,22 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) type Result<T> = std::result::Result<T, TargetError>;
 
 /// Runs until it is dropped. If two nodes run a sink for a moment, a table accepts each batch once, and a webhook gets repetitions.
-pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SinkKind>) {
+pub(crate) async fn run(parts: Arc<JobParts>, mut job: Assignment<SinkKind>) {
     // Every node shows the error of unreadable settings.
     let Ok(definition) = SinkKind::definition(&job.row) else {
         return;
     };
     let definition = definition.effective(job.node.snapshot().sinks().get(&job.name));
+    loop {
+        run_until_overtaken(&parts, &job, &definition).await;
+        settle(&mut job).await;
+    }
+}
+
+/// Continues the report in the row of `job`, until the state shows a later one of another runner.
+async fn run_until_overtaken(parts: &JobParts, job: &Assignment<SinkKind>, definition: &SinkDefinition) {
     tracing::info!(sink = job.name, "sink started");
-    let reporter = Reporter::new(&job, &definition);
+    let reporter = Reporter::new(job, definition);
     let keep_reporting = async {
         loop {
             sleep(REPORT_INTERVAL).await;
@@ -58,9 +66,9 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SinkKind>) {
         tap: unlogged_events(job.node.broker(), &job.row),
         events: VecDeque::new(),
         events_after: None,
-        job: &job,
+        job,
         outlets: &parts.outlets,
-        definition: &definition,
+        definition,
         reporter: &reporter,
         target: None,
         resend: ResendSize::default(),
@@ -71,7 +79,11 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SinkKind>) {
         skip: definition.skip.clone(),
         skip_lines: LogLimit::default(),
     };
-    tokio::join!(runner.keep_sending(), keep_reporting);
+    tokio::select! {
+        biased;
+        () = runner.keep_sending() => {}
+        never = keep_reporting => never,
+    }
 }
 
 pub(super) struct SinkRunner<'a> {
@@ -100,7 +112,7 @@ pub(super) struct SinkRunner<'a> {
 
 impl SinkRunner<'_> {
     async fn keep_sending(mut self) {
-        loop {
+        while !self.reporter.is_overtaken_in(&self.job.node.snapshot()) {
             let begun = Instant::now();
             match self.round().await {
                 Ok(true) => tokio::task::yield_now().await,
@@ -124,7 +136,7 @@ impl SinkRunner<'_> {
         self.store_full_report().await;
         // A runner begins with all that its predecessors have seen.
         let snapshot = match self.target {
-            Some(_) => Some(self.job.node.snapshot()).filter(|snapshot| self.job.is_valid_in(snapshot)),
+            Some(_) => Some(self.job.node.snapshot()).filter(|snapshot| self.may_continue_in(snapshot)),
             None => self.confirmed_state().await?,
         };
         let Some(snapshot) = snapshot else {
@@ -309,12 +321,16 @@ impl SinkRunner<'_> {
         batch.map_err(|error| TargetError::new(of_cluster(error)))
     }
 
-    /// The linearizable state, unless the sink has other settings or another node in it.
+    /// Whether the sink has the same settings and node in `snapshot`, and all messages after the offset of this runner.
+    fn may_continue_in(&self, snapshot: &StateSnapshot) -> bool {
+        self.job.is_valid_in(snapshot) && !self.reporter.is_overtaken_in(snapshot)
+    }
+
+    /// The linearizable state, if this runner [may continue](Self::may_continue_in) in it.
     pub(super) async fn confirmed_state(&self) -> Result<Option<StateSnapshot>> {
-        self.job
-            .confirm()
-            .await
-            .map_err(|error| TargetError::new(of_cluster(error)))
+        let confirmed = self.job.confirm().await;
+        let snapshot = confirmed.map_err(|error| TargetError::new(of_cluster(error)))?;
+        Ok(snapshot.filter(|snapshot| self.may_continue_in(snapshot)))
     }
 
     /// Creates the target, unless that was done before.

@@ -10,7 +10,7 @@ use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
 use banyan_core::keyspace::job::SinkQueue;
 use banyan_mqtt::packet::ConnAck;
 use banyan_mqtt::{Packet, QoS, ReasonCode};
-use banyan_service::jobs::sinks::{SinkDefinition, SinkKind};
+use banyan_service::jobs::sinks::{SinkDefinition, SinkKind, SinkReport};
 use banyan_service::jobs::{JobKind, encode};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -130,6 +130,32 @@ fn start_sink(cluster: &Arc<Cluster>, settings: Value) -> (Arc<Node>, Hook) {
     http::serve(cluster, move |request| served.clone().take(request));
     add(cluster, settings);
     (cluster.start(1), hook)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sink_that_returns_unnoticed_continues_the_report_of_the_other_node() {
+    let cluster = Cluster::new();
+    let (node, hook) = start_sink(&cluster, json!({}));
+    let delivered = async |count| {
+        let is_counted = |report: &SinkReport| report.passed.delivered == count;
+        cluster.await_report::<SinkKind>(is_counted).await;
+    };
+    publish(&cluster, &["1"]);
+    delivered(1).await;
+
+    node.cut_off();
+    cluster.change::<SinkKind>(JobChange::Assign(2));
+    cluster.start(2);
+    publish(&cluster, &["2", "3"]);
+    delivered(3).await;
+    cluster.trim();
+    cluster.change::<SinkKind>(JobChange::Assign(1));
+    sleep(A_WHILE).await;
+
+    node.rejoin();
+    publish(&cluster, &["4"]);
+    assert_eq!(hook.received_through("4").await, ["1", "2", "3", "4"]);
+    delivered(4).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -10,7 +10,7 @@ use banyan_api::url::BrokerUrl;
 use banyan_core::command::{ChangeSink, GiveUp, JobChange, Operation};
 use banyan_core::keyspace::job::Sink;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::Outcome;
+use banyan_core::state::{Outcome, StateSnapshot};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -73,6 +73,17 @@ impl Reporter {
             current.passed.extend(positions);
         }
         change(&mut current.report);
+    }
+
+    /// Whether another runner has released messages in `snapshot` that this report has not passed.
+    ///
+    /// That happens if the sink leaves a node that is cut off, and returns before that node has seen it leave.
+    #[must_use]
+    pub fn is_overtaken_in(&self, snapshot: &StateSnapshot) -> bool {
+        let Some(sink) = snapshot.sinks().get(&self.name) else {
+            return false;
+        };
+        !sink.input.filters.is_empty() && sink.input.cursor > self.with(|report| report.offset.position())
     }
 
     /// Stores the report unless it is stored already. Returns whether it is stored now.
