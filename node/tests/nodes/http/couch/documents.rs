@@ -79,7 +79,8 @@ fn local_documents_have_versions_and_no_topic() {
 
 #[test]
 fn successors_of_the_highest_generation_replicate() {
-    let (a, b) = (home_in_memory(), home_in_memory());
+    // The clocks of two nodes in memory would drift apart.
+    let (a, b) = (home(), home());
     let is_accepted =
         |id: &str, generation: u64| a.push(&json!([{"_id": id, "_rev": format!("{generation}-a")}])) == json!([]);
     let highest = (0..53).rev().fold(0, |accepted, bit| {
