@@ -6,6 +6,7 @@ use banyan_mqtt::packet::{Packet, Publish, QoS, RetainHandling};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, Client, ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::{filters, number, payload_of, state, topic_of, with_id};
+use banyan_testing::wait;
 use serde_json::{Value, json};
 
 use crate::in_process::Node;
@@ -257,6 +258,10 @@ fn slow_client_skips_to_the_latest_rows() {
         writer.write("other", "1");
     }
     node.client("writer").write("urgent", &row(40));
+    // A query waits for the index. While that lags, the client would rightly get the rows in between.
+    wait::until("a current index", ANSWER_TIMEOUT, || {
+        (node.get("/v1/views/v/rows?limit=1").0 == 200).then_some(())
+    });
     let (mut copy, mut topics) = (BTreeMap::new(), Vec::new());
     while copy.len() <= TOPICS || copy.values().any(|payload| *payload != row(40)) {
         let message = client.next();
