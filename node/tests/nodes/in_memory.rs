@@ -122,7 +122,8 @@ fn components() -> Components {
         }),
         random: Arc::new(SystemRandom),
         net: Arc::new(Offline),
-        disk: Arc::new(MemoryDisk::new()),
+        // The paused clock would jump while the runtime waits for a thread of the log.
+        disk: Arc::new(MemoryDisk::with_latency(Duration::from_millis(1))),
         stores: stores.clone(),
         indexes: stores,
         functions: Arc::new(InPlace),

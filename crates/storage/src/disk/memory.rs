@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -39,6 +40,7 @@ struct Contents {
     calls: u64,
     syncs: u64,
     fault: Option<(u64, Fault)>,
+    latency: Option<Duration>,
 }
 
 /// Contents of a file.
@@ -75,6 +77,13 @@ impl MemoryDisk {
     /// An empty disk.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// An empty disk that reports this [latency](Disk::latency), so that a log writes to it without a thread.
+    pub fn with_latency(latency: Duration) -> Self {
+        let disk = Self::default();
+        disk.0.lock().latency = Some(latency);
+        disk
     }
 
     /// A disk with `files`, all durable.
@@ -282,6 +291,10 @@ fn dir_of(path: &Path) -> PathBuf {
 }
 
 impl Disk for MemoryDisk {
+    fn latency(&self) -> Option<Duration> {
+        self.0.lock().latency
+    }
+
     fn create_dir_all(&self, _path: &Path) -> io::Result<()> {
         self.0.lock().count()
     }
