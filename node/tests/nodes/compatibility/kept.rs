@@ -57,7 +57,6 @@ fn logs_of_earlier_versions_replay_to_the_same_digest() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn data_of_stopped_nodes_of_earlier_versions_is_readable() {
     check_each("stopped");
 }
