@@ -69,12 +69,6 @@ impl Kind {
         !self.route().contains('{')
     }
 
-    /// Whether only administrators may read and change it, also while no other rules apply.
-    #[must_use]
-    pub fn is_security(self) -> bool {
-        self.route().starts_with(Self::Security.route())
-    }
-
     /// The path that lists the definitions of this kind, or returns the single one.
     #[must_use]
     pub fn list_path(self) -> &'static str {

@@ -50,6 +50,8 @@ pub struct Cluster {
     /// Number of nodes that create the cluster; the others can join it.
     founders: usize,
     settings: BTreeMap<String, String>,
+    /// The header `Authorization` of [`Self::get`].
+    authorization: Mutex<Option<String>>,
 }
 
 #[derive(Debug)]
@@ -92,6 +94,7 @@ impl Cluster {
             nodes: (0..size).map(|_| node()).collect(),
             founders,
             settings,
+            authorization: Mutex::default(),
         }
     }
 
@@ -432,10 +435,25 @@ impl Cluster {
         self.start_node(index);
     }
 
+    /// From now on, [`Self::get`] and the requests for the status log in as `user`.
+    pub fn log_in(&self, user: &str, password: &str) {
+        let credentials = banyan_api::record::encode_base64(format!("{user}:{password}").as_bytes());
+        *self.authorization.lock().unwrap_or_else(PoisonError::into_inner) = Some(format!("Basic {credentials}"));
+    }
+
     /// `GET path` at node `index`: status and body. `None` if there is no answer.
     pub fn get(&self, index: usize, path: &str) -> Option<(u16, String)> {
         let agent = crate::http_client(Some(HTTP_TIMEOUT));
-        let mut answer = agent.get(self.url(index, path)).call().ok()?;
+        let mut request = agent.get(self.url(index, path));
+        if let Some(authorization) = self
+            .authorization
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+        {
+            request = request.header("Authorization", authorization);
+        }
+        let mut answer = request.call().ok()?;
         let status = answer.status().as_u16();
         let body = answer.body_mut().with_config().limit(u64::MAX).read_to_string().ok()?;
         Some((status, body))

@@ -469,8 +469,7 @@ impl Access {
         std::future::pending::<()>().await;
     }
 
-    /// Applies `authorize` to the rights of the client; without rules, everything is permitted. While the cluster only observes its
-    /// rules, a refusal has no effect. Each is recorded.
+    /// Applies `authorize` to the rights of the client; without rules, everything is permitted. Each refusal is recorded.
     fn decide<T>(&self, all: T, authorize: impl FnOnce(&Rights) -> Result<T, Denied>) -> Result<T, Refused> {
         if self.is_unknown() {
             return Err(Ended::Unproven.into());
@@ -486,23 +485,40 @@ impl Access {
         }
         let permissions = match mode {
             Mode::Open => return Ok(all),
+            // The answers are those of an open cluster too.
+            Mode::Observe => return self.observe(rules, authorize).map(|()| all),
             Mode::Enforce => self.permissions_by(rules),
-            // It would not be connected. Checked against the role `everyone`, its requests show which rights it lacks.
-            Mode::Observe if self.is_unproven() => {
-                let of_everyone = rules.rights(None, &self.client_id);
-                of_everyone.map_or(Permissions::Unrestricted, Permissions::Limited)
-            }
-            Mode::Observe => self.permissions_by(rules),
         };
         let authorized = match permissions {
             Permissions::Unrestricted => return Ok(all),
             Permissions::Limited(rights) => authorize(&rights).map_err(Refused::from),
             Permissions::Ended(ended) => Err(ended.into()),
         };
-        let Err(refused) = &authorized else {
-            // The answers are those of an open cluster too.
-            return if mode == Mode::Observe { Ok(all) } else { authorized };
+        authorized.inspect_err(|refused| self.record_refused(rules, refused))
+    }
+
+    /// Records what `authorize` would refuse in the mode `enforce`. Only a missing right over the cluster has an effect, and only once
+    /// the cluster has an administrator.
+    fn observe<T>(&self, rules: &Rules, authorize: impl FnOnce(&Rights) -> Result<T, Denied>) -> Result<(), Refused> {
+        let (rights, ended) = match self.permissions_by(rules) {
+            Permissions::Unrestricted => return Ok(()),
+            Permissions::Limited(rights) => (Some(rights), None),
+            // It would not be connected. Checked against the role `everyone`, its requests show which rights it lacks.
+            Permissions::Ended(ended) => (rules.rights(None, &self.client_id), Some(ended)),
         };
+        let denied = rights.and_then(|rights| authorize(&rights).err());
+        match (ended, &denied) {
+            (Some(ended @ (Ended::Revoked | Ended::Expired)), _) => self.record_refused(rules, &ended.into()),
+            (_, Some(denied)) => self.record_refused(rules, &denied.clone().into()),
+            (_, None) => {}
+        }
+        match denied {
+            Some(denied @ Denied::Cluster(_)) if !rules.directory().administrators().is_empty() => Err(denied.into()),
+            _ => Ok(()),
+        }
+    }
+
+    fn record_refused(&self, rules: &Rules, refused: &Refused) {
         let (action, topic) = match refused {
             Refused::Denied(Denied::Topic { action, topic }) => (action.name().to_owned(), Some(topic.clone())),
             Refused::Denied(Denied::Cluster(right)) => (right.to_string(), None),
@@ -510,10 +526,6 @@ impl Access {
             Refused::TooFast { .. } => ("write".to_owned(), None),
         };
         self.record(rules, action, topic, refused.to_string());
-        match mode {
-            Mode::Observe => Ok(all),
-            Mode::Open | Mode::Enforce => authorized,
-        }
     }
 
     fn record(&self, rules: &Rules, action: String, topic: Option<String>, reason: String) {
@@ -621,10 +633,9 @@ impl Access {
         self.decide(Permit::Full, |rights| rights.authorize(operation, None))
     }
 
-    /// Once there is an administrator, the rules for changes of security apply in every mode: otherwise a client could
-    /// prepare a way in.
+    /// A change of security needs `admin`, unless it concerns only the client's own password or tokens.
     fn authorize_security(&self, operation: &Operation) -> Result<(), Refused> {
-        let Some(rights) = self.rights_over_security()? else {
+        let Some(rights) = self.rights_over_cluster()? else {
             return Ok(());
         };
         if let Operation::Security(change) = operation
@@ -693,7 +704,7 @@ impl Access {
     /// # Errors
     /// It may not.
     pub fn require_tokens_of(&self, user: Option<&str>) -> Result<(), Refused> {
-        let Some(rights) = self.rights_over_security()? else {
+        let Some(rights) = self.rights_over_cluster()? else {
             return Ok(());
         };
         let is_own = user.is_some() && user == self.user().as_deref();
@@ -703,7 +714,8 @@ impl Access {
         }
     }
 
-    fn rights_over_security(&self) -> Result<Option<Arc<Rights>>, Refused> {
+    /// Its rights, in whichever mode; `None` while the cluster has no administrator.
+    fn rights_over_cluster(&self) -> Result<Option<Arc<Rights>>, Refused> {
         if self.is_unknown() {
             return Err(Ended::Unproven.into());
         }
@@ -722,23 +734,30 @@ impl Access {
         rights.map(Some).ok_or(Refused::Ended(Ended::Revoked))
     }
 
-    /// Checks that the client may see and change security.
-    ///
-    /// # Errors
-    /// It may not.
-    pub fn require_administrator(&self) -> Result<(), Refused> {
-        match self.rights_over_security()? {
-            None => Ok(()),
-            Some(rights) => rights.require(ClusterRight::Admin).map(drop).map_err(Refused::from),
-        }
+    /// Whether the client has `right`. Unlike [`require`](Self::require), this records no refusal.
+    #[must_use]
+    pub fn has(&self, right: ClusterRight) -> bool {
+        let rights = self.rights_over_cluster();
+        rights.is_ok_and(|rights| rights.is_none_or(|rights| rights.include(right)))
     }
 
-    /// Checks that the client has `right`.
+    /// Checks that the client has `right`. Once the cluster has an administrator, that applies in every mode.
     ///
     /// # Errors
     /// It has not.
     pub fn require(&self, right: ClusterRight) -> Result<(), Refused> {
         self.decide((), |rights| rights.require(right).map(drop))
+    }
+
+    /// Checks that the client may read the metrics. As for the topics of `$SYS`, the mode `observe` only records a refusal.
+    ///
+    /// # Errors
+    /// It may not.
+    pub fn require_metrics(&self) -> Result<(), Refused> {
+        match self.require(ClusterRight::Monitor) {
+            Err(Refused::Denied(_)) if !self.rules.as_ref().is_some_and(Rules::are_enforced) => Ok(()),
+            required => required,
+        }
     }
 
     /// Checks that the client may do `action` with `topic`.

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use banyan_api::check::DefinitionWarning;
-use banyan_api::definition::Kind;
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::limits::SECURITY_USERS_MAX;
 use banyan_core::state::{ApplyError, OpenError, Outcome, StateSnapshot, Trial};
@@ -88,11 +87,11 @@ impl<'a> DryRun<'a> {
         }
     }
 
-    /// Ends the run, and returns the warnings about the definitions of `kinds`. Of users, only those that a change has set have any.
-    pub async fn finish(mut self, kinds: Vec<Kind>) -> Vec<DefinitionWarning> {
+    /// Ends the run, and returns the warnings about its definitions. Of users, only those that a change has set have any.
+    pub async fn finish(mut self) -> Vec<DefinitionWarning> {
         let state = self.state();
         let users = self.users;
-        let judge = move |state: &StateSnapshot| warnings::of_all(state, &kinds, &users);
+        let judge = move |state: &StateSnapshot| warnings::of_all(state, &users);
         self.inspector.run(&state, judge).await
     }
 }

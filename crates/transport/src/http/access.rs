@@ -48,8 +48,8 @@ pub(super) enum Needs {
     ByHandler,
     /// A right over the cluster.
     Cluster(ClusterRight),
-    /// The right to change security, also while no other rules apply.
-    Security,
+    /// The right `monitor`, except in the mode `observe`.
+    Metrics,
 }
 
 /// The HTTP interface, for the client of one request.
@@ -349,7 +349,7 @@ impl Authorized {
         let authorized = match self.needs {
             Needs::Nothing | Needs::ByHandler => Ok(()),
             Needs::Cluster(right) => self.access.require(right),
-            Needs::Security => self.access.require_administrator(),
+            Needs::Metrics => self.access.require_metrics(),
         };
         authorized.map_err(|refused| Failure::refused(&self.access, &refused))
     }
@@ -414,7 +414,7 @@ fn presented(headers: &HeaderMap) -> Credentials {
 }
 
 async fn admit(http: &Http, needs: Needs, login: &Login) -> Result<Arc<Access>, Failure> {
-    let is_monitoring = needs == Needs::Cluster(ClusterRight::Monitor);
+    let is_monitoring = matches!(needs, Needs::Cluster(ClusterRight::Monitor) | Needs::Metrics);
     let unavailable = |reason: String| Failure::unavailable(&reason);
     http.service
         .readiness()

@@ -45,18 +45,11 @@ pub(super) async fn post(http: Caller, body: JsonBody<CheckDefinitions>) -> Answ
         )));
     }
     let state = latest(&http).await?;
-    // Accounts are protected also while no other rules apply.
-    let security_right = http.access.require_administrator();
     let begun = DryRun::begin(http.service.inspector(), state, changes.len(), earlier_users);
     let mut run = begun.await.map_err(unreadable)?;
     let mut refusals = Vec::new();
     for (at, change) in changes.into_iter().enumerate() {
         let (kind, target) = resolve(&change).map_err(|failure| failure.at("changes", at))?;
-        if kind.is_security()
-            && let Err(refused) = &security_right
-        {
-            return Err(Failure::refused(&http.access, refused));
-        }
         if let Err(failure) = try_change(&http, &mut run, kind, &target, change).await {
             refusals.push(RefusedChange {
                 change: at,
@@ -68,11 +61,7 @@ pub(super) async fn post(http: Caller, body: JsonBody<CheckDefinitions>) -> Answ
         }
         tokio::task::yield_now().await;
     }
-    let mut visible = Kind::ALL.to_vec();
-    if security_right.is_err() {
-        visible.retain(|kind| !kind.is_security());
-    }
-    let warnings = run.finish(visible).await;
+    let warnings = run.finish().await;
     Ok(Json(CheckedDefinitions { refusals, warnings }).into_response())
 }
 

@@ -36,6 +36,7 @@ fn the_snapshot_of_each_release_restores() {
             &[0],
             &format!("snapshot restore {place} {}", snapshot.display()),
         );
+        super::log_in(&cluster, level);
         Clock::after(&snapshot, &cluster).start(&cluster, &[0]);
         await_level(&cluster, FeatureLevel::KNOWN.number());
         contents::check_restored(&cluster);

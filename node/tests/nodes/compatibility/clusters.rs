@@ -50,6 +50,7 @@ impl Nodes {
         println!("level {level}");
         let cluster = Cluster::new(3, SETTINGS);
         archives::unpack(&archives::path(level, "cluster"), &folder_of(&cluster));
+        super::log_in(&cluster, level);
         let clock = Clock::after(&cluster.data_dir(AHEAD), &cluster);
         Self { level, cluster, clock }
     }
@@ -237,6 +238,7 @@ fn add_member(level: u16) {
     // The members keep their whole log, so they send no snapshot.
     let cluster = Cluster::growing(4, 3, &[SETTINGS, &[("log_keep_bytes", "1 GiB")]].concat());
     archives::unpack(&archives::path(level, "cluster"), &folder_of(&cluster));
+    super::log_in(&cluster, level);
     let clock = Clock::after(&cluster.data_dir(AHEAD), &cluster);
     clock.start(&cluster, &ALL);
     await_level(&cluster, FeatureLevel::KNOWN.number());

@@ -351,8 +351,7 @@ fn check_sessions(cluster: &Cluster) {
     );
 
     // A delayed will is published when its session ends.
-    let kicked = ureq::delete(cluster.url(0, "/v1/sessions/will-late")).call();
-    assert!(kicked.is_ok(), "{kicked:?}");
+    super::level_3::administer(cluster, "DELETE", "/v1/sessions/will-late", &serde_json::Value::Null);
     banyan_testing::wait::until("the delayed will", ANSWER_TIMEOUT, || {
         let found = topics(cluster, 0, "old/will/late");
         (found == [("old/will/late".to_owned(), "gone".to_owned())]).then_some(())

@@ -71,6 +71,7 @@ fn check_each(ending: &str) {
         println!("level {level}");
         let cluster = Cluster::new(1, SETTINGS);
         archives::unpack(&archives::path(level, ending), &cluster.data_dir(0));
+        super::log_in(&cluster, level);
         let clock = Clock::after(&cluster.data_dir(0), &cluster);
         clock.start(&cluster, &[0]);
         contents::check(&cluster);

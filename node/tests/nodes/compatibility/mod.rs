@@ -74,6 +74,13 @@ impl Source {
     }
 }
 
+/// Lets `cluster` read its status as the administrator that the data of `level` has.
+fn log_in(cluster: &Cluster, level: u16) {
+    if level >= 3 {
+        cluster.log_in(level_3::ADMIN.0, level_3::ADMIN.1);
+    }
+}
+
 /// Verifies what the release of `level` has stored besides the [`contents`].
 fn check_levels(cluster: &Cluster, level: u16, source: Source) {
     if level >= 6 && source != Source::Cluster {

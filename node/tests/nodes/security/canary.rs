@@ -44,14 +44,16 @@ pub(crate) struct Admin<'a> {
 }
 
 impl<'a> Admin<'a> {
-    /// Creates the administrator in a new cluster.
+    /// Creates the administrator in a new cluster, which observes its rules.
     pub(crate) fn new(cluster: &'a Cluster) -> Self {
         let admin = Self {
             cluster,
             agent: agent(),
         };
+        admin.call("PUT", "/v1/security", &json!({ "mode": "observe" }));
         let user = json!({ "roles": ["admin"], "password": PASSWORD });
         admin.call("PUT", "/v1/security/users/admin", &user);
+        cluster.log_in("admin", PASSWORD);
         admin
     }
 

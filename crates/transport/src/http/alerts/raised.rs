@@ -17,10 +17,7 @@ pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
     let snapshot = consistency::snapshot(&http, &target).await?;
     (http.access.require_some(None)).map_err(|refused| Failure::refused(&http.access, &refused))?;
     // Others must not learn which alerts exist.
-    if let Some(name) = query
-        .get("alert")
-        .filter(|_| http.access.require(ClusterRight::Operate).is_ok())
-    {
+    if let Some(name) = query.get("alert").filter(|_| http.access.has(ClusterRight::Operate)) {
         find::<AlertKind>(&snapshot, name)?;
     }
     let answer = http

@@ -87,7 +87,7 @@ pub(super) async fn create(http: &Caller, name: &str) -> Answer {
     let (root, _) = parse_name(name)?;
     databases::check_name(&root).map_err(CouchError::illegal_name)?;
     let settings = DatabaseSettings::default();
-    if http.access.require(ClusterRight::Admin).is_ok() {
+    if http.access.has(ClusterRight::Admin) {
         databases::refuse_alerts(&http.service.reader().local(), &root, &settings)?;
     }
     match databases::store(http, root, Condition::Absent, settings).await? {

@@ -13,7 +13,7 @@ use banyan_api::record::encode_base64;
 use banyan_api::security::SIGN_IN_S_MAX;
 use banyan_core::security::ClusterRight;
 use banyan_security::sign_in::{is_open_to, token_in_use};
-use banyan_security::{Permissions, TokenText, is_jwt};
+use banyan_security::{TokenText, is_jwt};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -160,11 +160,7 @@ fn cookie(token: &str, now_s: u64, left_s: u64, request: &HeaderMap) -> String {
 
 /// The roles of the user, and CouchDB's name for the right `admin`.
 fn roles(caller: &Caller) -> Vec<String> {
-    let is_admin = match caller.access.permissions() {
-        Permissions::Unrestricted => true,
-        Permissions::Limited(rights) => rights.include(ClusterRight::Admin),
-        Permissions::Ended(_) => false,
-    };
+    let is_admin = caller.access.has(ClusterRight::Admin);
     let directory = caller.service.authenticator().rules().directory();
     let own = caller
         .access

@@ -75,7 +75,7 @@ impl Schemas {
         let right = match route.needs {
             Needs::Nothing | Needs::ByHandler => String::new(),
             Needs::Cluster(right) => format!("Needs the right `{right}`."),
-            Needs::Security => "Needs the right `admin` once an administrator exists.".to_owned(),
+            Needs::Metrics => "Needs the right `monitor` in the mode `enforce`.".to_owned(),
         };
         let parameters: Vec<_> = description
             .parameters

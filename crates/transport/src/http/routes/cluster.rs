@@ -12,7 +12,7 @@ use banyan_core::cause::Cause;
 
 use super::parameters::{CONSISTENCY, CURSOR, DRY_RUN, REVISION, limit};
 use super::{ADMIN, DELETE, GET, MONITOR, OPERATE, OPTIONS, POST, Route, route};
-use crate::http::access::Needs::Nothing;
+use crate::http::access::Needs::{Metrics, Nothing};
 use crate::http::cluster::{drain, health, members, metrics, snapshot, status, time};
 use crate::http::connection::websocket;
 use crate::http::openapi::Values::{Between, Flag, Number, OneOf, Text};
@@ -213,7 +213,7 @@ pub(super) fn node() -> Vec<Route> {
         &[("text/html", schema::<String>)],
     );
     let routes = [
-        route(GET, "/metrics", MONITOR, metrics::get).is(metrics),
+        route(GET, "/metrics", Metrics, metrics::get).is(metrics),
         route(GET, "/health/live", Nothing, health::live).is(live),
         route(GET, "/health/ready", Nothing, health::ready).is(ready),
         route(OPTIONS, "/health/ready", Nothing, health::ready),

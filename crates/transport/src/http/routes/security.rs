@@ -5,8 +5,8 @@ use banyan_api::security::*;
 use schemars::JsonSchema;
 
 use super::parameters::{CONDITIONS, CURSOR, ETAG, limit};
-use super::{DELETE, GET, POST, PUT, Route, route};
-use crate::http::access::Needs::{ByHandler, Security};
+use super::{ADMIN, DELETE, GET, POST, PUT, Route, route};
+use crate::http::access::Needs::ByHandler;
 use crate::http::openapi::Values::{Flag, Text};
 use crate::http::openapi::{Description, Parameter, call, path, query, schema};
 use crate::http::security::{self, check, issuers, login_services, me, roles, sign_in, tokens, users};
@@ -42,8 +42,8 @@ fn mode() -> Vec<Route> {
     let status = call("get_security", "Read the mode of security").returns::<SecurityStatus>();
     let set_mode = change("set_security", "Set the mode of security").body::<SetMode>(r#"{"mode":"enforce"}"#);
     vec![
-        route(GET, "/v1/security", Security, security::status).is(status),
-        route(PUT, "/v1/security", Security, security::set_mode).is(set_mode),
+        route(GET, "/v1/security", ADMIN, security::status).is(status),
+        route(PUT, "/v1/security", ADMIN, security::set_mode).is(set_mode),
     ]
 }
 
@@ -62,9 +62,9 @@ fn checks() -> Vec<Route> {
     let refusals = call("list_refusals", "List recent refusals").returns::<Refusals>();
     vec![
         route(POST, "/v1/security/check", ByHandler, check::post).is(check),
-        route(POST, "/v1/security/check-jwt", Security, issuers::check_jwt).is(check_jwt),
-        route(POST, "/v1/security/check-login", Security, login_services::check_login).is(check_login),
-        route(GET, "/v1/security/refusals", Security, security::refusals).is(refusals),
+        route(POST, "/v1/security/check-jwt", ADMIN, issuers::check_jwt).is(check_jwt),
+        route(POST, "/v1/security/check-login", ADMIN, login_services::check_login).is(check_login),
+        route(GET, "/v1/security/refusals", ADMIN, security::refusals).is(refusals),
     ]
 }
 
@@ -103,18 +103,18 @@ fn accounts() -> Vec<Route> {
             "keys":{"keys":[{"kty":"OKP","crv":"Ed25519","x":"PUBLIC KEY"}]}}"#,
         );
     vec![
-        route(GET, "/v1/security/users", Security, users::list).is(list_users),
-        route(GET, USER, Security, users::get).is(get::<User>("get_user", "Read a user", NAME)),
-        route(PUT, USER, Security, users::put).is(put_user),
-        route(DELETE, USER, Security, users::delete).is(named("delete_user", "Delete a user")),
-        route(GET, "/v1/security/roles", Security, roles::list).is(list::<Role>("list_roles", "List roles")),
-        route(GET, ROLE, Security, roles::get).is(get::<Role>("get_role", "Read a role", NAME)),
-        route(PUT, ROLE, Security, roles::put).is(put_role),
-        route(DELETE, ROLE, Security, roles::delete).is(named("delete_role", "Delete a role").fails(&[RoleInUse])),
-        route(GET, "/v1/security/issuers", Security, issuers::list).is(list::<Issuer>("list_issuers", "List issuers")),
-        route(GET, ISSUER, Security, issuers::get).is(get::<Issuer>("get_issuer", "Read an issuer", NAME)),
-        route(PUT, ISSUER, Security, issuers::put).is(put_issuer),
-        route(DELETE, ISSUER, Security, issuers::delete).is(named("delete_issuer", "Delete an issuer")),
+        route(GET, "/v1/security/users", ADMIN, users::list).is(list_users),
+        route(GET, USER, ADMIN, users::get).is(get::<User>("get_user", "Read a user", NAME)),
+        route(PUT, USER, ADMIN, users::put).is(put_user),
+        route(DELETE, USER, ADMIN, users::delete).is(named("delete_user", "Delete a user")),
+        route(GET, "/v1/security/roles", ADMIN, roles::list).is(list::<Role>("list_roles", "List roles")),
+        route(GET, ROLE, ADMIN, roles::get).is(get::<Role>("get_role", "Read a role", NAME)),
+        route(PUT, ROLE, ADMIN, roles::put).is(put_role),
+        route(DELETE, ROLE, ADMIN, roles::delete).is(named("delete_role", "Delete a role").fails(&[RoleInUse])),
+        route(GET, "/v1/security/issuers", ADMIN, issuers::list).is(list::<Issuer>("list_issuers", "List issuers")),
+        route(GET, ISSUER, ADMIN, issuers::get).is(get::<Issuer>("get_issuer", "Read an issuer", NAME)),
+        route(PUT, ISSUER, ADMIN, issuers::put).is(put_issuer),
+        route(DELETE, ISSUER, ADMIN, issuers::delete).is(named("delete_issuer", "Delete an issuer")),
     ]
 }
 
@@ -150,6 +150,7 @@ fn get<T: JsonSchema>(id: &'static str, summary: &'static str, name: Parameter) 
 fn change(id: &'static str, summary: &'static str) -> Description {
     call(id, summary).returns::<SecurityChanged>().fails(&[
         AccountNotFound,
+        AdministratorMissing,
         LastAdministrator,
         UnsafeChange,
         ConditionFailed,
@@ -163,5 +164,5 @@ fn new_token(id: &'static str, summary: &'static str) -> Description {
             "The secret is shown only here.",
             &[("application/json", schema::<NewToken>)],
         )
-        .fails(&[UnsafeChange])
+        .fails(&[AdministratorMissing, UnsafeChange])
 }

@@ -4,8 +4,7 @@ use banyan_api::problem::ProblemKind::*;
 use banyan_api::security::{LIMIT_MAX, SecurityChanged, SecurityPage, Tenant, TenantRemoval};
 
 use super::parameters::{CURSOR, limit};
-use super::{DELETE, GET, POST, Route, route};
-use crate::http::access::Needs::Security;
+use super::{ADMIN, DELETE, GET, POST, Route, route};
 use crate::http::openapi::Values::{Flag, Text};
 use crate::http::openapi::{Parameter, call, path, query};
 use crate::http::security::tenants;
@@ -57,10 +56,10 @@ pub(super) fn routes() -> Vec<Route> {
             OutcomeUnknown,
         ]);
     vec![
-        route(GET, "/v1/security/tenants", Security, tenants::list).is(list),
-        route(GET, ONE, Security, tenants::get).is(get),
-        route(DELETE, ONE, Security, tenants::delete).is(delete),
-        route(POST, "/v1/security/tenants/{name}/suspend", Security, tenants::suspend).is(suspend),
-        route(POST, "/v1/security/tenants/{name}/resume", Security, tenants::resume).is(resume),
+        route(GET, "/v1/security/tenants", ADMIN, tenants::list).is(list),
+        route(GET, ONE, ADMIN, tenants::get).is(get),
+        route(DELETE, ONE, ADMIN, tenants::delete).is(delete),
+        route(POST, "/v1/security/tenants/{name}/suspend", ADMIN, tenants::suspend).is(suspend),
+        route(POST, "/v1/security/tenants/{name}/resume", ADMIN, tenants::resume).is(resume),
     ]
 }

@@ -5,7 +5,9 @@ use axum::response::IntoResponse;
 use banyan_api::security::{Check, Checked};
 use banyan_core::authorize::Permit;
 use banyan_core::keep::KeepRules;
-use banyan_core::security::{Action, COMMON_NAME, Claims, Credential, Directory, Rights, Rule, Subject, deciding_rule};
+use banyan_core::security::{
+    Action, COMMON_NAME, Claims, ClusterRight, Credential, Directory, Rights, Rule, Subject, deciding_rule,
+};
 use banyan_core::topic::TopicName;
 
 use super::me::rules_by_role;
@@ -30,7 +32,7 @@ pub(in crate::http) async fn post(caller: Caller, body: JsonBody<Check>) -> Answ
     let own = caller.access.credential();
     let is_own = user == own.as_ref().map(|credential| &*credential.user);
     if !is_own {
-        let required = caller.access.require_administrator();
+        let required = caller.access.require(ClusterRight::Admin);
         required.map_err(|refused| Failure::refused(&caller.access, &refused))?;
     }
     let action = Action::named(&check.action);

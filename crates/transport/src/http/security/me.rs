@@ -9,7 +9,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::security::{ChangePassword, Me};
 use banyan_core::command::SecurityChange;
 use banyan_core::security::{ClusterRight, Credential, Directory, EVERYONE, Rule};
-use banyan_security::{Credentials, Login, Permissions};
+use banyan_security::{Credentials, Login};
 
 use super::passwords::PasswordChange;
 use super::user_request::usable_password;
@@ -29,6 +29,7 @@ pub(in crate::http) async fn get(caller: Caller) -> Answer {
         .map(|token| texts(&token.rules));
     let rules = rules_by_role(&directory, credential).into_iter();
     let origins = caller.service.load_statistics().origins();
+    let rights = ClusterRight::ALL.iter().filter(|right| caller.access.has(**right));
     let me = Me {
         user: credential.map(|credential| credential.user.to_string()),
         tenant: credential
@@ -39,25 +40,10 @@ pub(in crate::http) async fn get(caller: Caller) -> Answer {
         token_rules,
         expires_at: credential.and_then(|credential| directory.expires_at_us(credential)),
         mode: directory.mode().name().to_owned(),
-        rights: cluster_rights(&caller.access.permissions()),
+        rights: rights.map(ToString::to_string).collect(),
         origins: origins.iter().map(ToString::to_string).collect(),
     };
     Ok(Json(me).into_response())
-}
-
-fn cluster_rights(permissions: &Permissions) -> Vec<String> {
-    let all = [
-        ClusterRight::Monitor,
-        ClusterRight::Operate,
-        ClusterRight::Mint,
-        ClusterRight::Admin,
-    ];
-    let held = all.iter().filter(|right| match permissions {
-        Permissions::Unrestricted => true,
-        Permissions::Limited(rights) => rights.require(**right).is_ok(),
-        Permissions::Ended(_) => false,
-    });
-    held.map(ToString::to_string).collect()
 }
 
 /// The rules of a client, and of the role `everyone`, by the names of their roles.

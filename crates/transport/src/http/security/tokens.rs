@@ -8,7 +8,7 @@ use axum::response::IntoResponse;
 use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
 use banyan_core::security::warnings::Accounts;
-use banyan_core::security::{Directory, Token};
+use banyan_core::security::{ClusterRight, Directory, Token};
 use banyan_security::TokenText;
 
 use super::users::bounds;
@@ -53,7 +53,7 @@ pub(in crate::http) async fn post(caller: Caller, headers: HeaderMap, body: Json
         .ok_or_else(|| invalid("user: name the user for whom the token acts."))?;
     require(&caller, Some(&user))?;
     // What an administrator makes is limited by its rules alone.
-    let is_minted = caller.access.require_administrator().is_err();
+    let is_minted = !caller.access.has(ClusterRight::Admin);
     let maker = caller.access.credential().filter(|_| is_minted);
     if maker.as_ref().is_some_and(|credential| credential.claims.is_some()) {
         return Err(invalid(
