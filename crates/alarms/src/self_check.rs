@@ -164,7 +164,7 @@ impl SelfCheck {
     fn judge_peers(&self) {
         let replica = &self.watched.replica;
         let directory = replica.directory();
-        let has_rules = directory.mode() != Mode::Open || !directory.administrators().is_empty();
+        let has_rules = directory.mode() != Mode::Open;
         let address = self.alarms.0.settings.insecure_peer.as_ref().filter(|_| has_rules);
         let detail = address.map(|address| format!("any node may connect to {address} (insecure_peers)"));
         self.alarms.set(AlarmKind::InsecurePeers, replica.node_id(), detail);

@@ -108,6 +108,8 @@ problem_kinds! {
     MethodNotAllowed = "method-not-allowed", 405, "The path does not take this method";
     /// The request did not arrive in time.
     RequestTimeout = "request-timeout", 408, "The request took too long to arrive";
+    /// The cluster has no administrator, so it stores no other user, role, issuer or token.
+    AdministratorMissing = "administrator-missing", 409, "An administrator must be created first";
     /// No enabled administrator would be left.
     LastAdministrator = "last-administrator", 409, "An administrator must remain";
     /// Only JSON can be patched.

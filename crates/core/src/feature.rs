@@ -94,6 +94,12 @@ impl fmt::Display for FeatureLevel {
     }
 }
 
+/// The first administrator makes the rules apply, no other account can precede it, and a cluster with accounts cannot become open.
+pub const ENFORCES_BY_DEFAULT: FeatureLevel = FeatureLevel(8);
+
+/// Joining a group needs `allow join`, and `\` makes a level of an access rule literal.
+pub const HAS_EXPLICIT_RULES: FeatureLevel = FeatureLevel(8);
+
 /// The cluster has a level that this node does not support. The node must stop: it cannot apply the log as the other
 /// members do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

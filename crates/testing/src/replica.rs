@@ -196,7 +196,6 @@ impl LoneReplica {
     pub async fn add_reader(&self, name: &str, rules: &[impl AsRef<str>]) -> Arc<Access> {
         if self.authenticator.rules().mode() != Mode::Enforce {
             self.add_user("admin").await;
-            self.write(SecurityChange::SetMode(Mode::Enforce)).await;
         }
         self.set_role(name, rules).await;
         self.add_user(name).await;

@@ -30,6 +30,9 @@ pub struct SetMode {
 pub struct SecurityStatus {
     /// `open`, `observe` or `enforce`.
     pub mode: String,
+    /// Whether the mode is `observe` only because the cluster was open when it got its users. Setting a mode ends that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub provisional: bool,
     /// Revision of the last change of mode, users, roles or tokens.
     pub revision: u64,
     /// Names of the enabled administrators.

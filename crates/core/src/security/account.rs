@@ -9,10 +9,10 @@ use super::{ClusterRight, Limits, Rule};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[repr(u8)]
 pub enum Mode {
-    /// No rules apply.
+    /// No mode was chosen. A cluster stays open only while it has no rules: see [`Directory::mode`](super::Directory::mode).
     #[default]
     Open = 0,
-    /// Requests are checked, but none is refused.
+    /// Requests about topics are checked, but none is refused.
     Observe = 1,
     /// The rules apply.
     Enforce = 2,

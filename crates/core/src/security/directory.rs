@@ -22,7 +22,9 @@ type TokenKey = (Arc<str>, Option<Arc<str>>, Arc<str>);
 /// The users, roles, tokens and issuers of a cluster after one change. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Directory {
-    mode: Mode,
+    stored_mode: Mode,
+    /// Whether the rules are [those of a lower level](former_rules).
+    has_former_rules: bool,
     revision: u64,
     revoked: u64,
     rights_changes: RightsChanges,
@@ -49,7 +51,8 @@ impl Default for Directory {
             ..Role::default()
         };
         Self {
-            mode: Mode::Open,
+            stored_mode: Mode::Open,
+            has_former_rules: false,
             revision: 0,
             revoked: 0,
             rights_changes: RightsChanges::default(),
@@ -77,10 +80,34 @@ impl Directory {
         self.users.len() + self.tokens.len()
     }
 
-    /// Whether the rules apply.
+    /// Whether the rules apply. A cluster that has rules is never open: it observes them until a mode is chosen.
     #[must_use]
-    pub const fn mode(&self) -> Mode {
-        self.mode
+    pub fn mode(&self) -> Mode {
+        match self.is_mode_provisional() {
+            true => Mode::Observe,
+            false => self.stored_mode,
+        }
+    }
+
+    pub(crate) const fn stored_mode(&self) -> Mode {
+        self.stored_mode
+    }
+
+    /// Whether the cluster has rules although no mode was chosen. Only lower feature levels let such a state arise.
+    #[must_use]
+    pub fn is_mode_provisional(&self) -> bool {
+        self.stored_mode == Mode::Open && self.has_rules()
+    }
+
+    /// Whether it has a user, an issuer, or a role that a new cluster lacks.
+    #[must_use]
+    pub fn has_rules(&self) -> bool {
+        let is_defined = |(name, role): (&Arc<str>, &Arc<Role>)| match &**name {
+            ADMIN => false,
+            EVERYONE => !role.rules.is_empty() || role.limits != Limits::default(),
+            _ => true,
+        };
+        self.revision > 0 && (!self.users.is_empty() || !self.issuers.is_empty() || self.roles.iter().any(is_defined))
     }
 
     /// Revision of the last change; 0 before the first.
@@ -110,7 +137,7 @@ impl Directory {
     /// Revision of the [latest](RightsChanges::latest) change of rights while the rules apply; otherwise 0.
     #[must_use]
     pub fn enforced_revision(&self) -> u64 {
-        match self.mode {
+        match self.stored_mode {
             Mode::Enforce => self.rights_changes.latest(),
             Mode::Open | Mode::Observe => 0,
         }
@@ -329,7 +356,7 @@ impl Directory {
     #[must_use]
     pub fn lasting_rights(&self, credential: Option<&Credential>, client_id: &str, revision: u64) -> Option<Rights> {
         let is_switched = self.switched > revision;
-        if self.mode != Mode::Enforce && !is_switched {
+        if self.stored_mode != Mode::Enforce && !is_switched {
             return None;
         }
         let nothing = || Some(Rights::new(Arc::new(RuleSet::new([], &Subject::default())), Vec::new()));
@@ -505,15 +532,31 @@ impl Directory {
         self
     }
 
+    /// A directory in which the role `name` has `rules`, to find the effect of that change beforehand.
+    #[must_use]
+    pub fn with_role(mut self, name: &str, rules: Vec<Rule>) -> Self {
+        let role = Role {
+            rules,
+            ..Role::default()
+        };
+        self.roles.insert(name.into(), Arc::new(role));
+        self
+    }
+
+    /// Reads the rules as a cluster at `level` does.
+    pub(crate) fn set_level(&mut self, level: FeatureLevel) {
+        self.has_former_rules = level < HAS_EXPLICIT_RULES;
+    }
+
     pub(crate) const fn set(&mut self, mode: Mode, revision: u64, revoked: u64) {
-        self.mode = mode;
+        self.stored_mode = mode;
         self.revision = revision;
         self.revoked = revoked;
     }
 
     /// Records the latest revision at which the rules can have begun or ceased to apply. Enforcing them takes rights away.
     pub(crate) const fn mark_switched(&mut self) {
-        self.switched = match self.mode {
+        self.switched = match self.stored_mode {
             Mode::Open | Mode::Observe if self.revoked > 0 => self.revision,
             _ => self.revoked,
         };

@@ -12,7 +12,7 @@ use banyan_core::command::{
 };
 use banyan_core::feature::FeatureLevel;
 use banyan_core::metadata::Metadata;
-use banyan_core::security::{Limits, Mode, User};
+use banyan_core::security::{Limits, User};
 use banyan_core::state::{Applied, AppliedId, Disposition, Outcome, State};
 use banyan_core::store::MemoryStore;
 use banyan_core::tenant::qualify;
@@ -33,12 +33,11 @@ impl Customers {
         };
         customers.apply(&Item::RaiseLevel(FeatureLevel::KNOWN));
         customers.apply(&Item::OpenOrigin { node_id: 1, nonce: 1 });
-        customers.set_role(None);
         customers.set_user("admin", |user| user.roles = ["admin".into()].into());
+        customers.set_role(None);
         for name in ["a", "b"] {
             customers.set_user(name, |_| {});
         }
-        customers.change(SecurityChange::SetMode(Mode::Enforce));
         customers
     }
 

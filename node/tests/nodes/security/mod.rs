@@ -66,7 +66,7 @@ mod mistakes;
 mod neighbours;
 mod passwords;
 mod presence;
-mod program;
+pub(crate) mod program;
 mod rebinding;
 mod requests;
 mod resets;
@@ -225,12 +225,23 @@ pub(crate) fn add_token(node: &Endpoint, user: &str, settings: Value) -> (String
     (text("id"), text("token"))
 }
 
-/// Creates the first administrator, and switches the rules on.
+/// Creates the first administrator, which switches the rules on.
 #[track_caller]
-fn enforce(node: &Endpoint) {
+pub(crate) fn enforce(node: &Endpoint) {
+    add_administrator(node);
+}
+
+#[track_caller]
+fn add_administrator(node: &Endpoint) {
     let admin = json!({ "roles": ["admin"], "password": PASSWORD });
     put(node, By::Nobody, "/v1/security/users/admin", &admin).ok();
-    put(node, ADMIN, "/v1/security", &json!({ "mode": "enforce" })).ok();
+}
+
+/// Creates the first administrator of a cluster that only observes its rules.
+#[track_caller]
+fn observe(node: &Endpoint) {
+    put(node, By::Nobody, "/v1/security", &json!({ "mode": "observe" })).ok();
+    add_administrator(node);
 }
 
 /// One node on which the rules apply.

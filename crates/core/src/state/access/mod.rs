@@ -14,6 +14,7 @@ use bytes::Bytes;
 use super::rows::{ROW_WORK, Rows};
 use super::{OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeSecurity, SecurityChange};
+use crate::feature::{ENFORCES_BY_DEFAULT, FeatureLevel};
 use crate::keyspace::KeyKind;
 use crate::keyspace::job::login_secret_key;
 use crate::keyspace::security::{SecurityRow, SecuritySettings};
@@ -53,6 +54,18 @@ pub enum SecurityRefusal {
     /// No enabled administrator would be left.
     #[error("no enabled administrator with a password or certificate would be left; create another one first")]
     LastAdministrator,
+    /// The cluster has no administrator, and the change would store another account.
+    #[error(
+        "the cluster has no administrator yet; create it first, with a password or a certificate: \
+         `banyanctl user set admin --role admin --ask-password`. From then on clients need credentials; to let those without \
+         continue meanwhile, run `banyanctl security observe` before that"
+    )]
+    NoAdministrator,
+    /// The cluster has rules, and would become open.
+    #[error(
+        "a cluster with users, roles or issuers cannot be open; choose enforce, or observe while clients get credentials"
+    )]
+    OpenWithRules,
     /// Users or issuers have the role.
     #[error("users or issuers have this role; remove it from them first")]
     RoleInUse,
@@ -115,14 +128,24 @@ impl Access {
         let former = Arc::clone(&self.directory);
         let mut next = Directory::clone(&former);
         planned.rows.iter().for_each(|row| next.set_row(row));
-        let is_enforced = next.mode() == Mode::Enforce;
-        // Without other rules, those about security apply as soon as there is an administrator.
+        let mode = match rows.level() >= ENFORCES_BY_DEFAULT {
+            true => mode_after(&request.change, &former, &next),
+            false => Ok(next.stored_mode()),
+        };
+        let mode = match mode {
+            Ok(mode) => mode,
+            Err(refusal) => return Outcome::SecurityRefused(refusal),
+        };
+        let is_enforced = mode == Mode::Enforce;
+        // In every mode, the rights over the cluster apply as soon as there is an administrator.
         let has_rules = is_enforced || !former.administrators().is_empty();
         let revokes = planned.revokes && has_rules || is_enforced && former.mode() != Mode::Enforce;
         let revoked = if revokes { revision } else { former.revoked() };
-        next.set(next.mode(), revision, revoked);
+        next.set(mode, revision, revoked);
         if is_enforced != (former.mode() == Mode::Enforce) {
             next.mark_switched();
+            // Also if the change has only created something, namely the first administrator.
+            next.mark_rights_changed(None);
         }
         for row in planned.rows.iter().filter(|_| !planned.is_new) {
             next.mark_rights_changed(match row {
@@ -155,6 +178,24 @@ impl Access {
     }
 }
 
+/// The mode to store after `change` has led from `former` to `next`. Invariant: a rule that exists applies, unless `observe` was chosen.
+fn mode_after(change: &SecurityChange, former: &Directory, next: &Directory) -> Result<Mode, SecurityRefusal> {
+    let gives_rights = match change {
+        SecurityChange::SetMode(Mode::Open) if former.has_rules() => return Err(SecurityRefusal::OpenWithRules),
+        SecurityChange::PutUser { .. } | SecurityChange::PutRole { .. } | SecurityChange::PutIssuer { .. } => true,
+        SecurityChange::AddToken { token, .. } => !token.is_minted,
+        _ => false,
+    };
+    if !former.administrators().is_empty() || !gives_rights {
+        return Ok(next.stored_mode());
+    }
+    match next.stored_mode() {
+        _ if next.administrators().is_empty() => Err(SecurityRefusal::NoAdministrator),
+        Mode::Open => Ok(Mode::Enforce),
+        chosen => Ok(chosen),
+    }
+}
+
 impl StateSnapshot {
     /// The secret for the login service of the issuer `name`. A restored cluster has none.
     ///
@@ -183,7 +224,7 @@ fn read_directory(snapshot: &dyn StoreSnapshot) -> Result<Directory, OpenError> 
 impl Directory {
     fn settings(&self) -> SecuritySettings {
         SecuritySettings {
-            mode: self.mode(),
+            mode: self.stored_mode(),
             revision: self.revision(),
             revoked: self.revoked(),
         }

@@ -35,7 +35,7 @@ fn ann(node: &Harness) -> Arc<User> {
 
 #[test]
 fn every_change_that_ends_a_password_stores_it_from_level_7_on() {
-    for level in [former::level(6), FeatureLevel::KNOWN] {
+    for level in [former::level(6), FeatureLevel::FLOOR] {
         let mut node = Harness::at(level);
         for (change, expected) in [
             (put_ann(Some("a"), false), ""),
@@ -54,7 +54,7 @@ fn every_change_that_ends_a_password_stores_it_from_level_7_on() {
 
 #[test]
 fn the_oldest_and_the_latest_stay() {
-    let mut node = Harness::at(FeatureLevel::KNOWN);
+    let mut node = security::secured();
     apply(&mut node, put_ann(Some("$6$salt$hash"), false));
     let rehash = Rehash {
         name: "ann".into(),

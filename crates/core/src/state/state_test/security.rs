@@ -76,10 +76,9 @@ fn role(name: &str, rules: &[&str]) -> SecurityChange {
 }
 
 /// A cluster that enforces rules, with the administrator `root`.
-fn secured() -> Harness {
+pub(super) fn secured() -> Harness {
     let mut node = Harness::new();
-    node.secure(user("root", &["admin"], Some("hash")));
-    assert!(node.secure(SecurityChange::SetMode(Mode::Enforce)));
+    assert!(node.secure(user("root", &["admin"], Some("hash"))));
     node
 }
 
@@ -88,10 +87,9 @@ fn an_administrator_always_remains() {
     let last = Outcome::SecurityRefused(SecurityRefusal::LastAdministrator);
     let mut node = Harness::new();
     assert_eq!(node.change_security(SecurityChange::SetMode(Mode::Enforce)), last);
-    node.secure(user("ann", &["admin"], None));
     assert_eq!(
-        node.change_security(SecurityChange::SetMode(Mode::Enforce)),
-        last,
+        node.change_security(user("ann", &["admin"], None)),
+        Outcome::SecurityRefused(SecurityRefusal::NoAdministrator),
         "ann cannot log in"
     );
     let mut node = secured();
@@ -179,7 +177,7 @@ fn what_takes_rights_away_is_known() {
         node.state.definitions().directory.token("t").is_none(),
         "deleted with its user"
     );
-    node.secure(SecurityChange::SetMode(Mode::Open));
+    node.secure(SecurityChange::SetMode(Mode::Observe));
     assert!(
         !node.secure(SecurityChange::DeleteRole("limits".into())),
         "no rights apply"
@@ -474,7 +472,7 @@ fn put_imported(name: &str) -> SecurityChange {
 
 #[test]
 fn stored_users_cannot_have_the_names_of_an_issuer() {
-    let mut node = Harness::new();
+    let mut node = secured();
     for change in [put_issuer("idp", "a"), put_imported("a4:cf:12"), put_issuer("a", "a")] {
         node.secure(change);
     }
@@ -488,7 +486,7 @@ fn stored_users_cannot_have_the_names_of_an_issuer() {
 
 #[test]
 fn upkeep_never_undoes_a_later_change() {
-    let mut node = Harness::new();
+    let mut node = secured();
     for change in [put_imported("ann"), put_imported("ann"), put_issuer("idp", "new")] {
         node.secure(change);
     }

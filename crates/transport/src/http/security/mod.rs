@@ -59,6 +59,7 @@ pub(super) async fn status(caller: Caller) -> Answer {
     let administrators = directory.administrators().iter().map(ToString::to_string);
     let status = SecurityStatus {
         mode: directory.mode().name().to_owned(),
+        provisional: directory.is_mode_provisional(),
         revision: directory.revision(),
         administrators: administrators.collect(),
         users: directory.users().len(),
@@ -168,12 +169,14 @@ async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange)
 pub(super) fn refused(refusal: SecurityRefusal) -> Failure {
     let kind = match refusal {
         SecurityRefusal::LastAdministrator => ProblemKind::LastAdministrator,
+        SecurityRefusal::NoAdministrator => ProblemKind::AdministratorMissing,
         SecurityRefusal::RoleInUse => ProblemKind::RoleInUse,
         SecurityRefusal::UnknownRole
         | SecurityRefusal::UnknownUser
         | SecurityRefusal::Everyone
         | SecurityRefusal::TooLong => ProblemKind::InvalidBody,
         SecurityRefusal::FixedRole
+        | SecurityRefusal::OpenWithRules
         | SecurityRefusal::TokenExists
         | SecurityRefusal::NameOfIssuer
         | SecurityRefusal::TooManySuspended
