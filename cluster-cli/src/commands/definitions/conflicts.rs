@@ -44,10 +44,23 @@ pub(super) fn find(steps: &[Step<'_>], wanted: &Wanted, stored: &Stored) -> Vec<
     let is_enforced = outcome
         .of(Kind::Security)
         .any(|(_, security)| security["mode"] == "enforce");
-    if (is_enforced || former().has_administrator(has_password))
+    let sets_account = steps
+        .iter()
+        .any(|step| matches!(step.id.kind, Kind::Roles | Kind::Issuers | Kind::Users) && step.after.is_some());
+    let mode = Id::new(Kind::Security, "");
+    let is_open = wanted
+        .definitions
+        .get(&mode)
+        .is_some_and(|it| it.settings["mode"] == "open");
+    if is_open && (sets_account || outcome.of(Kind::Users).next().is_some()) {
+        let advice = "a cluster with users, roles or issuers cannot be open: write enforce, or observe while clients get credentials";
+        mistakes.push(wanted.at(&mode, &["mode".to_owned()], advice));
+    }
+    if (is_enforced || sets_account || former().has_administrator(has_password))
         && !outcome.has_administrator(|id| has_password(id) || gets_password(id))
     {
-        let advice = "the cluster would have no administrator: add a user with the role admin and a password";
+        let advice = "the cluster would have no administrator: add a user with the role admin and a password, or first run \
+                      `banyanctl user set admin --role admin --ask-password`";
         mistakes.push(format!("{}: {advice}", wanted.origin.0));
     }
     mistakes

@@ -12,7 +12,6 @@ use super::change::{Change, Skipped, first_of};
 use super::check::{self, Secrets, Warning};
 use super::file::{Wanted, refuse};
 use super::kind::{Id, Kind};
-use super::lacking;
 use super::plan::{Step, role_names, texts};
 use super::replaced::ReplacedPasswords;
 use super::resent::Resent;
@@ -20,6 +19,7 @@ use super::risks::{self, Caller};
 use super::session::Session;
 use super::stored::Stored;
 use super::widening::Comparison;
+use super::{first_administrator, lacking};
 use crate::client::Call;
 use crate::commands::leftovers;
 use crate::commands::paused::Paused;
@@ -192,7 +192,7 @@ impl Run<'_> {
 
     /// Also orders the steps about security: an account is deleted only once its successor exists, and a step that may end the
     /// caller's access comes last.
-    fn assess<'s>(&self, steps: Vec<Step<'s>>) -> Result<Assessed<'s>, CliError> {
+    fn assess<'s>(&self, mut steps: Vec<Step<'s>>) -> Result<Assessed<'s>, CliError> {
         let me: Me = serde_json::from_value(self.session.send(&Call::get("/v1/security/me"))??)?;
         let status: SecurityStatus =
             serde_json::from_value(self.session.send(&Call::get(Kind::Security.list_path()))??)?;
@@ -202,6 +202,9 @@ impl Run<'_> {
             user: own_id.as_ref().and_then(|id| Some(&self.stored.get(id)?.settings)),
             cluster_has_administrator: !status.administrators.is_empty(),
         };
+        if !caller.cluster_has_administrator {
+            first_administrator::put_first(&mut steps, |user| self.is_administrator(user));
+        }
         let lockout = |step: &Step<'_>| caller.lockout(step, |user| self.is_administrator(user));
         let renews_secret = |step: &Step<'_>| {
             let has_secret = self
@@ -234,10 +237,9 @@ impl Run<'_> {
         steps.sort_by_cached_key(|(step, _)| match (step.id.kind, &step.after) {
             (Kind::Roles, None) if last_roles.contains(&step.id.name.as_str()) => 5,
             _ if is_last(step) => 4,
-            (Kind::Security, _) => 3,
+            (Kind::Security, _) if caller.cluster_has_administrator || lockout(step).is_some() => 3,
             (Kind::Roles | Kind::Issuers | Kind::Users, None) => 2,
-            // The session can log in only if the first administrator has a password.
-            _ => u8::from(lockout(step).is_some() && step.secrets.is_empty()),
+            _ => 0,
         });
         Ok(steps)
     }

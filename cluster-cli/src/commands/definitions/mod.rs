@@ -14,6 +14,7 @@
 //! | `users` | `user import`: a table as wanted users |
 //! | `session`, `stored` | requests as an administrator; the definitions that a cluster has |
 //! | `plan`, `conflicts`, `risks` | the differences in their order; those that a node would refuse; those that need a confirmation |
+//! | `first_administrator` | the order of the steps in a cluster without an administrator |
 //! | `check` | the refusals and warnings of a node, before the first change |
 //! | `login_default` | the default login service, if the files do not name it |
 //! | `resent`, `replaced` | the secrets that `--secrets` selects; the passwords among them that the cluster has replaced |
@@ -26,6 +27,7 @@ mod check;
 mod conflicts;
 mod execute;
 mod file;
+mod first_administrator;
 mod kind;
 mod lacking;
 mod login_default;

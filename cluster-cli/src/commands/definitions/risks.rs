@@ -78,8 +78,9 @@ impl Caller<'_> {
         let differs = |key| step.before.map(|before| &before[key]) != after.map(|after| &after[key]);
         match (step.id.kind, self.name) {
             (Kind::Security, _) => (after?["mode"] == "enforce").then_some("refuses clients without credentials"),
-            (Kind::Users, None) => (!self.cluster_has_administrator && is_administrator(after?))
-                .then_some("makes an administrator; from then on, only administrators can manage users"),
+            (Kind::Users, None) => (!self.cluster_has_administrator && is_administrator(after?)).then_some(
+                "makes the first administrator; from then on, clients need credentials unless the mode is observe",
+            ),
             (Kind::Users, Some(own)) if own == name => {
                 (!after.is_some_and(is_administrator) || differs("networks") || differs("certificate")).then_some(OWN)
             }

@@ -68,6 +68,10 @@ fn items(session: &Session<'_>, kind: Kind) -> Result<Vec<(Id, Value)>, CliError
         };
         match kind {
             Kind::Policies => return Ok(policies(&page)),
+            // So a file that names `observe` chooses it, and a dump does not.
+            Kind::Security if page["provisional"] == true => {
+                return Ok(vec![(Id::new(kind, ""), json!({ "mode": "open" }))]);
+            }
             _ if kind.is_single() => return Ok(vec![(Id::new(kind, ""), page)]),
             _ => {}
         }

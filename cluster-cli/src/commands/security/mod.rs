@@ -1,6 +1,7 @@
 //! `banyanctl security`, `user`, `tenant`, `role`, `token`, `issuer` and `acl`: who may do what.
 
 pub(super) mod acl;
+mod first_administrator;
 pub(super) mod issuer;
 mod mosquitto;
 pub(super) mod role;
@@ -30,9 +31,9 @@ const INSECURE_PEERS: &str = "insecure-peers";
 pub(crate) enum Security {
     /// Show whether rules apply, and who administers them
     Status,
-    /// Apply no rules: every client may read and write everything, as in a new cluster
+    /// Undo `observe` in a cluster that has no users yet, so that its first administrator makes the rules apply
     Open,
-    /// Refuse nothing, but record what the rules would refuse
+    /// Let every client read and write all topics, and record what the rules would refuse
     Observe,
     /// Show what was refused in the last hour, or would be
     Refusals,
@@ -106,8 +107,13 @@ fn print_status(status: &SecurityStatus, output: &mut Output<'_>) -> Result<(), 
         return output.json(status);
     }
     let effect = match status.mode.as_str() {
-        "open" => "no rules apply, every client may read and write everything",
-        "observe" => "nothing is refused; `banyanctl security refusals` lists what enforce would refuse",
+        "open" => "there are no users yet, so every client may do everything",
+        "observe" if status.provisional => {
+            "every client may read and write all topics until you choose `banyanctl security enforce`, or `observe`"
+        }
+        "observe" => {
+            "every client may read and write all topics; `banyanctl security refusals` lists what enforce would refuse"
+        }
         "enforce" => "the rules apply",
         _ => "this mode is unknown to this version of banyanctl",
     };

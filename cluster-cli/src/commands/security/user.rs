@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 
 use banyan_api::security::{Me, SecurityChanged, Tenant, Token, User, UserSettings};
 use banyan_api::session::Sessions;
-use banyan_core::security::is_name;
+use banyan_core::security::{ADMIN, is_name};
 use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::random::SystemRandom;
 use banyan_security::{generate_password, recovery};
 use clap::{Args, Subcommand};
 use ureq::http::Method;
 
+use super::first_administrator::Unadministered;
 use super::{any_or, change, fetch_all, joined, path, remove, report};
 use crate::client::{Call, Client};
 use crate::commands::definitions::users;
@@ -40,6 +41,9 @@ pub(crate) enum Commands {
         enable: bool,
         #[command(flatten)]
         settings: Settings,
+        /// Do not ask before the first administrator makes the cluster disconnect clients without credentials
+        #[arg(long)]
+        yes: bool,
     },
     /// Set a new password; connections, streams and sign-in tokens of the former one end
     Password {
@@ -184,19 +188,36 @@ impl Commands {
                 disable,
                 enable,
                 settings,
-            } => match fetch(client, name) {
-                Ok(mut user) => {
-                    user.settings.disabled = (user.settings.disabled || *disable) && !enable;
-                    update(user, password, settings, client, output)
+                yes,
+            } => {
+                let former = match fetch(client, name) {
+                    Ok(user) => Some(user),
+                    Err(CliError::NotFound(_)) if password.is_given() => None,
+                    Err(CliError::NotFound(reason)) => {
+                        return Err(CliError::NotFound(format!(
+                            "{reason}\nTo create the user, add --generate, --ask-password or --no-password."
+                        )));
+                    }
+                    Err(error) => return Err(error),
+                };
+                let former_roles = former.iter().flat_map(|user| &user.settings.roles);
+                let is_administrator = settings.roles.iter().chain(former_roles).any(|role| role == ADMIN);
+                let first = is_administrator.then(|| Unadministered::find(client)).flatten();
+                if let Some(cluster) = &first {
+                    cluster.confirm(client, *yes)?;
                 }
-                Err(CliError::NotFound(_)) if password.is_given() => {
-                    create(name, password, settings, *disable, client, output)
+                match former {
+                    Some(mut user) => {
+                        user.settings.disabled = (user.settings.disabled || *disable) && !enable;
+                        update(user, password, settings, client, output)?;
+                    }
+                    None => create(name, password, settings, *disable, client, output)?,
                 }
-                Err(CliError::NotFound(reason)) => Err(CliError::NotFound(format!(
-                    "{reason}\nTo create the user, add --generate, --ask-password or --no-password."
-                ))),
-                Err(error) => Err(error),
-            },
+                if first.is_some() {
+                    Unadministered::report(client, name);
+                }
+                Ok(())
+            }
             Self::Password {
                 name,
                 generate,

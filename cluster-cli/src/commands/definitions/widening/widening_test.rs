@@ -19,6 +19,7 @@ fn wanted(text: &str) -> Wanted {
 
 /// As `ID: TEXT`. Both files also contain `common`.
 fn widenings(common: &str, before: &str, after: &str) -> Vec<String> {
+    let common = format!("users.boss = {{ roles = ['admin'], certificate = true }}\n{common}");
     let initial = ["admin", "everyone"].map(|name| Id::new(Kind::Roles, name));
     let initial = initial.map(|id| (id.clone(), initial_settings(&id).unwrap()));
     let defined = wanted(&format!("{common}\n{before}")).definitions.into_iter();
@@ -199,7 +200,7 @@ fn created_deleted_and_renamed_definitions_are_compared_too() {
         (&format!("sinks.s = {sink}"), &format!("sinks.t = {sink}"), ""),
         ("presence.topic = 'a/%c'", "presence.topic = 'b/%c'", "presence: writes the presence of clients to b/%c"),
         (&format!("security.mode = 'enforce'\n{root}"), &format!("security.mode = 'observe'\n{root}"), "security: switches all rules off"),
-        ("security.mode = 'observe'", "security.mode = 'open'", ""),
+        ("security.mode = 'observe'", "security.mode = 'enforce'", ""),
     ] {
         assert_eq!(widenings("", before, after).join("; "), expected, "from `{before}` to `{after}`");
     }

@@ -52,7 +52,7 @@ pub(super) fn apply(
     if client.fetch::<SecurityStatus>(&Call::get("/v1/security"))?.mode != "enforce" {
         notes.add(
             "security",
-            "every client may do everything until you run `banyanctl security enforce`",
+            "every client may read and write all topics until you run `banyanctl security enforce`",
             None,
         );
     }

@@ -30,10 +30,13 @@ mod settings;
 
 use std::path::PathBuf;
 
+use banyan_core::security::ADMIN;
 use clap::Args;
 
 use self::plan::Plan;
+use super::first_administrator::Unadministered;
 use crate::client::Client;
+use crate::complain;
 use crate::error::CliError;
 use crate::output::Output;
 
@@ -51,7 +54,8 @@ pub(crate) struct Mosquitto {
     /// If listeners have different users or rights: the one whose users and rights are imported
     #[arg(long, value_name = "PORT")]
     listener: Option<u16>,
-    /// Also set a password that the cluster has replaced since an earlier import
+    /// Do not ask before clients without credentials are disconnected. Also set a password that the cluster has replaced since an
+    /// earlier import
     #[arg(long)]
     yes: bool,
 }
@@ -61,9 +65,23 @@ impl Mosquitto {
     pub(in crate::commands) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         let plan = Plan::new(self)?;
         plan.print(output)?;
-        match self.dry_run {
-            true => Ok(()),
-            false => apply::apply(&plan, self.yes, client, output),
+        if self.dry_run {
+            return Ok(());
         }
+        let Some(cluster) = Unadministered::find(client) else {
+            return apply::apply(&plan, self.yes, client, output);
+        };
+        cluster.confirm(client, self.yes)?;
+        // A user of Mosquitto must not gain rights through its name.
+        let name = match plan.users.contains_key(ADMIN) {
+            true => "banyan-admin",
+            false => ADMIN,
+        };
+        let password = Unadministered::create(client, name)?;
+        Unadministered::report(client, name);
+        complain(&format_args!(
+            "the password of {name}, which is shown only once: {password}"
+        ));
+        apply::apply(&plan, self.yes, &client.logged_in(name, &password), output)
     }
 }
