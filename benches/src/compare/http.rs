@@ -37,6 +37,15 @@ impl Api {
         }
     }
 
+    /// The same, with the rights of `user`.
+    pub(super) fn as_user(&self, user: &str, password: &str) -> Self {
+        let credentials = banyan_api::record::encode_base64(format!("{user}:{password}").as_bytes());
+        Self {
+            headers: format!("Authorization: Basic {credentials}\r\n"),
+            ..Self::of(&self.address)
+        }
+    }
+
     pub(super) async fn get(&self, path: &str) -> Result<String, String> {
         self.fetch("GET", path, "", API_TIMEOUT).await
     }

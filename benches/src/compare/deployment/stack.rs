@@ -179,6 +179,9 @@ impl<'a> Stack<'a> {
 /// Creates a user with a token for each device, and enforces the rules. Also returns the token of the back end.
 async fn secure_banyan(system: &System, device_count: u32) -> Result<(String, Access), String> {
     let api = Api::of(&system.members[0].http);
+    let admin = json!({"roles": ["admin"], "password": PASSWORD});
+    api.put("/v1/security/users/admin", &admin).await?;
+    let api = api.as_user("admin", PASSWORD);
     let add_user = async |name: &str, user: serde_json::Value, rule: &str| {
         api.put(&format!("/v1/security/users/{name}"), &user).await?;
         let created = api
@@ -202,9 +205,6 @@ async fn secure_banyan(system: &System, device_count: u32) -> Result<(String, Ac
         ));
     }
     let token = add_user("admin", json!({"roles": ["admin"]}), "allow admin").await?;
-    let (api, admin) = (api.with(&token), json!({"roles": ["admin"], "password": PASSWORD}));
-    api.put("/v1/security/users/admin", &admin).await?;
-    api.put("/v1/security", &json!({"mode": "enforce"})).await?;
     let access = Access {
         addresses: system.addresses(),
         devices,

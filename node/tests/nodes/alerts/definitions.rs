@@ -1,9 +1,10 @@
 //! Changes of definitions, their refusals and their warnings.
 
-use banyan_testing::banyanctl;
 use banyan_testing::cluster::Cluster;
+use serde_json::json;
 
 use super::{assert_refused, await_raised, run};
+use crate::security::{self, ADMIN, secured, set_role};
 
 #[test]
 fn a_changed_definition_keeps_the_alerts_that_still_hold() {
@@ -76,19 +77,15 @@ fn an_alert_shares_its_topics_with_no_other_writer() {
 
 #[test]
 fn select_warns_of_a_role_that_reads_the_alert_but_not_its_values() {
-    let cluster = Cluster::start(1, &[]);
-    for (role, rules) in [
-        ("whole", "allow read c/%{site}/#"),
-        ("pager", "allow read c/+/+/alerts/+"),
-    ] {
-        let ran = banyanctl::run_with_input(&cluster.url(0, ""), ["role", "set", role, rules], "");
-        assert_eq!(ran.code, 0, "{ran:?}");
-    }
-    let warnings = |options: &str| {
-        run(&cluster, &format!("alert set x c/+/+ --where $.state.c>8 {options}"))["warnings"].to_string()
+    let node = secured();
+    set_role(&node, "whole", &["allow read c/%{site}/#"]);
+    set_role(&node, "pager", &["allow read c/+/+/alerts/+"]);
+    let warnings = |select: &[&str]| {
+        let alert = json!({ "filter": "c/+/+", "where": "$.state.c > 8", "select": select });
+        security::put(&node, ADMIN, "/v1/alerts/x", &alert).ok().json()["warnings"].to_string()
     };
-    assert_eq!(warnings(""), "null");
-    let warned = warnings("--select $.state.c");
+    assert_eq!(warnings(&[]), "null");
+    let warned = warnings(&["$.state.c"]);
     assert!(
         warned.contains("the role `pager` may read the alert") && !warned.contains("whole"),
         "{warned}"

@@ -12,7 +12,7 @@ const ROOT: &str = "[users.root]\nroles = ['admin']\npassword = { file = 'secret
 
 #[test]
 fn differences_are_shown_and_a_second_run_writes_nothing() {
-    let site = Site::new();
+    let site = Site::secured();
     site.apply(
         "[roles.r]\nrules = ['allow read a/#']\nlimits.sessions = 1\n[users.ann]\ntenant = 't'",
         "",
@@ -55,7 +55,7 @@ fn files_may_be_saved_as_windows_does() {
 
 #[test]
 fn a_loss_of_data_needs_a_confirmation() {
-    let site = Site::new();
+    let site = Site::secured();
     site.apply(&format!("{HISTORY}[keeps.k]\nfilter = 't/#'\n[users.ann]"), "", 0);
     for (file, options) in [
         (HISTORY.replace("2M", "1M"), ""),
@@ -81,7 +81,7 @@ fn a_loss_of_data_needs_a_confirmation() {
     );
     assert_eq!(
         site.run("dump", 0).stdout,
-        "[histories.g]\nfilter = \"b/#\"\nkeep_bytes = 2097152\n\n[users.ann]\n"
+        "[histories.g]\nfilter = \"b/#\"\nkeep_bytes = 2097152\n\n[users.ann]\n\n[security]\nmode = \"enforce\"\n"
     );
 }
 
@@ -136,7 +136,7 @@ fn the_caller_can_rename_its_role_and_get_a_new_password_in_one_run() {
 
 #[test]
 fn what_an_operator_has_stopped_stays_stopped_unless_confirmed() {
-    let site = Site::new();
+    let site = Site::secured();
     for (file, stop) in [
         ("[users.ann]\n", "disabled = true"),
         (
@@ -151,7 +151,7 @@ fn what_an_operator_has_stopped_stays_stopped_unless_confirmed() {
 
 #[test]
 fn secrets_are_sent_if_they_are_missing_or_have_another_recipient_or_on_request() {
-    let site = Site::new();
+    let site = Site::secured();
     let file = "[users.ann]\npassword = { file = 'p' }\n\
                 [sinks.s]\nfilters = ['a']\nto = 'http://127.0.0.1:1/a'\ntoken = { file = 'p' }";
     site.run("user set ann --no-password", 0);
@@ -170,7 +170,7 @@ fn secrets_are_sent_if_they_are_missing_or_have_another_recipient_or_on_request(
 
 #[test]
 fn denied_users_stay_denied_unless_the_file_has_the_list() {
-    let site = Site::with_certificates();
+    let site = Site::with_certificates().with_administrator();
     let issuer = "[issuers.i]\nca = { file = 'ca/ca.crt' }\n";
     site.apply(&format!("{issuer}deny = ['v1']"), "", 0);
     site.apply(issuer, "--dry-run", 0);

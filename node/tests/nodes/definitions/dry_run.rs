@@ -32,8 +32,11 @@ impl Site {
         } else {
             body.to_string()
         };
-        let request = ureq::http::Request::builder().method(method).uri(url).body(body);
-        let mut answer = agent.run(request.unwrap()).unwrap();
+        let mut request = ureq::http::Request::builder().method(method).uri(url);
+        if let Some(token) = &self.token {
+            request = request.header("Authorization", format!("Bearer {token}"));
+        }
+        let mut answer = agent.run(request.body(body).unwrap()).unwrap();
         (answer.status().as_u16(), answer.body_mut().read_json().unwrap())
     }
 
@@ -65,7 +68,7 @@ impl Site {
 
 #[test]
 fn a_dry_run_has_the_refusals_of_the_real_requests() {
-    let site = Site::new();
+    let site = Site::secured();
     let history = |filter| json!({ "filter": filter, "keep_bytes": 1000 });
     let hook = json!({ "filters": ["a"], "to": "http://127.0.0.1:1/", "paused": true, "token": "t" });
     let moved = json!({ "filters": ["a"], "to": "http://127.0.0.1:1/b", "paused": true });
@@ -89,7 +92,7 @@ fn a_dry_run_has_the_refusals_of_the_real_requests() {
         (put("security/users/idp%3Abob", json!({})), false),
         (put("security/issuers/idp", json!({ "login_url": "http://127.0.0.1:1/", "login_secret": SECRET })), true),
         (put("security/issuers/app", service), true),
-        (put("security", json!({ "mode": "enforce" })), true),
+        (put("security", json!({ "mode": "open" })), true),
         (put("histories/h", history("h/#")), false),
         (put("histories/g", history("+/x")), true),
         (put("histories/g", history("$SYS/#")), true),
@@ -169,6 +172,7 @@ fn a_dry_run_contacts_nobody_and_counts_the_users_of_earlier_requests() {
         json!({ "roles": ["admin"], "password": "p" }),
     );
     let changes = [
+        put("security/users/root", administrator),
         put("sinks/s", json!({ "filters": ["a"], "to": url })),
         put(
             "sources/s",
@@ -182,7 +186,6 @@ fn a_dry_run_contacts_nobody_and_counts_the_users_of_earlier_requests() {
             "security/issuers/b",
             json!({ "issuer": "i", "audience": "a", "keys_url": url }),
         ),
-        put("security/users/root", administrator),
         delete("keeps/absent"),
         delete("security/users/root"),
         put("security/users/one-too-many", json!({})),
@@ -211,21 +214,8 @@ fn a_dry_run_contacts_nobody_and_counts_the_users_of_earlier_requests() {
 }
 
 #[test]
-fn accounts_need_an_administrator_also_while_no_rules_apply() {
-    let site = Site::new();
-    site.run("quota set a/* --topics 1", 0);
-    let accounts = "[roles.r]\nrules = ['allow read *']\n[users.root]\nroles = ['admin']\ncertificate = true";
-    site.apply(accounts, "--yes", 0);
-    let checked = site.check(&json!({ "changes": [delete("keeps/k")] }));
-    let kinds = checked["warnings"].as_array().unwrap().iter().map(|it| &it["kind"]);
-    assert_eq!(Vec::from_iter(kinds), ["quotas"]);
-    let request = json!({ "changes": [delete("security/users/root")] });
-    assert_eq!(site.send("POST", "/v1/definitions/check", &request).0, 401);
-}
-
-#[test]
 fn apply_reports_a_refusal_with_its_line_before_the_first_change() {
-    let site = Site::new();
+    let site = Site::secured();
     let rules = format!("rules = {:?}", vec!["allow read a"; 257]);
     site.write("short", "abc");
     let revision = site.revision();
@@ -262,7 +252,7 @@ fn apply_reports_a_refusal_with_its_line_before_the_first_change() {
 
 #[test]
 fn a_table_that_needs_several_requests_is_checked_to_its_end() {
-    let site = Site::new();
+    let site = Site::secured();
     site.apply("[roles.r]\nrules = ['allow read %{city}']", "", 0);
     let rows = String::from_iter((0..5_001).map(|number| format!("u{number:04},r,paris\n")));
     site.write("users.csv", format!("name,roles,city\n{rows}v,r,\n"));
@@ -273,5 +263,5 @@ fn a_table_that_needs_several_requests_is_checked_to_its_end() {
         format!("name,roles,city\n{rows}v,r,{}\n", "x".repeat(2_000)),
     );
     assert_contains(&site.run("user import users.csv", 1).stderr, "row 5003: users.v: ");
-    assert_eq!(site.json("/v1/security")["users"], 0);
+    assert_eq!(site.json("/v1/security")["users"], 1);
 }

@@ -4,7 +4,7 @@ use super::{Site, assert_contains};
 
 #[test]
 fn each_mistake_has_its_line_and_nothing_changes() {
-    let site = Site::new();
+    let site = Site::secured();
     let revision = site.revision();
     for (text, expected) in [
         (
@@ -85,7 +85,7 @@ fn each_mistake_has_its_line_and_nothing_changes() {
 
 #[test]
 fn conflicts_with_other_definitions_are_found_before_the_first_change() {
-    let site = Site::new();
+    let site = Site::secured();
     let history = |name, filter| format!("[histories.{name}]\nfilter = '{filter}'\nkeep_bytes = '1M'\n");
     let sink = "[sinks.s]\nfilters = ['a']\nto = 'http://127.0.0.1:1/'\n";
     let rest = "token = { env = 'REMOTE_PASSWORD' }\n[databases.d]\n[roles.r]\nrules = []\n[users.ann]\nroles = ['r']";
@@ -127,7 +127,12 @@ fn conflicts_with_other_definitions_are_found_before_the_first_change() {
             "--prune --except users",
             "roles.r: it cannot be deleted, because users.ann has it",
         ),
-        ("[security]\nmode = 'enforce'".to_owned(), "", "no administrator"),
+        ("[users.admin]".to_owned(), "", "no administrator"),
+        (
+            "[security]\nmode = 'open'".to_owned(),
+            "",
+            "line 2: security.mode: a cluster with users",
+        ),
     ] {
         let ran = site.apply(&text, &format!("--yes {options}"), 2);
         assert_contains(&ran.stderr, expected);
@@ -140,7 +145,7 @@ fn conflicts_with_other_definitions_are_found_before_the_first_change() {
 #[test]
 fn a_refusal_of_the_node_has_its_line_too() {
     // Once there is an administrator, the mode needs credentials.
-    let file = "[users.root]\nroles = ['admin']\ncertificate = true\n[security]\nmode = 'observe'";
+    let file = "[users.root]\nroles = ['admin']\ncertificate = true\n[security]\nmode = 'enforce'";
     let ran = Site::new().apply(file, "--yes", 1);
     assert_contains(&ran.stderr, "f.toml, line 4: security: ");
     assert_contains(&ran.stderr, "stopped after 1 of 2 changes");

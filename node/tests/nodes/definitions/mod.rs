@@ -2,6 +2,7 @@
 
 mod changes;
 mod dry_run;
+mod first_administrator;
 mod mistakes;
 mod teams;
 mod users;
@@ -25,6 +26,8 @@ const AS_ROOT: &str = "--login root --login-file secrets/root";
 struct Site {
     node: Node,
     folder: TempDir,
+    /// That of the administrator, with which all requests are sent.
+    token: Option<String>,
 }
 
 impl Site {
@@ -32,7 +35,27 @@ impl Site {
         Self {
             node: Node::start(),
             folder: TempDir::new().unwrap(),
+            token: None,
         }
+    }
+
+    /// With an administrator that `apply` and `dump` leave out.
+    fn secured() -> Self {
+        Self::new().with_administrator()
+    }
+
+    fn with_administrator(mut self) -> Self {
+        self.write(
+            "admin.password",
+            self.run("user set admin --role admin --generate", 0).stdout,
+        );
+        self.write("admin.csv", "name\nadmin");
+        let created = self.run(
+            "token create --allow admin --login admin --login-file admin.password",
+            0,
+        );
+        self.token = Some(created.stdout.trim().to_owned());
+        self
     }
 
     /// With the files that [`EVERY_KIND`] names.
@@ -63,6 +86,12 @@ impl Site {
             .args(line.split_whitespace())
             .current_dir(&self.folder)
             .stdin(Stdio::null());
+        if let Some(token) = &self.token {
+            command.env("BANYAN_TOKEN", token);
+            if line.starts_with("apply") || line.starts_with("dump") {
+                command.args(["--imported", "admin.csv"]);
+            }
+        }
         command
     }
 
@@ -82,7 +111,7 @@ impl Site {
     }
 
     fn json(&self, path: &str) -> Value {
-        serde_json::from_str(&self.node.get(path).1).unwrap()
+        self.send("GET", path, &Value::Null).1
     }
 
     fn revision(&self) -> u64 {
@@ -152,7 +181,7 @@ fn a_dump_gives_an_empty_cluster_the_same_definitions() {
 
 #[test]
 fn every_route_that_defines_something_has_a_table_and_prune_empties_it() {
-    let site = Site::with_certificates();
+    let site = Site::with_certificates().with_administrator();
     let description = site.json("/openapi.json");
     let routes = description["paths"].as_object().unwrap().iter();
     let is_data = |path: &str| !path.starts_with("/v1/") || path.starts_with("/v1/topics") || path.contains("/me/");
@@ -164,12 +193,7 @@ fn every_route_that_defines_something_has_a_table_and_prune_empties_it() {
         Vec::from_iter(lists.iter().map(|path| content(site.json(path))))
     };
     let empty = contents();
-    // Without an administrator, the node answers without credentials.
-    site.apply(
-        &EVERY_KIND.replace("enforce", "observe").replace(r#"["admin"]"#, "[]"),
-        "",
-        0,
-    );
+    site.apply(&EVERY_KIND.replace("enforce", "observe"), "--yes", 0);
     for ((path, before), after) in lists.iter().zip(&empty).zip(contents()) {
         assert_ne!(
             *before, after,
@@ -182,7 +206,7 @@ fn every_route_that_defines_something_has_a_table_and_prune_empties_it() {
 
 #[test]
 fn commands_that_define_something_can_be_repeated() {
-    let site = Site::new();
+    let site = Site::secured();
     for line in [
         "role set r",
         "user set ann --no-password",

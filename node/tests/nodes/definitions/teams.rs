@@ -7,7 +7,7 @@ use super::{Site, assert_contains};
 
 #[test]
 fn several_files_count_as_one() {
-    let site = Site::new();
+    let site = Site::secured();
     site.write("roles.toml", "[roles.r]\nrules = []");
     site.write("a/users.toml", "[users.ann]\nroles = ['r']\npassword.file = 'p'");
     site.write("b/users.toml", "[users.bob]\npassword.file = 'p'");
@@ -39,7 +39,7 @@ fn apply_with(site: &Site, text: &str, variables: &[(&str, &str)]) -> Ran {
 
 #[test]
 fn any_value_can_come_from_the_environment() {
-    let site = Site::new();
+    let site = Site::secured();
     let file = "[histories.h]\nfilter.env = 'FILTER'\nkeep_s.env = 'TIME'\nkeep_bytes.env = 'SIZE'\nkeep_changes.env = 'NUMBER'\n\
                 [policies.g]\nidle_timeout_s.env = 'ZERO'\n\
                 [roles.r]\nrules = ['allow read b', { env = 'RULE' }]\nlimits.sessions.env = 'NUMBER'\n\
@@ -85,7 +85,7 @@ fn any_value_can_come_from_the_environment() {
 
 #[test]
 fn a_removed_device_is_listed_and_pruned_without_the_imported_users() {
-    let site = Site::new();
+    let site = Site::secured();
     let file = "[roles.device]\nrules = []\n[users.v1]\nroles = ['device']\n";
     site.apply(&format!("{file}[users.v2]\n[quotas.a]\ntopics = 1"), "", 0);
     let rows = String::from_iter((10..40).map(|number| format!("t{number}\n")));
@@ -110,5 +110,5 @@ fn a_removed_device_is_listed_and_pruned_without_the_imported_users() {
     }
     let pruned = site.apply(file, "--prune --yes --imported t.csv", 0);
     assert!(pruned.stdout.ends_with("2 changes\n") && pruned.stderr.is_empty());
-    assert_eq!(site.json("/v1/security")["users"], 31);
+    assert_eq!(site.json("/v1/security")["users"], 32);
 }

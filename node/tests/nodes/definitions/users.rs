@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{Site, assert_contains};
 
 fn site_with(table: &str) -> Site {
-    let site = Site::new();
+    let site = Site::secured();
     site.run("role set device", 0);
     site.write("t.csv", table);
     site
@@ -100,7 +100,7 @@ fn a_wrong_row_stops_the_import_before_its_first_user() {
         site.write("t.csv", table);
         assert_contains(&site.run("user import t.csv", 2).stderr, expected);
     }
-    assert_eq!(site.json("/v1/security")["users"], 0);
+    assert_eq!(site.json("/v1/security")["users"], 1);
 }
 
 #[test]

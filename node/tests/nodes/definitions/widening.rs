@@ -7,7 +7,7 @@ use crate::security::former_passwords::IMPORTED;
 
 #[test]
 fn an_omitted_key_is_marked_and_needs_no_confirmation() {
-    let site = Site::new();
+    let site = Site::secured();
     let narrow = "[quotas.a]\ntopics = 5\n\
                   [roles.r]\nrules = ['allow write a/#', 'deny put a/limits']\nlimits.sessions = 1\n\
                   [users.ann]\nroles = ['r']\ntenant = 't'\nnetworks = ['10.0.0.0/8']\nclient_ids = ['ann']";
@@ -36,7 +36,7 @@ fn an_omitted_key_is_marked_and_needs_no_confirmation() {
 
 #[test]
 fn a_long_list_of_changes_hides_no_mark() {
-    let site = Site::new();
+    let site = Site::secured();
     site.apply("[users.z]\nnetworks = []", "", 0);
     let users = String::from_iter((0..110).map(|number| format!("[users.v{number}]\n")));
     let ran = site.apply(&format!("{users}[users.z]"), "", 0);
@@ -45,7 +45,7 @@ fn a_long_list_of_changes_hides_no_mark() {
 
 #[test]
 fn an_import_takes_the_user_of_another_tenant_only_if_confirmed() {
-    let site = Site::new();
+    let site = Site::secured();
     site.write("acme.csv", "name,tenant,password\nd42,acme,first\n");
     site.write(
         "globex.csv",
@@ -75,7 +75,7 @@ fn an_import_takes_the_user_of_another_tenant_only_if_confirmed() {
 #[test]
 fn a_replaced_password_is_set_again_only_if_confirmed() {
     const SKIP: &str = "skip    users.ann  ! its password was replaced";
-    let site = Site::new();
+    let site = Site::secured();
     let file = "[users.bob]\npassword.file = 'q'\n[users.ann]\npassword.file = 'p'\n";
     site.write("p", "stolen");
     site.write("q", "first");
@@ -98,11 +98,7 @@ fn a_replaced_password_is_set_again_only_if_confirmed() {
     assert!(site.admits("ann", "new") && !site.admits("ann", "stolen"));
 
     // A user without a password gets that of the file even without --secrets.
-    let url = format!(
-        "http://{}/v1/security/users/ann",
-        site.node.server().http_addresses()[0]
-    );
-    ureq::put(url).send_json(json!({ "password": null })).unwrap();
+    site.run("user set ann --no-password", 0);
     assert_contains(&site.apply(file, "", 0).stdout, SKIP);
     assert!(!site.admits("ann", "stolen"));
 
@@ -117,7 +113,7 @@ fn a_replaced_password_is_set_again_only_if_confirmed() {
 
 #[test]
 fn secrets_can_be_named() {
-    let site = Site::new();
+    let site = Site::secured();
     let file = "[users.ann]\npassword.file = 'p'\n[users.'b.c']\npassword.file = 'p'\n\
                 [sinks.pager]\nfilters = ['a']\nto = 'http://127.0.0.1:1/'\ntoken.file = 'p'\nheaders.X-Key.file = 'p'";
     site.write("p", "first");
@@ -166,7 +162,7 @@ fn a_history_that_is_erased_without_a_question_is_named_at_the_end() {
 
 #[test]
 fn a_repeated_import_from_mosquitto_names_what_it_would_undo() {
-    let site = Site::new();
+    let site = Site::secured();
     site.write("passwd", format!("ann:{IMPORTED}\n"));
     site.write("mosquitto.conf", "password_file passwd\n");
     let import = |options| {
@@ -189,7 +185,7 @@ fn a_repeated_import_from_mosquitto_names_what_it_would_undo() {
 
 #[test]
 fn an_import_warns_of_a_reused_password_and_of_a_repeated_column() {
-    let site = Site::new();
+    let site = Site::secured();
     site.write("t.csv", "name,tenant,tenant\nd1,a,b\n");
     let import = || site.run("user import t.csv --generate-passwords p.csv", 0).stderr;
     let first = import();

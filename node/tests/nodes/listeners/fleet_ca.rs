@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::certificates::{Authority, CLIENT};
 use super::tls::Secure;
+use crate::security;
 
 const PASSWORD: &str = "correct horse";
 
@@ -23,17 +24,19 @@ fn certificates_of_an_issuer_are_users_until_they_are_denied() {
     let secure = Secure::start_with(ClientCertificates::Required, Some(&both));
     let http = secure.node.server().http_addresses()[0];
     let put = |path: &str, body: Value| {
+        let credentials = banyan_api::record::encode_base64(format!("admin:{PASSWORD}").as_bytes());
         ureq::put(format!("http://{http}/v1/security{path}"))
+            .header("Authorization", format!("Basic {credentials}"))
             .send_json(body)
             .expect(path)
     };
     put(
-        "/roles/device",
-        json!({ "rules": ["allow write devices/%{cn}/#", "allow write clients/%c", "allow write users/%u"] }),
-    );
-    put(
         "/users/admin",
         json!({ "roles": ["admin"], "password": PASSWORD, "certificate": true }),
+    );
+    put(
+        "/roles/device",
+        json!({ "rules": ["allow write devices/%{cn}/#", "allow write clients/%c", "allow write users/%u"] }),
     );
     let dir = tempfile::tempdir().unwrap();
     let run = |line: &str| {
@@ -45,7 +48,6 @@ fn certificates_of_an_issuer_are_users_until_they_are_denied() {
         assert_eq!(ran.code, 0, "{line}: {}", ran.stderr);
         ran.stdout
     };
-    ok("security enforce --yes");
 
     let device = fleet.issue("7", &[CLIENT]);
     let wrong = run(&format!(
@@ -105,8 +107,10 @@ fn certificates_of_an_issuer_are_users_until_they_are_denied() {
 fn a_device_certificate_is_announced_until_its_device_presents_a_new_one() {
     let fleet = Authority::new("fleet");
     let secure = Secure::start_with(ClientCertificates::Required, Some(&fleet));
-    let issuer = json!({ "ca": fleet.pem }).to_string();
-    assert!(secure.node.put("/v1/security/issuers/fleet", &issuer).0 < 300);
+    security::enforce(&secure.node);
+    security::set_role(&secure.node, "everyone", &["allow monitor"]);
+    let issuer = json!({ "ca": fleet.pem });
+    security::put(&secure.node, security::ADMIN, "/v1/security/issuers/fleet", &issuer).ok();
     let in_ten_days = SystemTime::now() + Duration::from_secs(10 * 86_400);
     let old = fleet.issue_with("pump", &[CLIENT], |params| params.not_after = in_ten_days.into());
     for (identity, is_announced) in [(old, true), (fleet.issue("pump", &[CLIENT]), false)] {

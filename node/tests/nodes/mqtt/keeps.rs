@@ -107,16 +107,16 @@ fn a_copy_is_merged_at_the_topic_of_its_user_who_needs_no_right_there() {
     };
     ok(&node, "keep set twins v1/me/# --to devices/%{site}/%u/%3 --merge");
     ok(&node, "keep set again devices/# --to again/%t");
-    ctl_with("role|set|device|allow event v1/me/#|allow event done", "");
-    ctl_with(
-        "user|set|oven|--ask-password|--role|device|--attribute|site=north",
-        "password-1\n",
-    );
-    ctl_with("user|set|stray|--ask-password|--role|device", "password-1\n");
     ctl_with("user|set|root|--ask-password|--role|admin", "password-1\n");
+    for line in [
+        "role|set|device|allow event v1/me/#|allow event done",
+        "user|set|oven|--ask-password|--role|device|--attribute|site=north",
+        "user|set|stray|--ask-password|--role|device",
+    ] {
+        ctl_with(&format!("--login|root|{line}"), "password-1\npassword-1\n");
+    }
     let mut subscriber = node.connect(&as_user("root"));
     subscriber.follow("#");
-    ctl_with("--login|root|security|enforce|--yes", "password-1\n");
 
     let mut options = as_user("oven");
     options.connect.will = Some(Will {

@@ -30,17 +30,15 @@ fn observation_shows_what_would_be_refused() {
     let node = Node::start();
     let mut early = Client::connect_soon(node.mqtt(), &login("early", By::Nobody));
     early.follow("a/#");
-    let admin = json!({ "roles": ["admin"], "password": PASSWORD });
-    put(&node, By::Nobody, "/v1/security/users/admin", &admin).ok();
+    super::observe(&node);
     add_user(&node, "ann", &["allow read a/#"]);
-    put(&node, ADMIN, "/v1/security", &json!({ "mode": "observe" })).ok();
     let mut ann = Client::connect_soon(node.mqtt(), &login("ann", By::User("ann")));
     ann.follow("a/#");
     ann.follow("b/#");
     ann.write("a/1", "x");
     early.expect("a/1", "x");
     get(&node, By::User("bob"), "/v1/topics/a/1").ok();
-    get(&node, By::Nobody, "/v1/cluster").ok();
+    get(&node, By::Nobody, "/metrics").ok();
     let expected = [
         (Some("early"), "connect", None),
         (Some("early"), "read", Some("a/#")),
@@ -95,17 +93,6 @@ fn administrators_cannot_lock_themselves_out() {
         assert_eq!(name, "last-administrator", "{wrong}");
     }
     get(&node, ADMIN, "/v1/security").ok();
-}
-
-#[test]
-fn security_needs_an_administrator_as_soon_as_there_is_one() {
-    let node = Endpoint::in_memory();
-    let admin = json!({ "roles": ["admin"], "password": PASSWORD });
-    put(&node, By::Nobody, "/v1/security/users/admin", &admin).ok();
-    let (name, _) = put(&node, By::Nobody, "/v1/security/roles/r", &json!({ "rules": [] })).problem(401);
-    assert_eq!(name, "credentials-required");
-    set_role(&node, "r", &[]);
-    put(&node, By::Nobody, "/v1/topics/a", &json!("1")).ok();
 }
 
 #[test]

@@ -19,14 +19,10 @@ fn members_change_only_by_the_latest_rules() {
     cluster.wait_for_leader();
     let link = cluster.spawn_behind_slow_link(LAGGING, Duration::ZERO);
     let shell = Shell::at(cluster.http(0));
-    until("administrator", READY_TIMEOUT, || {
-        (shell
-            .run(&["user", "set", "admin", "--ask-password", "--role", "admin"], PASSWORD)
-            .code
-            == 0)
-            .then_some(())
+    until("the highest level", READY_TIMEOUT, || {
+        let level = cluster.member(LAGGING)?.feature_level;
+        (level == Some(banyan_core::feature::FeatureLevel::KNOWN.number())).then_some(())
     });
-    cluster.wait_until_equal();
 
     // The log stalls behind these values, while other requests between the nodes pass.
     link.set_rate(32 * 1024);
@@ -35,7 +31,10 @@ fn members_change_only_by_the_latest_rules() {
             .send(vec![byte; 1_000_000])
             .unwrap();
     }
-    let enforced = shell.run(&["--login", "admin", "security", "enforce", "--yes"], PASSWORD);
+    let enforced = shell.run(
+        &["user", "set", "admin", "--ask-password", "--role", "admin", "--yes"],
+        PASSWORD,
+    );
     assert_eq!(cluster.get(0, "/v1/topics/large").unwrap().0, 401, "{enforced:?}");
 
     for path in ["members", "members/2/demote", "members/2/drain?force=true"] {

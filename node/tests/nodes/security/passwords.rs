@@ -139,8 +139,7 @@ fn a_rotated_or_repeated_password_keeps_connections_until_the_next_change() {
 #[test]
 fn connections_end_without_rules_if_the_node_requires_credentials() {
     let nodes: [Node; 2] = Node::cluster_with(|settings| settings.requires_credentials = settings.node_id == 2);
-    let admin = json!({ "roles": ["admin"], "password": PASSWORD });
-    put(&nodes[0], By::Nobody, "/v1/security/users/admin", &admin).ok();
+    super::observe(&nodes[0]);
     add_user(&nodes[0], "ana", &[]);
     let mut ana = Client::connect_soon(nodes[1].mqtt(), &login("a", ANA));
     ana.write("a", "no rules apply");

@@ -45,10 +45,11 @@ impl Shell {
 
 #[test]
 fn user_set_creates_a_user_only_with_a_choice_of_password() {
-    let node = Node::start();
+    let node = super::secured();
     let shell = Shell::of(&node);
-    let set = |options: &[&str], input| shell.run(&[&["user", "set", "ann"], options].concat(), input);
-    // An open cluster serves a client with a wrong password too, but not as that user.
+    let (_, token) = super::add_token(&node, "admin", serde_json::json!({ "rules": ["allow admin"] }));
+    let set =
+        |options: &[&str], input| shell.run(&[&["--token", &token, "user", "set", "ann"], options].concat(), input);
     let logs_in = |password: &str| {
         let basic = format!("Basic {}", encode_base64(format!("ann:{}", password.trim()).as_bytes()));
         let headers = [("authorization", basic.as_str())];
@@ -68,7 +69,7 @@ fn user_set_creates_a_user_only_with_a_choice_of_password() {
 
     assert_eq!(set(&["--ask-password"], PASSWORD).code, 0);
     assert!(logs_in(PASSWORD) && !logs_in(&generated));
-    assert!(shell.run(&["user", "show", "ann"], "").stdout.contains("city=berlin"));
+    assert!(shell.admin(&["user", "show", "ann"]).contains("city=berlin"));
     assert_eq!(set(&["--no-password"], "").code, 0);
     assert!(!logs_in(PASSWORD));
     assert_eq!(set(&["--no-password", "--generate"], "").code, 2);
@@ -85,8 +86,7 @@ fn a_cluster_is_secured_from_the_command_line() {
     assert_eq!(added.code, 0, "{added:?}");
     let refused = shell.run(&["--login", "admin", "security", "enforce", "--yes"], "wrong\n");
     assert_eq!(refused.code, 1, "{refused:?}");
-    assert!(shell.admin(&["security", "status"]).starts_with("open"));
-    shell.admin(&["security", "enforce", "--yes"]);
+    assert!(shell.admin(&["security", "status"]).starts_with("enforce"));
     shell.admin(&[
         "role",
         "set",
@@ -188,8 +188,8 @@ fn administrators_come_back_through_the_data_directory() {
             cluster.start_node(1);
         }
         until("new password", Duration::from_secs(60), || {
-            let status = shell.run(&["--login", "root", "security", "enforce", "--yes"], &recovered.stdout);
-            (status.code == 0).then_some(())
+            let status = shell.run(&["--login", "root", "security", "status"], &recovered.stdout);
+            status.stdout.starts_with("enforce").then_some(())
         });
     }
 }

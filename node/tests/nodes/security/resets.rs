@@ -76,7 +76,7 @@ fn since_gives_a_reset_only_after_a_change_of_own_rights() {
     set_role(&node, "everyone", &["allow read r/a/#"]);
     expect_load(&mut resume(&node, "r/b/#", since), &[], false);
     since = expect_load(&mut resume(&node, "+/+/1", since), &["r/a/1", "r/b/1"], true).revision;
-    put(&node, ADMIN, "/v1/security", &json!({ "mode": "open" })).ok();
+    put(&node, ADMIN, "/v1/security", &json!({ "mode": "observe" })).ok();
     expect_load(&mut resume(&node, "+/1", since), &["s/1", "t/1"], true);
 }
 

@@ -164,8 +164,7 @@ fn connections_from_before_must_log_in() {
     let node = Node::start();
     let mut early = Client::connect_soon(node.mqtt(), &login("early", By::Nobody));
     early.follow("#");
-    let admin = json!({ "roles": ["admin"], "password": super::PASSWORD });
-    put(&node, By::Nobody, "/v1/security/users/admin", &admin).ok();
+    super::observe(&node);
     let mut known = Client::connect_soon(node.mqtt(), &login("known", ADMIN));
     known.follow("#");
     put(&node, ADMIN, "/v1/security", &json!({ "mode": "enforce" })).ok();

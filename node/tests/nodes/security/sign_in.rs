@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{ADMIN, By, PASSWORD, add_token, add_user, ask, delete, enforce, get, put, secured};
+use super::{ADMIN, By, add_token, add_user, ask, delete, enforce, get, put, secured};
 use crate::in_process::Node;
 
 const PATH: &str = "/v1/security/me/token";
@@ -70,15 +70,10 @@ fn lifetime_and_number_are_limited() {
 }
 
 #[test]
-fn open_cluster_requires_credentials_too() {
+fn a_cluster_that_observes_requires_credentials_too() {
     let node = Node::start();
-    put(
-        &node,
-        By::Nobody,
-        "/v1/security/users/app",
-        &json!({ "password": PASSWORD }),
-    )
-    .ok();
+    super::observe(&node);
+    super::add_user(&node, "app", &[]);
     for by in [By::Nobody, By::User("unknown")] {
         ask(&node, by, "POST", PATH, &[], &Value::Null).problem(401);
     }

@@ -134,7 +134,16 @@ fn transactions_functions_and_key_sets_have_any_encoding() {
     );
 
     let key = json!({"kty": "OKP", "crv": "Ed25519", "kid": "k", "x": BASE64_URL_SAFE_NO_PAD.encode([9; 32])});
-    let set = "issuer set idp --issuer https://idp.example --audience banyan --keys FILE";
+    let password = tempfile::NamedTempFile::new().unwrap();
+    fs::write(
+        &password,
+        run(&cluster, "user set admin --role admin --generate", b"", 0).stdout,
+    )
+    .unwrap();
+    let set = &format!(
+        "--login admin --login-file {} issuer set idp --issuer https://idp.example --audience banyan --keys FILE",
+        password.path().display()
+    );
     for keys in [json!({"keys": [key]}), json!([key]), key] {
         run(&cluster, set, &from_powershell(&keys.to_string()), 0);
     }
