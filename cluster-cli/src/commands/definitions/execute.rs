@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use banyan_api::problem::{Problem, ProblemKind};
-use banyan_api::security::{Me, SecurityStatus};
+use banyan_api::security::{LOST_JOIN, Me, SecurityStatus};
 use clap::Args;
 use serde_json::Value;
 use ureq::http::Method;
@@ -418,7 +418,8 @@ impl Run<'_> {
         // The other warnings of an answer may be about a state in the middle of the run.
         let is_news = |text: &&str| {
             self.warnings.as_ref().is_none_or(|known| {
-                matches!(id.kind, Kind::Issuers | Kind::Policies) && !known.iter().any(|it| it.is(id, text))
+                let is_about_change = matches!(id.kind, Kind::Issuers | Kind::Policies) || text.starts_with(LOST_JOIN);
+                is_about_change && !known.iter().any(|it| it.is(id, text))
             })
         };
         texts(&answer["warnings"]).filter(is_news).for_each(warn);

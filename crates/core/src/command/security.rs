@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use super::body::Body;
 use super::{Condition, Operation};
+use crate::feature::{FeatureLevel, HAS_EXPLICIT_RULES, Need};
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
 };
-use crate::security::{Bounds, Issuer, Limits, Mode, Rule, Token, User, is_name};
+use crate::security::{Action, Bounds, Effect, Issuer, Limits, Mode, Rule, Token, User, former_rules, is_name};
 use crate::wire::{DecodeError, FieldReader, put_count, put_field};
 
 const SET_MODE: u8 = 1;
@@ -133,6 +134,15 @@ pub struct Rehash {
 }
 
 impl SecurityChange {
+    /// The access rules that it stores.
+    fn rules(&self) -> &[Rule] {
+        match self {
+            Self::PutRole { rules, .. } => rules,
+            Self::AddToken { token, .. } => &token.rules,
+            _ => &[],
+        }
+    }
+
     /// Whether all texts and lists are short enough. Only such a change can be encoded.
     #[must_use]
     pub fn is_within_limits(&self) -> bool {
@@ -367,6 +377,30 @@ impl Body for ChangeSecurity {
     fn held_bytes(&self) -> usize {
         // At most some hundred rules.
         16 * 1024
+    }
+
+    fn need(&self) -> Option<Need> {
+        let is_literal = |rule: &Rule| matches!(rule, Rule::Topics { filter, .. } if filter.has_literals());
+        let has_literal = self.change.rules().iter().any(is_literal);
+        has_literal.then_some(Need::of(HAS_EXPLICIT_RULES, "a level that begins with `\\`"))
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        let allows_join = |rule: &Rule| rule.filter_of(Effect::Allow, Action::Join).is_some();
+        self.change
+            .rules()
+            .iter()
+            .any(allows_join)
+            .then_some(HAS_EXPLICIT_RULES)
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        match &mut self.change {
+            _ if level >= HAS_EXPLICIT_RULES => {}
+            SecurityChange::PutRole { rules, .. } => former_rules::lower(rules),
+            SecurityChange::AddToken { token, .. } => former_rules::lower(&mut token.rules),
+            _ => {}
+        }
     }
 }
 

@@ -8,8 +8,9 @@ use imbl::{OrdMap, OrdSet};
 use super::account::{CLIENT_ID, TENANT};
 use super::{
     Action, COMMON_NAME, Claims, ClusterRight, Credential, Issuer, Limits, LoginRouting, Mode, Rights, RightsChanges,
-    Role, Rule, RuleSet, Subject, Tenant, Token, User, deciding_rule,
+    Role, Rule, RuleSet, Subject, Tenant, Token, User, deciding_rule, former_rules,
 };
+use crate::feature::{FeatureLevel, HAS_EXPLICIT_RULES};
 use crate::topic::TopicName;
 
 /// The role with all rights. It cannot be changed.
@@ -344,11 +345,27 @@ impl Directory {
     #[must_use]
     pub fn rights(&self, credential: Option<&Credential>, client_id: &str) -> Option<Rights> {
         let (subject, rules, token) = self.rules(credential, client_id)?;
+        Some(self.compile(rules, token, &subject))
+    }
+
+    /// The rights that follow from the rules of some roles, within those of `token`.
+    fn compile<'a>(
+        &self,
+        of_roles: impl Iterator<Item = &'a Rule>,
+        token: Option<&Arc<Token>>,
+        subject: &Subject,
+    ) -> Rights {
         let of_tokens = self
             .with_parent(token)
-            .map(|token| Arc::new(RuleSet::new(&token.rules, &subject)));
-        let of_tokens = of_tokens.collect();
-        Some(Rights::new(Arc::new(RuleSet::new(rules, &subject)), of_tokens))
+            .map(|token| self.rule_set(&token.rules, subject));
+        Rights::new(self.rule_set(of_roles, subject), of_tokens.collect())
+    }
+
+    fn rule_set<'a>(&self, rules: impl IntoIterator<Item = &'a Rule>, subject: &Subject) -> Arc<RuleSet> {
+        Arc::new(match self.has_former_rules {
+            true => RuleSet::new(&former_rules::converted(rules), subject),
+            false => RuleSet::new(rules, subject),
+        })
     }
 
     /// `None` if the rights of a client have been the same since `revision`. Otherwise those that it has certainly had all the
@@ -379,13 +396,8 @@ impl Directory {
             .chain(names)
             .filter_map(|name| self.role(name));
         let (unchanged, changed): (Vec<_>, Vec<_>) = roles.partition(|role| role.revision <= revision);
-        (is_switched || !changed.is_empty()).then(|| {
-            let of_roles = RuleSet::new(unchanged.into_iter().flat_map(|role| &role.rules), &subject);
-            let of_tokens = self
-                .with_parent(token)
-                .map(|token| Arc::new(RuleSet::new(&token.rules, &subject)));
-            Rights::new(Arc::new(of_roles), of_tokens.collect())
-        })
+        let of_roles = unchanged.into_iter().flat_map(|role| &role.rules);
+        (is_switched || !changed.is_empty()).then(|| self.compile(of_roles, token, &subject))
     }
 
     /// As [`Rights::permit`] of [`rights`](Self::rights), for a single question.
@@ -394,6 +406,9 @@ impl Directory {
         let Some((subject, rules, token)) = self.rules(credential, client_id) else {
             return false;
         };
+        if self.has_former_rules {
+            return self.compile(rules, token, &subject).permit(action, topic);
+        }
         let permits = |rule: Option<&Rule>| rule.is_some_and(|rule| !rule.is_denial());
         permits(deciding_rule(rules, &subject, action, topic))
             && self

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! allow read plant/#                 read: GET, lists, feeds, subscriptions
+//! allow read,join orders/#           join: shared subscriptions
 //! allow write plant/%u/#             write: short for put,delete,event
 //! deny put,delete plant/+/limits     put: PUT, PUBLISH with retain; delete: DELETE, empty PUBLISH with retain
 //! allow monitor                      rights over the cluster take no topic
@@ -19,6 +20,7 @@
 //! | `directory` | all of them, and the rights that follow |
 //! | `changes` | the clients whose rights a change concerns |
 //! | `limits` | the sessions and rates that roles permit |
+//! | `former_rules` | the meaning of rules below feature level 8 |
 //! | `fields` | their encoding, in commands as in rows |
 //!
 //! A `deny` that matches refuses; otherwise an `allow` that matches permits; otherwise the answer is no. The order of rules
@@ -31,6 +33,7 @@ mod changes;
 mod credential;
 mod directory;
 mod fields;
+pub(crate) mod former_rules;
 mod limits;
 mod login_routing;
 mod overlap;
@@ -50,7 +53,7 @@ pub use directory::{ADMIN, Directory, EVERYONE};
 pub use limits::Limits;
 pub use login_routing::LoginRouting;
 pub use overlap::{are_covered, is_covered, meet};
-pub use pattern::{FilterPattern, Placeholder, Subject};
+pub use pattern::{FilterPattern, LITERAL, Placeholder, Subject};
 pub use rights::{Rights, RuleSet, deciding_rule};
 pub use rule::{Action, Actions, ClusterRight, ClusterRights, Effect, Rule, RuleError};
 pub use tenant::Tenant;

@@ -1,11 +1,16 @@
 //! Topic filters with placeholders, each for a whole level.
+//!
+//! A level that begins with `\` is *literal*: it stands for the rest of its text, even if that looks like a mistake or a placeholder.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::{Effect, RuleError, is_name};
+use super::{Effect, RuleError, is_covered, is_name};
 use crate::planted::{Bug, planted};
 use crate::topic::{LEVEL_SEPARATOR, TopicFilter};
+
+/// The beginning of a literal level.
+pub const LITERAL: char = '\\';
 
 /// The values of placeholders for one client. A value that is missing fills no placeholder.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,9 +26,10 @@ pub struct Subject {
 /// A topic filter in which `%u`, `%c` and `%{NAME}` stand for levels that differ by client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FilterPattern {
-    /// Placeholders are literal levels here.
+    /// As it is written, with its placeholders and each [`LITERAL`].
     filter: TopicFilter,
     has_placeholders: bool,
+    has_literals: bool,
 }
 
 /// A level that a [`Subject`] fills.
@@ -42,9 +48,11 @@ impl FilterPattern {
     /// `text` is no topic filter, or a level contains a placeholder and other text.
     pub fn parse(text: &str) -> Result<Self, RuleError> {
         let filter = TopicFilter::parse(text)?;
-        let mut has_placeholders = false;
+        let (mut has_placeholders, mut has_literals) = (false, false);
         for level in text.split(LEVEL_SEPARATOR) {
-            if Placeholder::parse(level).is_some() {
+            if level.starts_with(LITERAL) {
+                has_literals = true;
+            } else if Placeholder::parse(level).is_some() {
                 has_placeholders = true;
             } else if ["%u", "%c", "%{"].iter().any(|begin| level.contains(begin)) {
                 return Err(RuleError::Placeholder(level.to_owned()));
@@ -53,7 +61,18 @@ impl FilterPattern {
         Ok(Self {
             filter,
             has_placeholders,
+            has_literals,
         })
+    }
+
+    /// Whether a level begins with [`LITERAL`].
+    pub(crate) const fn has_literals(&self) -> bool {
+        self.has_literals
+    }
+
+    /// Whether it matches all topics of `other`, for every client.
+    pub(super) fn covers(&self, other: &Self) -> bool {
+        is_covered(&other.filter, std::slice::from_ref(&self.filter))
     }
 
     /// Whether the filter differs by client.
@@ -85,14 +104,14 @@ impl FilterPattern {
     /// every value of that level.
     #[must_use]
     pub fn fill(&self, subject: &Subject, effect: Effect) -> Option<TopicFilter> {
-        if !self.has_placeholders {
+        if !self.has_placeholders && !self.has_literals {
             return Some(self.filter.clone());
         }
         let fill = |subject: &Subject| {
             let mut levels = Vec::new();
             for level in self.filter.as_str().split(LEVEL_SEPARATOR) {
                 levels.push(match Placeholder::parse(level) {
-                    None => level,
+                    None => text_of(level),
                     Some(placeholder) => match (subject.value(placeholder), effect) {
                         (Some(value), _) => value,
                         (None, Effect::Deny) if !planted(Bug::P58) => "+",
@@ -148,6 +167,11 @@ impl Subject {
     }
 }
 
+/// The level of a topic for which a `level` that is no placeholder stands.
+pub(super) fn text_of(level: &str) -> &str {
+    level.strip_prefix(LITERAL).unwrap_or(level)
+}
+
 /// Whether `value` can fill a placeholder: a value such as `+` would match the topics of all others.
 pub(super) fn is_level(value: &str) -> bool {
     !value.is_empty() && !value.starts_with('$') && !value.contains(['/', '+', '#'])
@@ -201,6 +225,12 @@ mod tests {
             let level = wrong.trim_start_matches("x/").trim_end_matches("/b").to_owned();
             assert_eq!(FilterPattern::parse(wrong), Err(RuleError::Placeholder(level)));
         }
+    }
+
+    #[test]
+    fn a_literal_level_stands_for_its_rest() {
+        let filled = fill(r"\*/\%u/\\a/b\c/+", &Subject::default(), Effect::Allow);
+        assert_eq!(filled.as_deref(), Some(r"*/%u/\a/b\c/+"));
     }
 
     /// A client whose name is a wildcard must not match the patterns of everybody (CVE-2017-7650).

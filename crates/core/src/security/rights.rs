@@ -8,6 +8,7 @@ use crate::topic::{FilterTrie, TopicFilter, TopicName};
 
 /// The topics that `monitor` permits to read.
 const STATUS_FILTER: &str = "$SYS/#";
+const STATUS_ACTIONS: Actions = Actions::ALL.without(Actions::WRITE);
 
 /// What a client may do: what every one of its sets of rules permits.
 #[derive(Debug, Clone)]
@@ -69,18 +70,14 @@ impl RuleSet {
         if set.cluster.include(ClusterRight::Monitor)
             && let Ok(filter) = TopicFilter::parse(STATUS_FILTER)
         {
-            set.allow(filter, usize::MAX, Action::Read.into());
+            set.allow(filter, usize::MAX, STATUS_ACTIONS);
         }
         set.readable = without_covered(std::mem::take(&mut set.readable));
         set
     }
 
     fn allow(&mut self, filter: TopicFilter, position: usize, actions: Actions) {
-        let joins = actions
-            .contains(Action::Join.allowed_by())
-            .then_some(Action::Join.into());
-        self.allowed
-            .insert(&filter, position, actions.with(joins.unwrap_or_default()));
+        self.allowed.insert(&filter, position, actions);
         if actions.contains(Action::Put) || actions.contains(Action::Delete) {
             self.writable.push(filter.clone());
         }
@@ -203,7 +200,7 @@ pub fn deciding_rule<'a>(
     let rules = rules.into_iter();
     let decides = |rule: &&Rule, wanted: Effect| match rule {
         Rule::Cluster(rights) => {
-            let is_status = action.allowed_by() == Action::Read
+            let is_status = STATUS_ACTIONS.contains(action)
                 && TopicFilter::parse(STATUS_FILTER).is_ok_and(|all| all.matches(topic));
             wanted == Effect::Allow && is_status && rights.include(ClusterRight::Monitor)
         }
@@ -217,12 +214,7 @@ pub fn deciding_rule<'a>(
                     .fill(subject, *effect)
                     .is_some_and(|filter| filter.matches(topic))
             };
-            let named = if wanted == Effect::Allow {
-                action.allowed_by()
-            } else {
-                action
-            };
-            *effect == wanted && actions.contains(named) && matches()
+            *effect == wanted && actions.contains(action) && matches()
         }
     };
     let is_admin = |rule: &&Rule| matches!(rule, Rule::Cluster(rights) if rights.include(ClusterRight::Admin));
@@ -275,7 +267,7 @@ mod tests {
         let limits = topic("plant/7/limits");
         assert_eq!(
             Action::ALL.map(|action| plant.permit(action, &limits)),
-            [true, false, false, true]
+            [true, false, false, true, false]
         );
         assert!(plant.permit(Action::Put, &topic("plant")));
         let admin = rights(&[&[texts[0], texts[1], "allow admin"]]);
@@ -325,10 +317,11 @@ mod tests {
             "event",
             "put,delete",
             "join",
+            "read,join",
         ]);
         let filter = prop_oneof![4 => filter_text(), 1 => Just("%u/#".to_owned()), 1 => Just("a/%c".to_owned())];
         let topics = (any::<bool>(), actions, filter).prop_map(|(denies, actions, filter)| {
-            let effect = if denies && !actions.contains("read") || actions == "join" {
+            let effect = if denies && !actions.contains("read") {
                 "deny"
             } else {
                 "allow"
@@ -353,7 +346,7 @@ mod tests {
             let rights = Rights::new(compiled.next().unwrap(), compiled.collect());
             let name = TopicName::parse(&topic).unwrap();
             let asked = TopicFilter::parse(&filter).unwrap();
-            for action in Action::ALL.into_iter().chain([Action::Join]) {
+            for action in Action::ALL {
                 let permits = |rules: &&Vec<Rule>| {
                     let rule = deciding_rule(*rules, &subject, action, &name);
                     rule.is_some_and(|rule| !rule.is_denial())

@@ -17,7 +17,7 @@ pub enum Action {
     Delete,
     /// Publish a message that is not stored.
     Event,
-    /// Receive it as a member of a shared subscription, which takes it from the other members. Readers may, unless it is denied.
+    /// Receive it as a member of a shared subscription, which takes it from the other members. The client must also be allowed to read it.
     Join,
 }
 
@@ -68,12 +68,25 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// Whether it permits nothing but to read topics.
+    /// Whether it permits nothing but to receive topics.
     #[must_use]
     pub fn only_reads(&self) -> bool {
         match self {
-            Self::Topics { actions, .. } => self.is_denial() || *actions == Actions::from(Action::Read),
+            Self::Topics { actions, .. } => self.is_denial() || actions.and(Actions::WRITE).is_empty(),
             Self::Cluster(_) => false,
+        }
+    }
+
+    /// Its filter, if it has `effect` and names `action`.
+    #[must_use]
+    pub fn filter_of(&self, effect: Effect, action: Action) -> Option<&FilterPattern> {
+        match self {
+            Self::Topics {
+                effect: own,
+                actions,
+                filter,
+            } if *own == effect && actions.contains(action) => Some(filter),
+            _ => None,
         }
     }
 
@@ -110,9 +123,6 @@ pub enum RuleError {
     /// A denied right to read.
     #[error("`deny` is for put, delete, event and join; to keep topics from being read, allow only the others")]
     DenyRead,
-    /// An allowed right to join.
-    #[error("`allow read` permits to join groups too; `join` is only for `deny`")]
-    AllowJoin,
     /// A denied right over the cluster.
     #[error("`deny` is for topics; leave out the rule that allows `{0}`")]
     DenyCluster(ClusterRight),
@@ -131,24 +141,13 @@ pub enum RuleError {
 }
 
 impl Action {
-    /// The actions that rules allow, in the order of texts.
-    pub const ALL: [Self; 4] = [Self::Read, Self::Put, Self::Delete, Self::Event];
+    /// All actions, in the order of texts.
+    pub const ALL: [Self; 5] = [Self::Read, Self::Put, Self::Delete, Self::Event, Self::Join];
 
     /// The action with this name in rules.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .chain([Self::Join])
-            .find(|action| action.name() == name)
-    }
-
-    /// The action that a rule must allow for it.
-    pub(super) const fn allowed_by(self) -> Self {
-        match self {
-            Self::Join => Self::Read,
-            other => other,
-        }
+        Self::ALL.into_iter().find(|action| action.name() == name)
     }
 
     /// Its name in rules.
@@ -165,7 +164,7 @@ impl Action {
 }
 
 impl Actions {
-    /// `write`: everything but reading.
+    /// `write`: put, delete and event.
     pub const WRITE: Self = Self(0b1110);
     /// Every action.
     pub const ALL: Self = Self(0b1_1111);
@@ -188,7 +187,7 @@ impl Actions {
         Self(self.0 & other.0)
     }
 
-    const fn is_empty(self) -> bool {
+    pub(super) const fn is_empty(self) -> bool {
         self.0 == 0
     }
 }
@@ -277,7 +276,6 @@ impl FromStr for Rule {
             (Some(right), Effect::Allow) if !filter.is_empty() => Err(RuleError::NeedlessFilter(right)),
             (Some(_), Effect::Allow) => Ok(Self::Cluster(rights)),
             (None, Effect::Deny) if actions.contains(Action::Read) => Err(RuleError::DenyRead),
-            (None, Effect::Allow) if actions.contains(Action::Join) => Err(RuleError::AllowJoin),
             (None, _) if filter.is_empty() => Err(RuleError::NoFilter),
             (None, _) => Ok(Self::Topics {
                 effect,
@@ -312,7 +310,6 @@ impl fmt::Display for Actions {
         let is_write = self.0 & Self::WRITE.0 == Self::WRITE.0;
         let names = Action::ALL
             .into_iter()
-            .chain([Action::Join])
             .filter(|action| self.contains(*action) && !(is_write && Self::WRITE.contains(*action)))
             .map(Action::name);
         let names: Vec<_> = names.chain(is_write.then_some("write")).collect();
@@ -356,6 +353,7 @@ mod tests {
             ("allow write plant/%u/#", "allow write plant/%u/#"),
             ("deny put,delete plant/+/limits", "deny put,delete plant/+/limits"),
             ("deny write,join a", "deny join,write a"),
+            ("allow join,read a/\\*", "allow read,join a/\\*"),
             ("allow monitor", "allow monitor"),
             ("allow mint,monitor", "allow monitor,mint"),
             ("  allow  event,delete,put,read   a b/c  \r\n", "allow read,write a b/c"),
@@ -376,7 +374,6 @@ mod tests {
             ("allow reed a", RuleError::Action("reed".to_owned())),
             ("allow read,monitor a", RuleError::Mixed(ClusterRight::Monitor)),
             ("deny read a", RuleError::DenyRead),
-            ("allow join a", RuleError::AllowJoin),
             ("deny write,read a", RuleError::DenyRead),
             ("deny admin", RuleError::DenyCluster(ClusterRight::Admin)),
             ("allow read", RuleError::NoFilter),

@@ -1,6 +1,7 @@
 //! The stored facts about a [tenant](crate::tenant). Only one that is suspended, or was removed, has any.
 
 use super::account::TENANT;
+use super::pattern::text_of;
 use super::{Credential, Directory, Effect, Placeholder, Rule, User};
 use crate::topic::{LEVEL_SEPARATOR, TopicFilter};
 use crate::wire::{DecodeError, FieldReader, put_numbers};
@@ -57,7 +58,7 @@ impl Rule {
             .map(|level| match Placeholder::parse(level) {
                 Some(Placeholder::Attribute(TENANT)) => tenant,
                 Some(_) => "+",
-                None => level,
+                None => text_of(level),
             });
         Some((TopicFilter::parse(&Vec::from_iter(levels).join("/")).ok()?, index))
     }

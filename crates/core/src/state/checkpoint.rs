@@ -134,7 +134,7 @@ impl State {
             cluster: Cluster::open(&*snapshot)?,
             receipts: Receipts::open(&*snapshot)?,
             views: Views::open(&*snapshot)?,
-            access: Access::open(&*snapshot)?,
+            access: Access::open(&*snapshot, position.feature_level)?,
         };
         state.set_topic_cache_bytes(TOPIC_CACHE_BYTES_DEFAULT);
         Ok(state)

@@ -171,7 +171,7 @@ async fn plan(
             let settings = JsonBody::of(http, body).read().await?;
             alerts::plan(http, &name()?, &settings, state).await?.into()
         }
-        Kind::Roles => of_security(roles::plan(target, JsonBody::of(http, body)).await?),
+        Kind::Roles => of_security(roles::plan(http, target, JsonBody::of(http, body), state.directory()).await?),
         Kind::Issuers => {
             let name = name()?;
             let settings = JsonBody::of(http, body).read().await?;

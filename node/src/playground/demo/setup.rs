@@ -16,7 +16,7 @@ use crate::playground::{say, secure};
 /// The user of the fleet, and its role. With the administrator's login, the fleet's failed attempts would lock the
 /// administrator out after a change of the password.
 pub(super) const USER: &str = "demo";
-const ROLE: &str = r#"{"rules":["allow read,write sites/#","allow write maintenance/#"]}"#;
+const ROLE: &str = r#"{"rules":["allow read,join,write sites/#","allow write maintenance/#"]}"#;
 
 const ABOUT: &str = "Change target_flow in sites/lisbon/pump-1/config, and watch the state of this simulated pump \
                      follow. Then kill a node by the pid that the playground has printed: its devices reconnect at \

@@ -112,7 +112,7 @@ fn wide_subscriptions_deliver_what_is_readable() {
 #[test]
 fn shared_subscriptions_lie_inside_the_rules() {
     let node = secured();
-    add_user(&node, "ann", &["allow read a/#"]);
+    add_user(&node, "ann", &["allow read,join a/#"]);
     let mut ann = Client::connect_soon(node.mqtt(), &login("ann", By::User("ann")));
     let mut reasons = |filter: &str| ann.subscribe(&SubscribeOptions::new(filter)).expect("SUBACK").reasons;
     assert_eq!(reasons("$share/g/#"), [ReasonCode::NotAuthorized]);

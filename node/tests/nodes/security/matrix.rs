@@ -23,7 +23,7 @@ use crate::in_process::Node;
 const INTRODUCTION: &str = "\
 # Rights of each request
 
-The user has the rules `allow read,write plant/#`, its token `allow read #`, and the role `everyone` has none. `plant/#`: permitted for these topics
+The user has the rules `allow read,join,write plant/#`, its token `allow read #`, and the role `everyone` has none. `plant/#`: permitted for these topics
 only. Requests about other topics get the same answer whether the topic exists or not. The view has the filter `#`.
 ";
 
@@ -446,7 +446,7 @@ fn refused(error: ClientError) -> Response {
 #[test]
 fn each_request_needs_the_documented_right() {
     let node = secured();
-    add_user(&node, "app", &["allow read,write plant/#"]);
+    add_user(&node, "app", &["allow read,join,write plant/#"]);
     add_user(&node, "monitor", &["allow monitor"]);
     add_user(&node, "operate", &["allow operate"]);
     add_user(&node, "other", &[]);

@@ -12,10 +12,11 @@
 //! | [`documents`] | the CouchDB protocol within the rules |
 //! | [`escapes`] | clients' text in the log and on a terminal |
 //! | [`failover`] | rules that change while leaders are killed |
-//! | [`first_administrator`] | nodes that admit no client without credentials |
+//! | [`first_administrator`] | the moment from which the rules apply |
 //! | [`former_passwords`] | passwords that must not come back |
 //! | [`forwarded`] | addresses of clients behind a reverse proxy |
 //! | [`history`] | earlier values within the present rules |
+//! | [`joins`] | the right to join a group |
 //! | [`keeps`] | a `deny` holds against keep rules |
 //! | [`lagging`] | nodes that do not have the latest rules |
 //! | [`limits`] | the sessions and rates that roles permit |
@@ -57,6 +58,7 @@ pub(crate) mod former_passwords;
 mod forwarded;
 mod guest;
 mod history;
+mod joins;
 mod keeps;
 mod lagging;
 mod limits;

@@ -1,10 +1,8 @@
 //! A careless user takes nothing from the others.
 
-use banyan_mqtt::reason::ReasonCode;
-use banyan_testing::client::{Client, SubscribeOptions};
 use serde_json::json;
 
-use super::{ADMIN, By, add_token, add_user, get, login, put, secured, secured_in_memory};
+use super::{ADMIN, By, add_user, get, put, secured_in_memory};
 
 #[test]
 fn unfinished_lists_end_only_the_cursors_of_their_user() {
@@ -35,30 +33,6 @@ fn unfinished_lists_end_only_the_cursors_of_their_user() {
             .1
             .contains("most of them are of this user")
     );
-}
-
-#[test]
-fn a_reader_can_be_kept_out_of_groups() {
-    let node = secured();
-    add_user(&node, "a", &["allow read a/#"]);
-    let (_, token) = add_token(
-        &node,
-        "a",
-        json!({ "rules": ["allow read a/#", "deny join a/orders/#"] }),
-    );
-    let answer = |by, filter: &str| {
-        let mut client = Client::connect_soon(node.mqtt(), &login("", by));
-        client.subscribe(&SubscribeOptions::new(filter)).unwrap().reasons[0] != ReasonCode::NotAuthorized
-    };
-    assert!(answer(By::User("a"), "$share/billing/a/orders"));
-    for (filter, is_granted) in [
-        ("a/orders", true),
-        ("$share/billing/a/news", true),
-        ("$share/billing/a/orders", false),
-        ("$share/billing/a/+", false),
-    ] {
-        assert_eq!(answer(By::Token(&token), filter), is_granted, "{filter}");
-    }
 }
 
 #[test]

@@ -33,7 +33,7 @@ impl Permitted {
                         Effect::Allow => &mut permitted.allowed,
                         Effect::Deny => &mut permitted.denied,
                     };
-                    for action in Action::ALL.into_iter().chain([Action::Join]) {
+                    for action in Action::ALL {
                         if actions.contains(action) {
                             filters.entry(action).or_default().extend(filled.clone());
                         }
@@ -59,8 +59,7 @@ impl Permitted {
     /// Everything that `before` does not permit, for a client that has no further rules.
     pub(super) fn gains(&self, before: &Self) -> Vec<String> {
         self.gains_where(before, |action, lifted| {
-            let allowing = if action == Action::Join { Action::Read } else { action };
-            let mut allowed = self.allowed.get(&allowing).into_iter().flatten();
+            let mut allowed = self.allowed.get(&action).into_iter().flatten();
             allowed.any(|allowed| match meet(allowed, lifted) {
                 Some(common) => !covers(&self.denied, action, &common),
                 None => meet(&with_wildcards(allowed), &with_wildcards(lifted)).is_some(),
@@ -81,7 +80,7 @@ impl Permitted {
         }
         let is_monitored = |action, filter: &TopicFilter| {
             let is_status = filter.as_str().split('/').next() == Some("$SYS");
-            action == Action::Read && is_status && before.cluster.include(ClusterRight::Monitor)
+            matches!(action, Action::Read | Action::Join) && is_status && before.cluster.include(ClusterRight::Monitor)
         };
         gains.extend(described("allows", &self.allowed, |action, filter| {
             !covers(&before.allowed, action, filter)

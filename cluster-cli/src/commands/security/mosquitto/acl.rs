@@ -29,7 +29,7 @@ pub(super) struct Acls<'a> {
     pub(super) subscribe: Option<Vec<&'a Entry>>,
 }
 
-/// A rule in two parts, such as `allow read` and `plant/#`. Its only placeholder is `%c`.
+/// A rule in two parts, such as `allow write` and `plant/#`. Its only placeholder is `%c`.
 pub(super) type Rule = (&'static str, TopicFilter);
 
 /// The translation for one client.
@@ -75,9 +75,10 @@ impl Translation<'_> {
                 Vec::new(),
             ),
         };
+        // At Mosquitto, every reader can join a shared subscription.
         let allow = |filter: &TopicFilter| match (reads.contains(filter), writes.contains(filter)) {
-            (true, true) => ("allow read,write", filter.clone()),
-            (true, false) => ("allow read", filter.clone()),
+            (true, true) => ("allow read,join,write", filter.clone()),
+            (true, false) => ("allow read,join", filter.clone()),
             (false, _) => ("allow write", filter.clone()),
         };
         let rules = reads

@@ -32,7 +32,10 @@ fn a_copy_from_a_container_is_read() {
         Mosquitto::default(),
     )
     .unwrap();
-    assert_eq!(rules_of_ann(&plan), ["allow read,write #", "allow read $SYS/#"]);
+    assert_eq!(
+        rules_of_ann(&plan),
+        ["allow read,join,write #", "allow read,join $SYS/#"]
+    );
     let settings = ["mqtt", "mqtts", "session_expiry_max_s"].map(|name| &plan.settings[name]);
     assert_eq!(json!(settings), json!([["0.0.0.0:1883"], ["[::1]:8883"], 1_209_600]));
     let differences: String = plan.differences.lines().collect();
@@ -93,7 +96,7 @@ fn anonymous_rights_are_imported_on_request() {
     };
     assert_eq!(
         json!([roles(false), roles(true)]),
-        json!([{}, { "everyone": ["allow read news/#"] }])
+        json!([{}, { "everyone": ["allow read,join news/#"] }])
     );
 }
 
@@ -134,7 +137,7 @@ fn the_plugins_of_version_2_1_are_read() {
             ("acl", "user ann\ntopic read a/#\ntopic $share/g/b/#"),
         ];
         let plan = plan(&files, Mosquitto::default()).unwrap();
-        assert_eq!(rules_of_ann(&plan), ["allow read a/#"], "{config}");
+        assert_eq!(rules_of_ann(&plan), ["allow read,join a/#"], "{config}");
         assert_eq!(plan.settings["mqtt"], json!(["0.0.0.0:1883"]));
         let differences = Vec::from_iter(plan.differences.lines());
         assert_eq!(
@@ -189,7 +192,7 @@ fn a_right_to_join_a_group_becomes_a_right_to_read() {
         Mosquitto::default(),
     )
     .unwrap();
-    assert_eq!(rules_of_ann(&plan), ["allow read jobs/#"]);
+    assert_eq!(rules_of_ann(&plan), ["allow read,join jobs/#"]);
 }
 
 /// The links and the differences for a section with these further `lines`.

@@ -3,6 +3,7 @@
 //! Each change takes a revision, except those of `upkeep`. Writes that follow it in the log are checked against it: a batch carries the revision of the
 //! last change that took rights away, as of its authorization, and goes back if the state has a later one.
 
+mod conversion;
 mod plan;
 mod tenants;
 mod upkeep;
@@ -34,8 +35,10 @@ pub(super) struct Access {
 }
 
 impl Access {
-    pub(super) fn open(store: &dyn StoreSnapshot) -> Result<Self, OpenError> {
-        Ok(Self::of(read_directory(store)?))
+    pub(super) fn open(store: &dyn StoreSnapshot, level: FeatureLevel) -> Result<Self, OpenError> {
+        let mut directory = read_directory(store)?;
+        directory.set_level(level);
+        Ok(Self::of(directory))
     }
 
     pub(super) fn of(directory: Directory) -> Self {

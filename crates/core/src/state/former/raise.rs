@@ -1,7 +1,7 @@
 //! The migrations of a state whose feature level rises towards the floor.
 
 use super::{CHANGES_MEANINGS, MARKS_KEPT_VALUES, MARKS_MEANINGS, TELLS_COPIES_APART};
-use crate::feature::FeatureLevel;
+use crate::feature::{FeatureLevel, HAS_EXPLICIT_RULES};
 use crate::state::{ApplyError, State};
 
 impl State {
@@ -23,6 +23,9 @@ impl State {
             self.consumers.mark_policies_of_0_4(&mut self.rows)?;
             self.consumers.mark_sinks_of_0_4(&mut self.rows);
             self.jobs.mark_jobs_of_0_4(&mut self.rows);
+        }
+        if has_reached(HAS_EXPLICIT_RULES) {
+            self.access.convert_rules(&mut self.rows);
         }
         Ok(())
     }

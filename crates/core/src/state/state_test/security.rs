@@ -4,7 +4,8 @@ use std::assert_matches;
 
 use super::*;
 use crate::command::{ChangeSecurity, Connect, Rehash, SecurityChange};
-use crate::security::{Bounds, Claims, Credential, Issuer, LoginService, Mode, Token, User};
+use crate::feature::FeatureLevel;
+use crate::security::{Action, Bounds, Claims, Credential, Issuer, LoginService, Mode, Token, User};
 use crate::state::former;
 
 impl Harness {
@@ -102,6 +103,26 @@ fn an_administrator_always_remains() {
     }
     node.secure(user("ann", &["admin"], Some("hash")));
     node.secure(SecurityChange::DeleteUser("root".into()));
+}
+
+#[test]
+fn converted_rules_are_stored_and_decide_as_before() {
+    let may = |node: &Harness, action, name: &str| {
+        let ann = node.named("ann");
+        node.state.directory().permits(ann.as_ref(), "", action, &topic(name))
+    };
+    let decisions = |node: &Harness| {
+        let puts = [r"a/\b", "a/b"].map(|name| may(node, Action::Put, name));
+        (may(node, Action::Join, "jobs/1"), puts)
+    };
+    let mut node = Harness::at(FeatureLevel::FLOOR);
+    node.secure(role("worker", &["allow read jobs/#", r"allow put a/\b"]));
+    node.secure(user("ann", &["worker"], None));
+    assert_eq!(decisions(&node), (true, [true, false]));
+    node.items(&[Item::RaiseLevel(FeatureLevel::KNOWN)]);
+    assert_eq!(decisions(&node), (true, [true, false]));
+    node.restore();
+    assert_eq!(decisions(&node), (true, [true, false]));
 }
 
 #[test]
@@ -264,7 +285,7 @@ fn the_oldest_login_service_stays_the_default_after_the_raise() {
     let mut node = Harness::at(former::level(6));
     add(&mut node, "z");
     add(&mut node, "a");
-    node.items(&[Item::RaiseLevel(crate::feature::FeatureLevel::FLOOR)]);
+    node.items(&[Item::RaiseLevel(FeatureLevel::FLOOR)]);
     assert_eq!(default(&node).as_deref(), Some("z"));
     add(&mut node, "b");
     assert_eq!(default(&node).as_deref(), Some("z"));

@@ -4,16 +4,19 @@ use std::sync::Arc;
 
 use axum::http::HeaderMap;
 use banyan_api::definition::Kind;
+use banyan_api::problem::ProblemKind;
 use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
 use banyan_core::security::warnings::Accounts;
 use banyan_core::security::{Directory, Limits, Role};
 use banyan_runtime::blocking;
+use banyan_service::definitions::joins;
 
 use super::{ACCOUNT_NAME, answer, apply, change, list_of, one_of, rules};
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
+use crate::http::jobs::latest;
 use crate::http::respond::problem::{Answer, Failure};
 
 pub(in crate::http) async fn list(caller: Caller, target: RequestTarget) -> Answer {
@@ -42,19 +45,36 @@ pub(in crate::http) async fn put(
     headers: HeaderMap,
     body: JsonBody<api::RoleSettings>,
 ) -> Answer {
-    let changed = apply(&caller, &headers, plan(&target, body).await?).await?;
-    let warnings = caller.warnings(Kind::Roles, &target.name(&ACCOUNT_NAME)?);
+    let (name, former) = (target.name(&ACCOUNT_NAME)?, latest(&caller).await?);
+    let changed = apply(
+        &caller,
+        &headers,
+        plan(&caller, &target, body, former.directory()).await?,
+    )
+    .await?;
+    let mut warnings = caller.warnings(Kind::Roles, &name);
+    let directory = caller.service.authenticator().rules().directory();
+    if let Some((former, role)) = former.directory().role(&name).zip(directory.role(&name)) {
+        warnings.extend(joins::warning(&former.rules, &role.rules));
+    }
     answer(&caller, &changed, warnings).await
 }
 
-/// The change that a `PUT` requests.
+/// The change that a `PUT` requests of `directory`.
 pub(in crate::http) async fn plan(
+    caller: &Caller,
     target: &RequestTarget,
     body: JsonBody<api::RoleSettings>,
+    directory: &Directory,
 ) -> Result<SecurityChange, Failure> {
-    let name = Arc::from(target.name(&ACCOUNT_NAME)?);
+    let name = Arc::<str>::from(target.name(&ACCOUNT_NAME)?);
     let settings = body.read().await?;
     let rules = rules(&settings.rules)?;
+    // The state of a dry run has no sessions.
+    let (sessions, inspector) = (caller.service.reader().local(), caller.service.inspector());
+    if let Some(detail) = joins::refusal(inspector, &sessions, directory, &name, &rules).await {
+        return Err(Failure::new(ProblemKind::UnsafeChange, detail));
+    }
     let limits = settings.limits.map(|limits| Limits {
         sessions: limits.sessions,
         writes_per_s: limits.writes_per_s,

@@ -98,7 +98,11 @@ pub(super) fn write(cluster: &Cluster) {
 pub(super) fn check(cluster: &Cluster, level: u16, source: Source) {
     let expected = read(cluster, ANSWERS_TOPIC);
     for (name, answer) in answers(cluster, source).as_object().expect("an object") {
-        assert_eq!(answer, &expected[name], "{name}");
+        // The raise gives readers the right to join.
+        let expected = expected[name]
+            .to_string()
+            .replace("allow read,write", "allow read,join,write");
+        assert_eq!(answer.to_string(), expected, "{name}");
     }
     customers::check(cluster);
     consumers::check(cluster, level);

@@ -27,7 +27,7 @@ use super::{ADMIN, Answer, By, PASSWORD, ask_at, login, secured_cluster};
 
 const A: By<'static> = By::User("a");
 const B: By<'static> = By::User("b");
-const RULES: [&str; 1] = ["allow read,write %u/#"];
+const RULES: [&str; 1] = ["allow read,join,write %u/#"];
 
 struct Shared {
     cluster: Cluster,

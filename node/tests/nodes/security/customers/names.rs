@@ -78,7 +78,7 @@ fn the_groups_of_two_tenants_have_their_own_messages_policies_and_letters() {
     let shared = Shared::with_tenants();
     shared.set(
         "/v1/security/roles/everyone",
-        &json!({ "rules": ["allow monitor", "allow read news"] }),
+        &json!({ "rules": ["allow monitor", "allow read,join news"] }),
     );
     shared.command("group set workers --tenant ta --dead-letters a/failed");
     let mut workers = [A, B].map(|by| worker(&shared, "w", by, "news"));

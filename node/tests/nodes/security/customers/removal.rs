@@ -20,7 +20,7 @@ fn with_history(presence: &str) -> Shared {
         "presence/%{tenant}/#",
         "dead-letters/tenants/%{tenant}/#",
     ];
-    let rules = rules.map(|filter| format!("allow read,write {filter}"));
+    let rules = rules.map(|filter| format!("allow read,join,write {filter}"));
     shared.set("/v1/security/roles/own", &json!({ "rules": rules }));
     shared.command("history set all # --keep-bytes 10M");
     shared.command(&format!("presence set {presence}"));
