@@ -17,22 +17,29 @@ use super::kinds;
 pub fn of(state: &StateSnapshot, kind: Kind, name: &str) -> Vec<String> {
     let may_read_all_users = matches!(kind, Kind::Roles | Kind::Presence | Kind::Keeps);
     blocking::read(may_read_all_users, || {
-        (kinds::of(kind).warnings)(state, &Accounts::new(state.directory()), name).unwrap_or_default()
+        of_one(state, &Accounts::new(state.directory()), kind, name)
     })
 }
 
-/// The warnings about the `users`, and about all definitions of the `wanted` other kinds. Blocks.
-pub(super) fn of_all(state: &StateSnapshot, wanted: &[Kind], users: &BTreeSet<String>) -> Vec<DefinitionWarning> {
+fn of_one(state: &StateSnapshot, accounts: &Accounts<'_>, kind: Kind, name: &str) -> Vec<String> {
+    let description = kinds::of(kind);
+    let misspellings = (description.misspellings)(state, name).into_iter().flatten();
+    let others = (description.warnings)(state, accounts, name).unwrap_or_default();
+    misspellings.map(|found| found.text).chain(others).collect()
+}
+
+/// The warnings about the `users`, and about all definitions of the other kinds. Blocks.
+pub(super) fn of_all(state: &StateSnapshot, users: &BTreeSet<String>) -> Vec<DefinitionWarning> {
     let accounts = Accounts::new(state.directory());
     let mut warnings = Vec::new();
-    for &kind in wanted {
+    for &kind in Kind::ALL {
         let names = match kind {
             // A cluster may have a million users. The warnings about their roles sum them up.
             Kind::Users => users.iter().cloned().collect(),
             _ => kinds::names(state, kind),
         };
         for name in names {
-            for text in (kinds::of(kind).warnings)(state, &accounts, &name).unwrap_or_default() {
+            for text in of_one(state, &accounts, kind, &name) {
                 warnings.push(DefinitionWarning {
                     kind: kind.table().to_owned(),
                     name: name_in_file(kind, &name),

@@ -16,7 +16,7 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicFilter;
 use banyan_outbound::sources::{Upstream, random_client_id};
 use banyan_runtime::blocking;
-use banyan_service::definitions::warnings;
+use banyan_service::definitions::{spelling, warnings};
 use banyan_service::jobs::alerts::conflicts;
 use banyan_service::jobs::links::{KEEP_ALIVE_S, LinkName, Links};
 use banyan_service::jobs::local_node::LocalNode;
@@ -30,6 +30,7 @@ use crate::http::extract::{body, json};
 use crate::http::jobs::{self, ServedKind, answer_put, commit, find, latest};
 use crate::http::links::{refuse_key_in, take_key};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::refuse_misspelled;
 
 /// Largest body, bytes.
 const BODY_BYTES_MAX: usize = 60 * 1024;
@@ -104,6 +105,7 @@ pub(super) fn plan(
     settings: SourceSettings,
     state: &StateSnapshot,
 ) -> Result<(ChangeSource, Upstream), Failure> {
+    refuse_misspelled(spelling::of_source(&settings))?;
     if let Some(detail) = conflicts::of_source(state.definitions(), &written_filters(&settings)) {
         return Err(Failure::new(ProblemKind::UnsafeChange, detail));
     }

@@ -38,6 +38,7 @@ use std::sync::Arc;
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::within_bounds;
 use banyan_core::feature::Need;
+use banyan_core::security::warnings::Misspelling;
 use banyan_security::Access;
 use banyan_service::Service;
 use bytes::Bytes;
@@ -66,6 +67,14 @@ pub(crate) struct Requester {
 #[must_use]
 pub const fn record_bytes_max(packet_bytes_max: u32) -> u32 {
     packet_bytes_max.saturating_sub(PUBLISH_OVERHEAD_BYTES_MAX)
+}
+
+/// Refuses a definition that has a certain mistake among its `misspellings`, and names the first.
+pub(crate) fn refuse_misspelled(misspellings: Vec<Misspelling>) -> Result<(), Failure> {
+    match misspellings.into_iter().find(|found| found.is_certain) {
+        Some(mistake) => Err(Failure::body(mistake.text)),
+        None => Ok(()),
+    }
 }
 
 /// Refuses a request with `need` until all members support it, and names those that do not.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_api::security::UserSettings;
 use banyan_core::limits::{SECURITY_ROLES_MAX, SECURITY_USERS_MAX};
-use banyan_core::security::{EVERYONE, is_user_name};
+use banyan_core::security::{EVERYONE, LITERAL, is_user_name};
 use banyan_security::is_reserved_name;
 use serde_json::json;
 
@@ -79,6 +79,10 @@ impl Plan {
             )));
         }
         roles.extend(accounts.anonymous.map(|rules| (EVERYONE.to_owned(), rules)));
+        for rule in roles.values().flatten().filter(|rule| rule.contains(LITERAL)) {
+            let reason = "a level that begins with \\ is taken literally, as at Mosquitto; the wildcards are + and #";
+            accounts.differences.add("rules", reason, Some(rule));
+        }
         let users = accounts
             .users
             .into_iter()
@@ -291,7 +295,7 @@ impl Accounts {
                 translation
                     .rules(acls)
                     .iter()
-                    .map(|(head, filter)| format!("{head} {filter}")),
+                    .map(|(head, filter)| roles::rule_text(head, filter.as_str())),
             );
         }
     }

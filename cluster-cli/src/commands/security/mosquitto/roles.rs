@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_api::security::UserSettings;
 use banyan_core::limits::{RULES_PER_ROLE_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX};
+use banyan_core::security::LITERAL;
+use banyan_core::security::warnings::of_rules;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::acl::Rule;
@@ -86,12 +88,36 @@ fn spell<'a>(rules: &'a [Rule], mut values: impl Iterator<Item = &'a str>) -> Ve
     rules
         .iter()
         .map(|(head, filter)| {
-            format!(
-                "{head} {}",
-                Vec::from_iter(filter.as_str().split('/').map(&mut level)).join("/")
+            rule_text(
+                head,
+                &Vec::from_iter(filter.as_str().split('/').map(&mut level)).join("/"),
             )
         })
         .collect()
+}
+
+/// The rule that matches the same topics as `filter` does at Mosquitto. There, a level such as `*` is no mistake.
+pub(super) fn rule_text(head: &str, filter: &str) -> String {
+    let with_literals = |is_literal: &dyn Fn(&str) -> bool| {
+        let levels = filter
+            .split('/')
+            .map(|level| match level.starts_with(LITERAL) || is_literal(level) {
+                true => format!("{LITERAL}{level}"),
+                false => level.to_owned(),
+            });
+        format!("{head} {}", Vec::from_iter(levels).join("/"))
+    };
+    let text = with_literals(&|_| false);
+    let is_refused = text
+        .parse()
+        .is_ok_and(|rule| of_rules(&[rule]).iter().any(|found| found.is_certain));
+    if !is_refused {
+        return text;
+    }
+    let is_placeholder = |level: &str| matches!(level, "%u" | "%c") || level.starts_with("%{");
+    with_literals(&|level| {
+        !matches!(level, "+" | "#") && !is_placeholder(level) && !level.chars().all(char::is_alphanumeric)
+    })
 }
 
 /// The positions at which `variants` differ, each with the name of an attribute. Positions that are equal in each variant share one.

@@ -7,7 +7,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::spelling::{of_name, of_rules, of_template};
+use super::spelling::{of_name, of_rules};
 use crate::dead_letter::LetterOwner;
 use crate::security::account::TENANT;
 use crate::security::pattern::is_level;
@@ -89,7 +89,7 @@ impl<'a> Accounts<'a> {
     /// The warnings about the role `name`. They sum up those about its users.
     #[must_use]
     pub fn of_role(&self, name: &str, role: &Role) -> Vec<String> {
-        let mut warnings = of_rules(&role.rules);
+        let mut warnings = misspellings(&role.rules);
         let right = wide_right(role);
         if right.is_none() && needs(&role.rules).is_empty() {
             return warnings;
@@ -154,7 +154,7 @@ impl<'a> Accounts<'a> {
     /// The warnings about a token.
     #[must_use]
     pub fn of_token(&self, token: &Token) -> Vec<String> {
-        let mut warnings = of_rules(&token.rules);
+        let mut warnings = misspellings(&token.rules);
         let Some(user) = self.directory.user(&token.user) else {
             return warnings;
         };
@@ -200,7 +200,7 @@ impl<'a> Accounts<'a> {
         warnings
     }
 
-    /// The warnings about a topic whose placeholders the user of any client fills.
+    /// The warnings about the attributes in a topic whose placeholders the user of any client fills.
     #[must_use]
     pub fn of_template(&self, template: &str) -> Vec<String> {
         let placeholders = template.split(LEVEL_SEPARATOR).filter_map(Placeholder::parse);
@@ -209,7 +209,7 @@ impl<'a> Accounts<'a> {
             Placeholder::User | Placeholder::ClientId => None,
         });
         let unknown = unknown.map(|cause| format!("`{template}` gives no topic: {cause}"));
-        Vec::from_iter(of_template(template).into_iter().chain(unknown).take(PLACEHOLDERS_MAX))
+        unknown.take(PLACEHOLDERS_MAX).collect()
     }
 
     /// The warnings about the tenant of an account with `roles`.
@@ -507,4 +507,8 @@ fn nearest<'a>(name: &str, candidates: impl Iterator<Item = &'a str>) -> Option<
         .take(CANDIDATES_MAX)
         .filter(|other| stem(other) != stem(name));
     meant(name, others).map(|near| format!(" Did you mean `%{{{near}}}`?"))
+}
+
+fn misspellings(rules: &[Rule]) -> Vec<String> {
+    of_rules(rules).into_iter().map(|found| found.text).collect()
 }

@@ -1,30 +1,69 @@
 //! Valid rules, filters and topics that do not mean what they seem to mean.
 //!
 //! Nearly every text is a topic filter, so a list of filters, or the wildcards of another system, make a rule about one odd topic.
-//! Such rules stay valid, because such topics can exist. Each [`Respelling`] recognizes one mistake and corrects it.
+//! Each [`Mistake`] recognizes one such spelling and corrects it. Some spellings occur in real topics, and get only a warning. The others
+//! are *certain* mistakes, which nodes refuse to store.
 
-use crate::security::{Action, ClusterRight, Effect, Placeholder, Rule};
+use super::certain;
+use crate::security::{Action, ClusterRight, Effect, LITERAL, Placeholder, Rule};
 use crate::topic::TopicFilter;
+
+/// A finding about one rule, filter or topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Misspelling {
+    /// What is wrong, and the right spelling.
+    pub text: String,
+    /// Whether the definition cannot do what its author intends.
+    pub is_certain: bool,
+}
+
+impl Misspelling {
+    /// A mistake that is certain.
+    #[must_use]
+    pub const fn certain(text: String) -> Self {
+        Self { text, is_certain: true }
+    }
+
+    /// Puts `subject` in front of the text.
+    #[must_use]
+    pub fn about(self, subject: &str) -> Self {
+        let text = format!("{subject} {}", self.text);
+        Self { text, ..self }
+    }
+}
 
 /// Corrects a filter; `None` if it does not have the mistake.
 type Respelling = fn(&str) -> Option<Vec<String>>;
 
-/// A mistake, with its explanation.
-type Mistake = (Respelling, &'static str);
+/// The correction of a mistake, the test whether it is certain in a filter that has it, and its explanation.
+type Mistake = (Respelling, fn(&str) -> bool, &'static str);
 
-const QUOTED: Mistake = (quotes, "quotes and brackets are part of the filter");
-const URL: Mistake = (url, "a filter is not a URL");
-const BLANKS: Mistake = (blanks, "spaces and invisible characters are part of a level");
-const PLACEHOLDERS: Mistake = (placeholders, "the placeholders are `%u`, `%c` and `%{NAME}`");
-const WILDCARDS: Mistake = (wildcards, "the wildcards are `+` and `#`, each a whole level");
-const LAST_SLASH: Mistake = (last_slash, "a `/` at the end adds an empty level");
+const QUOTED: Mistake = (quotes, certain::quotes, "quotes and brackets are part of the filter");
+const URL: Mistake = (url, certain::never, "a filter is not a URL");
+const BLANKS: Mistake = (
+    blanks,
+    certain::blanks,
+    "spaces and invisible characters are part of a level",
+);
+const PLACEHOLDERS: Mistake = (
+    placeholders,
+    certain::placeholders,
+    "the placeholders are `%u`, `%c` and `%{NAME}`",
+);
+const UNFILLED: Mistake = (unfilled, certain::unfilled, NO_PLACEHOLDERS);
+const WILDCARDS: Mistake = (
+    wildcards,
+    certain::wildcards,
+    "the wildcards are `+` and `#`, each a whole level",
+);
+const LAST_SLASH: Mistake = (last_slash, certain::never, "a `/` at the end adds an empty level");
 const NO_PLACEHOLDERS: &str = "placeholders are not filled here";
 
 /// The mistakes in the filter of a rule, in the order in which they are corrected.
 const OF_RULES: [Mistake; 9] = [
-    (keyword, "the filter is everything after the actions"),
+    (keyword, certain::keyword, "the filter is everything after the actions"),
     QUOTED,
-    (list, "a rule has one filter"),
+    (list, certain::list, "a rule has one filter"),
     QUOTED,
     URL,
     BLANKS,
@@ -36,39 +75,44 @@ const OF_RULES: [Mistake; 9] = [
 /// The same for a filter without placeholders.
 const OF_FILTERS: [Mistake; 8] = [
     QUOTED,
-    (list, "this is one filter, not a list"),
+    (list, certain::list, "this is one filter, not a list"),
     QUOTED,
     URL,
     BLANKS,
-    (unfilled, NO_PLACEHOLDERS),
+    UNFILLED,
     WILDCARDS,
     LAST_SLASH,
 ];
 
-const QUOTES: [char; 11] = ['"', '\'', '`', '“', '”', '„', '‘', '’', '«', '»', '´'];
-const SEPARATORS: [char; 3] = [',', ';', '|'];
+pub(super) const QUOTES: [char; 11] = ['"', '\'', '`', '“', '”', '„', '‘', '’', '«', '»', '´'];
+pub(super) const INVISIBLE: [char; 5] = ['\u{ad}', '\u{200b}', '\u{200e}', '\u{2060}', '\u{feff}'];
+pub(super) const SEPARATORS: [char; 3] = [',', ';', '|'];
 /// Names of other systems for `%u` and `%c`, in lower case and without punctuation.
 const USER_NAMES: [&str; 4] = ["u", "user", "username", "userid"];
 const CLIENT_NAMES: [&str; 4] = ["c", "client", "clientid", "iotclientid"];
 /// Most corrections of one rule that are computed and shown.
 const FILTERS_MAX: usize = 16;
 
-/// One text for each of `rules` that probably does not do what its author intends, with the right spelling.
+/// One finding for each of `rules` that probably does not do what its author intends, with the right spelling.
 #[must_use]
-pub fn of_rules(rules: &[Rule]) -> Vec<String> {
+pub fn of_rules(rules: &[Rule]) -> Vec<Misspelling> {
     let is_admin = |rule: &Rule| matches!(rule, Rule::Cluster(rights) if rights.include(ClusterRight::Admin));
     let has_admin = rules.iter().any(is_admin);
-    let warn = |(at, rule): (usize, &Rule)| {
-        let warning = match has_admin && rule.is_denial() {
-            true => "denies nothing beside `allow admin`. Allow topics instead: `allow read,write #`.".to_owned(),
-            false => misspelling(rule)?,
+    let judge = |(at, rule): (usize, &Rule)| {
+        let found = match has_admin && rule.is_denial() {
+            true => Misspelling::certain(
+                "denies nothing beside `allow admin`. Allow topics instead: `allow read,write #`.".to_owned(),
+            ),
+            false => of_rule(rule)?,
         };
-        Some(format!("Rule {} (`{rule}`) {warning}", at + 1))
+        Some(found.about(&format!("Rule {} (`{rule}`)", at + 1)))
     };
-    rules.iter().enumerate().filter_map(warn).collect()
+    rules.iter().enumerate().filter_map(judge).collect()
 }
 
-fn misspelling(rule: &Rule) -> Option<String> {
+fn of_rule(rule: &Rule) -> Option<Misspelling> {
+    /// Stands for a literal level while the others are corrected. It is a character for private use.
+    const MASK: char = '\u{e000}';
     let Rule::Topics {
         effect,
         actions,
@@ -81,17 +125,23 @@ fn misspelling(rule: &Rule) -> Option<String> {
         Effect::Allow => ("allow", "allows"),
         Effect::Deny => ("deny", "denies"),
     };
-    let written = filter.to_string();
     if let Some(name) = filter.impossible_attribute() {
-        return Some(format!(
-            "has a placeholder that never has a value: `{name}` cannot be the name of an attribute. Use a name \
-             without `:` and a leading `$`; `banyanctl issuer set --attribute NAME=CLAIM` gives one to a claim."
-        ));
+        return Some(Misspelling::certain(format!(
+            "has a placeholder that never has a value: `{name}` cannot be the name of an attribute. Use a name without `:` and a \
+             leading `$`, and give it to the claim with `banyanctl issuer set --attribute NAME={name}`."
+        )));
     }
-    let (mut head, mut rest, mut reasons) = (format!("{word} {actions}"), written.as_str(), Vec::new());
+    let written = filter.to_string();
+    let levels = Vec::from_iter(written.split('/'));
+    let mask = |(at, level): (usize, &&str)| match level.starts_with(LITERAL) {
+        true => format!("{MASK}{at}"),
+        false => (*level).to_owned(),
+    };
+    let masked = Vec::from_iter(levels.iter().enumerate().map(mask)).join("/");
+    let (mut head, mut rest, mut found) = (format!("{word} {actions}"), masked.as_str(), Found::default());
     while let Some((action, after)) = leading_actions(rest) {
         (head, rest) = (format!("{head},{action}"), after);
-        reasons = vec!["actions are separated by commas without spaces"];
+        found.add("actions are separated by commas without spaces", true);
     }
     // An `allow` with this mistake is noticed at the first request.
     if let Some(after) = rest
@@ -99,69 +149,75 @@ fn misspelling(rule: &Rule) -> Option<String> {
         .filter(|after| rule.is_denial() && !after.is_empty())
     {
         rest = after;
-        reasons.push("a `/` at the beginning adds an empty level");
+        found.add("a `/` at the beginning adds an empty level", false);
     }
-    let filters = respelled(rest, &OF_RULES, &mut reasons);
-    if reasons.is_empty() {
-        return None;
-    }
+    let filters = found.respell(rest, &OF_RULES);
     let spell = |filter: &String| {
+        let unmask = |level: &str| Some((*levels.get(level.strip_prefix(MASK)?.parse::<usize>().ok()?)?).to_owned());
+        let filter = &respell_levels(filter, unmask).map_or_else(|| filter.clone(), |unmasked| unmasked.concat());
         let rule = filter.parse::<Rule>().or_else(|_| format!("{head} {filter}").parse());
         rule.ok().map(|rule| format!("`{rule}`"))
     };
-    let advice = advice(filters.iter().filter_map(spell));
-    Some(format!(
-        "{verb} only topics with exactly this spelling: {}.{advice}",
-        reasons.join("; ")
-    ))
+    let mut advice = advice(filters.iter().filter_map(spell));
+    if found.is_certain {
+        advice += " If a level really has this spelling, put `\\` in front of it.";
+    }
+    found.into_misspelling(&format!("{verb} only topics with exactly this spelling"), &advice)
 }
 
-/// The warning about a filter in which no placeholders are filled, such as that of a sink.
+/// The finding about a filter in which no placeholders are filled, such as that of a sink.
 #[must_use]
-pub fn of_filter(filter: &str) -> Option<String> {
-    let mut reasons = Vec::new();
-    let filters = respelled(filter, &OF_FILTERS, &mut reasons);
+pub fn of_filter(filter: &str) -> Option<Misspelling> {
+    let mut found = Found::default();
+    let filters = found.respell(filter, &OF_FILTERS);
     let valid = filters.iter().filter(|filter| TopicFilter::parse(filter).is_ok());
     let advice = advice(valid.map(|filter| format!("`{filter}`")));
-    let reasons = reasons.join("; ");
-    (!reasons.is_empty())
-        .then(|| format!("`{filter}` matches only topics with exactly this spelling: {reasons}.{advice}"))
+    found.into_misspelling(
+        &format!("`{filter}` matches only topics with exactly this spelling"),
+        &advice,
+    )
 }
 
-/// The warning about the root of a subtree, such as that of a quota.
+/// The finding about the root of a subtree, such as that of a quota.
 #[must_use]
-pub fn of_subtree(root: &str) -> Option<String> {
-    let mut reasons = Vec::new();
-    let mistakes = [
-        (quotes as Respelling, "quotes are part of the topic"),
+pub fn of_subtree(root: &str) -> Option<Misspelling> {
+    const MISTAKES: [Mistake; 5] = [
+        (quotes, certain::quotes, "quotes are part of the topic"),
         BLANKS,
-        (unfilled, NO_PLACEHOLDERS),
-        (wildcards, "a subtree is named by its root, without wildcards"),
+        UNFILLED,
+        (
+            wildcards,
+            certain::wildcards,
+            "a subtree is named by its root, without wildcards",
+        ),
         LAST_SLASH,
     ];
-    let roots = respelled(root, &mistakes, &mut reasons);
+    let mut found = Found::default();
+    let roots = found.respell(root, &MISTAKES);
     let roots = roots.iter().map(|root| root.trim_end_matches("/#"));
     let plain = roots.filter(|root| !root.contains(['+', '#']));
     let advice = advice(plain.map(|root| format!("`{root}`")));
-    let reasons = reasons.join("; ");
-    (!reasons.is_empty()).then(|| format!("`{root}` is taken literally: {reasons}.{advice}"))
+    found.into_misspelling(&format!("`{root}` is taken literally"), &advice)
 }
 
-/// The warning about a topic whose placeholders are filled, such as that of presence.
+/// The finding about a topic whose placeholders are filled, such as that of presence.
 #[must_use]
-pub fn of_template(template: &str) -> Option<String> {
-    let mut reasons = Vec::new();
-    let mistakes = [
+pub fn of_template(template: &str) -> Option<Misspelling> {
+    const MISTAKES: [Mistake; 4] = [
         BLANKS,
-        (numbered, "the levels of the message's topic are `%1`, `%2`, …"),
+        (
+            numbered,
+            certain::always,
+            "the levels of the message's topic are `%1`, `%2`, …",
+        ),
         PLACEHOLDERS,
-        (wildcards, "a topic has no wildcards"),
+        (wildcards, certain::wildcards, "a topic has no wildcards"),
     ];
-    let templates = respelled(template, &mistakes, &mut reasons);
+    let mut found = Found::default();
+    let templates = found.respell(template, &MISTAKES);
     let plain = templates.iter().filter(|template| !template.contains(['+', '#']));
     let advice = advice(plain.map(|template| format!("`{template}`")));
-    let reasons = reasons.join("; ");
-    (!reasons.is_empty()).then(|| format!("`{template}` has a level that is taken literally: {reasons}.{advice}"))
+    found.into_misspelling(&format!("`{template}` has a level that is taken literally"), &advice)
 }
 
 /// The warning about a name that is compared as it is written, such as a tenant or a client identifier.
@@ -171,23 +227,46 @@ pub fn of_name(name: &str) -> Option<String> {
     (has_placeholder || name == "%c").then(|| format!("`{name}` is taken literally: {NO_PLACEHOLDERS}."))
 }
 
-/// The corrections of `text`. Adds the explanations of its `mistakes` to `reasons`.
-fn respelled(text: &str, mistakes: &[Mistake], reasons: &mut Vec<&'static str>) -> Vec<String> {
-    let mut filters = vec![text.to_owned()];
-    for (respell, reason) in mistakes {
-        let mut respelled = Vec::new();
-        for filter in filters {
-            // The rest of a list of whole rules.
-            let found = respell(&filter).filter(|_| filter.parse::<Rule>().is_err());
-            if found.is_some() && !reasons.contains(reason) {
-                reasons.push(reason);
-            }
-            respelled.extend(found.unwrap_or_else(|| vec![filter]));
+/// The mistakes in one text.
+#[derive(Default)]
+struct Found {
+    reasons: Vec<&'static str>,
+    is_certain: bool,
+}
+
+impl Found {
+    fn add(&mut self, reason: &'static str, is_certain: bool) {
+        if !self.reasons.contains(&reason) {
+            self.reasons.push(reason);
         }
-        respelled.truncate(FILTERS_MAX);
-        filters = respelled;
+        self.is_certain |= is_certain;
     }
-    filters
+
+    /// Adds those of `mistakes` that `text` has, and returns its corrections.
+    fn respell(&mut self, text: &str, mistakes: &[Mistake]) -> Vec<String> {
+        let mut filters = vec![text.to_owned()];
+        for (respell, is_certain, reason) in mistakes {
+            let mut respelled = Vec::new();
+            for filter in filters {
+                // The rest of a list of whole rules.
+                let corrections = respell(&filter).filter(|_| filter.parse::<Rule>().is_err());
+                if corrections.is_some() {
+                    self.add(reason, is_certain(&filter));
+                }
+                respelled.extend(corrections.unwrap_or_else(|| vec![filter]));
+            }
+            respelled.truncate(FILTERS_MAX);
+            filters = respelled;
+        }
+        filters
+    }
+
+    fn into_misspelling(self, effect: &str, advice: &str) -> Option<Misspelling> {
+        (!self.reasons.is_empty()).then(|| Misspelling {
+            text: format!("{effect}: {}.{advice}", self.reasons.join("; ")),
+            is_certain: self.is_certain,
+        })
+    }
 }
 
 fn advice(corrections: impl Iterator<Item = String>) -> String {
@@ -272,12 +351,10 @@ fn url(filter: &str) -> Option<Vec<String>> {
 
 /// `a / b`, a comment after the filter, and characters that a word processor leaves behind.
 fn blanks(filter: &str) -> Option<Vec<String>> {
-    let is_invisible =
-        |character: char| matches!(character, '\u{ad}' | '\u{200b}' | '\u{200e}' | '\u{2060}' | '\u{feff}');
     let before_comment = [" // ", " -- "].iter().find_map(|begin| filter.split_once(begin));
     let visible = before_comment
         .map_or(filter, |(before, _)| before)
-        .replace(is_invisible, "");
+        .replace(INVISIBLE, "");
     let trimmed = visible.split('/').map(str::trim).collect::<Vec<_>>().join("/");
     (trimmed != filter).then(|| vec![trimmed])
 }
@@ -364,7 +441,54 @@ mod tests {
     use super::*;
 
     fn warnings_of(texts: &[&str]) -> Vec<String> {
+        findings_of(texts).into_iter().map(|found| found.text).collect()
+    }
+
+    fn findings_of(texts: &[&str]) -> Vec<Misspelling> {
         of_rules(&texts.iter().map(|text| text.parse().unwrap()).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn only_spellings_that_topics_do_not_have_are_certain() {
+        let certainty = |filter: &str| {
+            let found = findings_of(&[&format!("deny put {filter}")]).pop();
+            found.map(|found| found.is_certain)
+        };
+        for filter in [
+            "p/*/limits",
+            "p/oven-*",
+            "p.>",
+            "p/${username}",
+            "p/{{ clientId }}",
+            "p/<site>",
+            "p/%U",
+            "p/7/limits, p/8/limits",
+            "p/7/limits p/8/limits",
+            "p/{7,8}/limits",
+            "\"p/7\"",
+            "p/7\u{200b}",
+            "topic p/7",
+            "delete p/7",
+            r"p/\*/*",
+        ] {
+            assert_eq!(certainty(filter), Some(true), "{filter}");
+        }
+        for filter in [
+            "p/7/",
+            "/p/7",
+            "p/why?",
+            "p/52,13",
+            "p/$user",
+            "p/{3f25-04e0}",
+            "in box/7",
+            "p /7",
+        ] {
+            assert_eq!(certainty(filter), Some(false), "{filter}");
+        }
+        for filter in [r"p/\*/limits", r"\topic p/7", r"p/\${username}/\>", r"p/\a, p/b"] {
+            assert_eq!(certainty(filter), None, "{filter}");
+        }
+        assert!(warnings_of(&[r"deny put p/\*/*/x"])[0].contains(r"Write `deny put p/\*/+/x`."));
     }
 
     #[test]
@@ -399,7 +523,7 @@ mod tests {
             let right: Vec<_> = right.iter().map(|filter| format!("`deny put {filter}`")).collect();
             let found = warnings_of(&[&format!("deny put {written}")]).concat();
             assert!(
-                found.ends_with(&format!(". Write {}.", right.join(" and "))),
+                found.contains(&format!(". Write {}.", right.join(" and "))),
                 "{written}: {found}"
             );
         }
@@ -407,7 +531,7 @@ mod tests {
 
     #[test]
     fn other_mistakes_are_named() {
-        assert!(warnings_of(&["deny put delete a"])[0].ends_with("Write `deny put,delete a`."));
+        assert!(warnings_of(&["deny put delete a"])[0].contains("Write `deny put,delete a`."));
         assert!(warnings_of(&["allow read %{custom:tenant}/#"])[0].contains("never has a value"));
         assert!(warnings_of(&["allow admin", "deny put a"])[0].starts_with("Rule 2 (`deny put a`) denies nothing"));
     }
@@ -436,7 +560,7 @@ mod tests {
 
     #[test]
     fn filters_subtrees_and_templates_get_the_right_spelling() {
-        type Judge = fn(&str) -> Option<String>;
+        type Judge = fn(&str) -> Option<Misspelling>;
         for (judge, written, end) in [
             (of_filter as Judge, "fleet/*/*/alert", "Write `fleet/+/+/alert`."),
             (of_filter, "fleet/**", "Write `fleet/#`."),
@@ -450,9 +574,8 @@ mod tests {
             (of_subtree, "fleet/*/state", "without wildcards."),
             (of_template, "twins/${username}/$2", "Write `twins/%u/%2`."),
             (of_template, "presence/*/%c", "a topic has no wildcards."),
-            (of_name, "%u-*", "placeholders are not filled here."),
         ] {
-            let found = judge(written).unwrap_or_default();
+            let found = judge(written).unwrap().text;
             assert!(found.ends_with(end), "{written}: {found}");
         }
         for filter in [
@@ -467,6 +590,7 @@ mod tests {
         assert_eq!(of_subtree("fleet/a b"), None);
         assert_eq!(of_template("$births/%t/%2/%u/%c/%{site}"), None);
         assert_eq!(of_name("van-*"), None);
+        assert!(of_name("%u-*").unwrap().ends_with("placeholders are not filled here."));
     }
 
     proptest! {

@@ -1,10 +1,10 @@
 //! The kinds of definitions that are [jobs](crate::jobs).
 
-use banyan_api::link::LinkSettings;
 use banyan_core::command::{JobChange, Operation};
 use banyan_core::state::StateSnapshot;
 
-use super::{Description, Extent, Stage, WithTenant, about, about_filters, about_subtree};
+use super::{Description, Extent, Stage, WithTenant, about};
+use crate::definitions::spelling;
 use crate::jobs::alerts::{AlertKind, conflicts};
 use crate::jobs::links::{LinkName, Links};
 use crate::jobs::sinks::SinkKind;
@@ -14,15 +14,18 @@ use crate::jobs::{JobKind, meanings};
 
 pub(super) const SINKS: Description = Description {
     deletion: deletion::<SinkKind>,
+    misspellings: |state, name| {
+        Some(spelling::of_sink(
+            &SinkKind::definition(state.sinks().get(name)?).ok()?.settings,
+        ))
+    },
     warnings: |state, _, name| {
         let row = state.sinks().get(name)?;
         let definition = SinkKind::definition(row).ok()?.effective(Some(row));
         let sink = &definition.settings;
         let mut warnings = meanings::sink_warnings(sink, definition.route);
-        warnings.extend(about_filters("filters", sink.filters.iter().map(String::as_str)));
-        warnings.extend(about_subtree("dead_letters", sink.dead_letters.as_deref()));
-        if let Some(link) = &sink.mqtt {
-            warnings.extend(about_link(state, link, &LinkName::Sink(name.to_owned())));
+        if sink.mqtt.is_some() {
+            warnings.extend(about_link(state, &LinkName::Sink(name.to_owned())));
         }
         Some(warnings)
     },
@@ -39,13 +42,11 @@ pub(super) const SINKS: Description = Description {
 
 pub(super) const SOURCES: Description = Description {
     deletion: deletion::<SourceKind>,
-    warnings: |state, _, name| {
+    misspellings: |state, name| {
         let row = state.definitions().sources.get(name)?;
-        let source = SourceKind::definition(row).ok()?.settings;
-        let mut warnings = about_filters("filters", source.filters.iter().map(String::as_str));
-        warnings.extend(about_link(state, &source.mqtt, &LinkName::Source(name.to_owned())));
-        Some(warnings)
+        Some(spelling::of_source(&SourceKind::definition(row).ok()?.settings))
     },
+    warnings: |state, _, name| Some(about_link(state, &LinkName::Source(name.to_owned()))),
     with_tenant: Some(WithTenant {
         stage: Stage::BeforeValues(2),
         label: |name| format!("source {name}"),
@@ -59,10 +60,11 @@ pub(super) const SOURCES: Description = Description {
 
 pub(super) const SYNC_JOBS: Description = Description {
     deletion: deletion::<SyncKind>,
-    warnings: |state, _, name| {
+    misspellings: |state, name| {
         let job = sync_jobs::describe(name, state.jobs().get(name)?).settings;
-        Some(about_filters("filter", job.filter.as_deref()))
+        Some(spelling::of_selection(job.filter.as_deref()))
     },
+    warnings: |_, _, _| None,
     with_tenant: Some(WithTenant {
         stage: Stage::BeforeValues(4),
         label: |name| format!("sync job {name}"),
@@ -74,14 +76,15 @@ pub(super) const SYNC_JOBS: Description = Description {
 
 pub(super) const ALERTS: Description = Description {
     deletion: deletion::<AlertKind>,
+    misspellings: |state, name| {
+        let (_, row) = AlertKind::select(state.definitions(), Some(name)).next()?;
+        Some(spelling::of_alert(&AlertKind::definition(row).ok()?))
+    },
     warnings: |state, _, name| {
         let row = state.definitions().alerts.get(name)?;
         let alert = AlertKind::definition(row).ok()?;
         let disclosure = conflicts::disclosure(state.definitions(), &alert, &row.input.place);
-        let mut warnings = about_filters("filter", [alert.filter.as_str()]);
-        warnings.extend(about_subtree("topic", alert.topic.as_deref()));
-        warnings.extend(about("select", disclosure));
-        Some(warnings)
+        Some(about("select", disclosure))
     },
     with_tenant: Some(WithTenant {
         stage: Stage::BeforeValues(3),
@@ -100,9 +103,6 @@ fn deletion<K: JobKind>(state: &StateSnapshot, name: &str) -> Option<Operation> 
 }
 
 /// The warnings about the member `mqtt` of the sink or source `name`.
-fn about_link(state: &StateSnapshot, link: &LinkSettings, name: &LinkName) -> Vec<String> {
-    let prefix = link.prefix.as_deref().map(|prefix| prefix.trim_end_matches('/'));
-    let mut warnings = about_subtree("mqtt", prefix);
-    warnings.extend(about("mqtt", Links::of(state.definitions()).warnings(name)));
-    warnings
+fn about_link(state: &StateSnapshot, name: &LinkName) -> Vec<String> {
+    about("mqtt", Links::of(state.definitions()).warnings(name))
 }

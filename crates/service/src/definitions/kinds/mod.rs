@@ -15,7 +15,7 @@ mod topics;
 
 use banyan_api::definition::Kind;
 use banyan_core::command::Operation;
-use banyan_core::security::warnings::{Accounts, of_filter, of_subtree};
+use banyan_core::security::warnings::{Accounts, Misspelling};
 use banyan_core::state::{Definitions, StateSnapshot};
 use banyan_core::topic::TopicName;
 
@@ -26,7 +26,9 @@ use crate::jobs::alerts::AlertKind;
 pub(super) struct Description {
     /// The operation that deletes a definition.
     pub(super) deletion: fn(&StateSnapshot, &str) -> Option<Operation>,
-    /// The warnings about a definition.
+    /// The findings of [`spelling`](super::spelling) about a definition. Those about access rules are among the warnings of a role.
+    pub(super) misspellings: fn(&StateSnapshot, &str) -> Option<Vec<Misspelling>>,
+    /// The other warnings about a definition.
     pub(super) warnings: fn(&StateSnapshot, &Accounts<'_>, &str) -> Option<Vec<String>>,
     /// Its part in the removal of a tenant; `None` if that deletes no definition of this kind one by one.
     pub(super) with_tenant: Option<WithTenant>,
@@ -126,14 +128,4 @@ pub fn deletion(state: &StateSnapshot, kind: Kind, name: &str) -> Option<Operati
 /// Puts the name of the `member` that the warnings are about in front of their `texts`.
 fn about(member: &str, texts: impl IntoIterator<Item = String>) -> Vec<String> {
     texts.into_iter().map(|text| format!("{member}: {text}")).collect()
-}
-
-/// The warnings about the spelling of the `filters` in `member`.
-fn about_filters<'a>(member: &str, filters: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    about(member, filters.into_iter().filter_map(of_filter))
-}
-
-/// The warning about the spelling of the `root` of a subtree in `member`.
-fn about_subtree(member: &str, root: Option<&str>) -> Vec<String> {
-    about(member, root.and_then(of_subtree))
 }

@@ -6,6 +6,7 @@ use super::{Description, Extent, Stage, WithTenant};
 
 pub(super) const ROLES: Description = Description {
     deletion: |_, name| Some(unconditional(SecurityChange::DeleteRole(name.into()))),
+    misspellings: |_, _| None,
     warnings: |state, accounts, name| Some(accounts.of_role(name, state.directory().role(name)?)),
     // All tenants share the roles.
     with_tenant: None,
@@ -13,6 +14,7 @@ pub(super) const ROLES: Description = Description {
 
 pub(super) const ISSUERS: Description = Description {
     deletion: |_, name| Some(unconditional(SecurityChange::DeleteIssuer(name.into()))),
+    misspellings: |_, _| None,
     warnings: |state, accounts, name| Some(accounts.of_issuer(state.directory().issuer(name)?)),
     with_tenant: Some(WithTenant {
         stage: Stage::AfterValues(4),
@@ -27,6 +29,7 @@ pub(super) const ISSUERS: Description = Description {
 
 pub(super) const USERS: Description = Description {
     deletion: |_, name| Some(unconditional(SecurityChange::DeleteUser(name.into()))),
+    misspellings: |_, _| None,
     warnings: |state, accounts, name| Some(accounts.of_user(name, state.directory().user(name)?)),
     // The last step of the removal deletes many users with each operation.
     with_tenant: None,
@@ -34,6 +37,7 @@ pub(super) const USERS: Description = Description {
 
 pub(super) const MODE: Description = Description {
     deletion: |_, _| None,
+    misspellings: |_, _| None,
     warnings: |_, _, _| None,
     with_tenant: None,
 };

@@ -4,13 +4,13 @@ use banyan_core::command::{
     ChangeGroup, ChangeHistory, ChangeSync, ChangeView, Condition, PolicyScope, SetDefaults, SetKeep, SetPresence,
     SetQuota, SyncChange, ViewChange,
 };
-use banyan_core::security::warnings::{of_filter, of_name, of_subtree};
-use banyan_core::security::{Mode, is_covered};
+use banyan_core::security::Mode;
 use banyan_core::state::StateSnapshot;
 use banyan_core::tenant::Qualified;
-use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_core::topic::TopicName;
 
-use super::{Description, Extent, Stage, WithTenant, about, about_filters, about_subtree};
+use super::{Description, Extent, Stage, WithTenant, about};
+use crate::definitions::spelling;
 use crate::jobs::meanings;
 
 pub(super) const DEFAULTS: Description = Description {
@@ -18,10 +18,8 @@ pub(super) const DEFAULTS: Description = Description {
         let topic = TopicName::parse(root).ok()?;
         Some(SetDefaults { topic, defaults: None }.into())
     },
-    warnings: |state, _, root| {
-        state.defaults().get(root)?;
-        Some(Vec::from_iter(of_subtree(root)))
-    },
+    misspellings: |state, root| state.defaults().get(root).map(|_| spelling::of_root(root)),
+    warnings: |_, _, _| None,
     with_tenant: Some(WithTenant {
         stage: Stage::AfterValues(3),
         label: |root| format!("defaults {root}"),
@@ -35,10 +33,8 @@ pub(super) const QUOTAS: Description = Description {
         let topic = TopicName::parse(root).ok()?;
         Some(SetQuota { topic, quota: None }.into())
     },
-    warnings: |state, _, root| {
-        state.definitions().quotas.get(root)?;
-        Some(Vec::from_iter(of_subtree(root)))
-    },
+    misspellings: |state, root| state.definitions().quotas.get(root).map(|_| spelling::of_root(root)),
+    warnings: |_, _, _| None,
     with_tenant: Some(WithTenant {
         stage: Stage::AfterValues(2),
         label: |root| format!("quota {root}"),
@@ -56,10 +52,8 @@ pub(super) const HISTORIES: Description = Description {
         };
         Some(change.into())
     },
-    warnings: |state, _, name| {
-        let history = &state.histories().named(name)?.definition;
-        Some(about_selection(&history.filter, &history.skip))
-    },
+    misspellings: |state, name| Some(spelling::of_history(&state.histories().named(name)?.definition)),
+    warnings: |_, _, _| None,
     // The removal erases the earlier values of the tenant instead.
     with_tenant: None,
 };
@@ -73,12 +67,11 @@ pub(super) const DATABASES: Description = Description {
         };
         Some(ChangeSync { topic, change }.into())
     },
-    warnings: |state, _, root| {
-        let skip = &state.databases().get(&TopicName::parse(root).ok()?)?.settings.skip;
-        let mut warnings = Vec::from_iter(of_subtree(root));
-        warnings.extend(about_filters("skip", skip.iter().map(TopicFilter::as_str)));
-        Some(warnings)
+    misspellings: |state, root| {
+        let database = state.databases().get(&TopicName::parse(root).ok()?)?;
+        Some(spelling::of_database(root, &database.settings))
     },
+    warnings: |_, _, _| None,
     with_tenant: Some(WithTenant {
         stage: Stage::BeforeValues(5),
         label: |root| format!("database {root}"),
@@ -96,10 +89,11 @@ pub(super) const VIEWS: Description = Description {
         };
         Some(change.into())
     },
-    warnings: |state, _, name| {
+    misspellings: |state, name| {
         let view: serde_json::Value = serde_json::from_slice(&state.catalog().get(name)?.latest().text).ok()?;
-        Some(about_filters("filter", view["filter"].as_str()))
+        Some(spelling::of_selection(view["filter"].as_str()))
     },
+    warnings: |_, _, _| None,
     // The rows of the tenant disappear with its values.
     with_tenant: None,
 };
@@ -109,27 +103,22 @@ pub(super) const POLICIES: Description = Description {
         let scope = scope.to_owned();
         Some(ChangeGroup::SetPolicy { scope, policy: None }.into())
     },
+    misspellings: |state, scope| {
+        let scope = PolicyScope::of(scope);
+        let mut policies = state.policies_named(scope.name);
+        let (_, policy) = policies.find(|(own, _)| own.filter == scope.filter)?;
+        Some(spelling::of_policy(scope, policy))
+    },
     warnings: |state, _, scope| {
         let scope = PolicyScope::of(scope);
         let mut policies = state.policies_named(scope.name);
         let (_, policy) = policies.find(|(own, _)| own.filter == scope.filter)?;
-        let Qualified { tenant, name } = Qualified::of(scope.name);
-        let mut warnings = Vec::new();
-        if name.contains('*') {
-            warnings.push(format!(
-                "`{name}` is taken literally: the name of a group has no wildcards."
-            ));
-        }
-        warnings.extend(tenant.and_then(of_name));
-        warnings.extend(of_name(name));
-        warnings.extend(scope.filter.and_then(of_filter));
-        warnings.extend(about_subtree(
-            "dead_letters",
-            policy.dead_letters.as_ref().map(TopicName::as_str),
-        ));
         let is_enforced = state.directory().mode() == Mode::Enforce;
-        warnings.extend(meanings::policy_warnings(scope, policy, is_enforced));
-        Some(warnings)
+        Some(
+            meanings::policy_warnings(scope, policy, is_enforced)
+                .into_iter()
+                .collect(),
+        )
     },
     with_tenant: Some(WithTenant {
         // A policy names the place of its dead letters, so it stays until they are deleted.
@@ -145,6 +134,7 @@ pub(super) const POLICIES: Description = Description {
 
 pub(super) const PRESENCE: Description = Description {
     deletion: |_, _| Some(SetPresence(None).into()),
+    misspellings: |state, _| Some(spelling::of_presence(state.presence()?)),
     warnings: |state, accounts, _| Some(about("topic", accounts.of_template(state.presence()?.topic.as_str()))),
     // The removal deletes the presence topics of the tenant instead.
     with_tenant: None,
@@ -155,9 +145,10 @@ pub(super) const KEEPS: Description = Description {
         let name = name.to_owned();
         Some(SetKeep { name, rule: None }.into())
     },
+    misspellings: |state, name| Some(spelling::of_keep_rule(&state.definitions().keeps.table.get(name)?.rule)),
     warnings: |state, accounts, name| {
         let rule = &state.definitions().keeps.table.get(name)?.rule;
-        let mut warnings = about_selection(&rule.filter, &rule.skip);
+        let mut warnings = Vec::new();
         if let Some(to) = &rule.to {
             warnings.extend(about("to", accounts.of_template(to.as_str())));
             if rule.follows_deletes && to.is_shared_within(&rule.filter) {
@@ -175,14 +166,4 @@ pub(super) const KEEPS: Description = Description {
 /// The extent of a definition whose name is the root of a subtree.
 fn subtree(_: &StateSnapshot, root: &str) -> Option<Extent> {
     TopicName::parse(root).ok().map(Extent::Subtree)
-}
-
-/// The warnings about the members `filter` and `skip`.
-fn about_selection(filter: &TopicFilter, skip: &[TopicFilter]) -> Vec<String> {
-    let mut warnings = about_filters("filter", [filter.as_str()]);
-    warnings.extend(about_filters("skip", skip.iter().map(TopicFilter::as_str)));
-    if is_covered(filter, skip) {
-        warnings.push(format!("skip: no topic of `{filter}` is left."));
-    }
-    warnings
 }

@@ -15,7 +15,7 @@ use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
 use banyan_document::alert::Rule;
-use banyan_service::definitions::warnings;
+use banyan_service::definitions::{spelling, warnings};
 use banyan_service::jobs::alerts::{AlertKind, conflicts, describe};
 use banyan_service::jobs::local_node::LocalNode;
 use banyan_service::jobs::{JobKind, encode};
@@ -27,6 +27,7 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::jobs::{ServedKind, answer_put, commit, find, latest};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::refuse_misspelled;
 
 /// Largest size of the stored settings, bytes.
 const SETTINGS_BYTES_MAX: usize = 32 * 1024;
@@ -81,6 +82,7 @@ pub(crate) async fn plan(
     settings: &AlertSettings,
     state: &StateSnapshot,
 ) -> Result<ChangeAlert, Failure> {
+    refuse_misspelled(spelling::of_alert(settings))?;
     let (place, topics) = place_of(name, settings)?;
     let definition = encode(settings);
     if definition.len() > SETTINGS_BYTES_MAX || settings.select.len() > SELECT_MAX {

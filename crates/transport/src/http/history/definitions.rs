@@ -14,12 +14,14 @@ use banyan_core::limits::HISTORY_SKIPS_MAX;
 use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::TopicFilter;
+use banyan_service::definitions::spelling;
 
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::extract::{conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::refuse_misspelled;
 
 pub(in crate::http) const HISTORY_NAME: NameRule = NameRule {
     is_encoded: false,
@@ -70,6 +72,7 @@ pub(in crate::http) async fn plan(
 ) -> Result<Box<HistoryDefinition>, Failure> {
     let is_forced = target.query()?.flag("force", false)?;
     let definition = parse(http, &body.read().await?)?;
+    refuse_misspelled(spelling::of_history(&definition))?;
     if !is_forced {
         check_room(http, state, &target.name(&HISTORY_NAME)?, definition.keep_bytes)?;
     }

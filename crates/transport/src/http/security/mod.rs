@@ -12,7 +12,6 @@ pub(super) mod tokens;
 pub(super) mod user_request;
 pub(super) mod users;
 
-use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +23,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::security::{LIMIT_MAX, Refusal, Refusals, SecurityChanged, SecurityPage, SecurityStatus, SetMode};
 use banyan_core::command::{ChangeSecurity, Condition, Operation, SecurityChange};
 use banyan_core::limits::{RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX};
+use banyan_core::security::warnings::of_rules;
 use banyan_core::security::{Directory, Mode, Rule, is_name};
 use banyan_core::state::{Outcome, SecurityRefusal};
 use imbl::OrdMap;
@@ -36,6 +36,7 @@ use super::extract::json::JsonBody;
 use super::extract::target::{NameRule, RequestTarget};
 use super::respond::problem::{Answer, Failure};
 use crate::request::query::Query;
+use crate::request::refuse_misspelled;
 
 /// How long a change that takes rights away waits for all members.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);
@@ -223,19 +224,12 @@ fn rules(texts: &[String]) -> Result<Vec<Rule>, Failure> {
         )));
     }
     let parse = |(at, text): (usize, &String)| {
-        let refuse = |error: &dyn Display| invalid(&format!("Rule {} (`{text}`): {error}.", at + 1));
-        let rule = text.parse().map_err(|error| refuse(&error))?;
-        if let Rule::Topics { filter, .. } = &rule
-            && let Some(name) = filter.impossible_attribute()
-        {
-            return Err(refuse(&format_args!(
-                "`%{{{name}}}` never has a value. Use a name without `:` and a leading `$`, and give it to the claim with \
-                 `banyanctl issuer set --attribute NAME={name}`"
-            )));
-        }
-        Ok(rule)
+        let parsed = text.parse::<Rule>();
+        parsed.map_err(|error| invalid(&format!("Rule {} (`{text}`): {error}.", at + 1)))
     };
-    texts.iter().enumerate().map(parse).collect()
+    let rules = texts.iter().enumerate().map(parse).collect::<Result<Vec<_>, _>>()?;
+    refuse_misspelled(of_rules(&rules))?;
+    Ok(rules)
 }
 
 /// An answer with the entity tag for `If-Match`.

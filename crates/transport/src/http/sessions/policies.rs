@@ -17,6 +17,7 @@ use banyan_core::tenant::Qualified;
 use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use banyan_service::Consistency;
 use banyan_service::clients::groups::reach;
+use banyan_service::definitions::spelling;
 use banyan_service::jobs::meanings;
 
 use crate::http::access::Caller;
@@ -26,6 +27,7 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
+use crate::request::refuse_misspelled;
 
 const GROUP_NAME: NameRule = NameRule {
     is_encoded: true,
@@ -113,6 +115,7 @@ pub(in crate::http) async fn plan(
         meaning: settings.meaning.map(meanings::stored),
     };
     dead_letter_topic(&policy, PolicyScope::of(scope).name, MessagePosition::END)?;
+    refuse_misspelled(spelling::of_policy(PolicyScope::of(scope), &policy))?;
     Ok(policy)
 }
 

@@ -9,6 +9,7 @@ use banyan_core::command::{Presence, SetPresence};
 use banyan_core::limits::{CLIENT_ID_BYTES_MAX, TOPIC_BYTES_MAX};
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::TopicName;
+use banyan_service::definitions::spelling;
 use banyan_service::jobs::alerts::conflicts;
 
 use crate::http::access::Caller;
@@ -17,6 +18,7 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
+use crate::request::refuse_misspelled;
 
 /// Leaves room for the longest identifier, of which each byte may be encoded as three.
 const TEMPLATE_BYTES_MAX: usize = TOPIC_BYTES_MAX - 3 * CLIENT_ID_BYTES_MAX;
@@ -61,6 +63,7 @@ pub(in crate::http) async fn plan(
         return Err(Failure::body("keep_s: write 1 or more."));
     }
     let presence = Presence { topic, keep_s };
+    refuse_misspelled(spelling::of_presence(&presence))?;
     match (presence.filter()).and_then(|filter| conflicts::of_presence(state.definitions(), &filter)) {
         Some(detail) => Err(Failure::new(ProblemKind::UnsafeChange, detail)),
         None => Ok(presence),

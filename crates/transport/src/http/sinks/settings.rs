@@ -12,6 +12,7 @@ use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_outbound::sinks::Target;
 use banyan_runtime::blocking;
+use banyan_service::definitions::spelling;
 use banyan_service::jobs::links::KEEP_ALIVE_S;
 use banyan_service::jobs::sinks::{BATCH_ITEMS_MAX, Secrets, SinkDefinition, SinkKind};
 use banyan_service::jobs::{JobKind, encode};
@@ -22,6 +23,7 @@ use crate::http::extract::json;
 use crate::http::links::{refuse_key_in, take_key};
 use crate::http::respond::problem::Failure;
 use crate::request::message::refuse_reserved;
+use crate::request::refuse_misspelled;
 
 /// Largest body, bytes.
 const BODY_BYTES_MAX: usize = 64 * 1024;
@@ -46,6 +48,7 @@ impl Proposal {
     ) -> Result<Self, Failure> {
         let mut settings: SinkSettings = json::parse_up_to(body, BODY_BYTES_MAX)?;
         let filters = filters_of(http, &settings)?;
+        refuse_misspelled(spelling::of_sink(&settings))?;
         check_options(http, name, &settings)?;
         let sink = snapshot.sinks().get(name);
         let given = settings.meaning.take();

@@ -12,7 +12,7 @@ use banyan_core::security::meet;
 use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_core::sync::DatabaseSettings;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::definitions::warnings;
+use banyan_service::definitions::{spelling, warnings};
 use banyan_service::jobs::alerts::conflicts;
 
 use super::sharing;
@@ -21,6 +21,7 @@ use crate::http::extract::consistency;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::refuse_misspelled;
 
 /// Limits of a name, which leave room for ids and for the status topic.
 const NAME_BYTES_MAX: usize = 255;
@@ -80,6 +81,7 @@ pub fn plan(
         None => (Condition::Absent, DatabaseSettings::default()),
     };
     let settings = updated(former, request, name)?;
+    refuse_misspelled(spelling::of_database(name.as_str(), &settings))?;
     refuse_alerts(state, name, &settings).map(|()| (condition, settings))
 }
 

@@ -11,7 +11,7 @@ use banyan_core::command::{ChangeJob, ChangeSync, JobChange};
 use banyan_core::keyspace::job::Job;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_service::definitions::warnings;
+use banyan_service::definitions::{spelling, warnings};
 use banyan_service::jobs::sync_jobs::{SyncKind, describe};
 use banyan_service::jobs::{JobKind, encode};
 use bytes::Bytes;
@@ -22,6 +22,7 @@ use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::extract::{body, consistency, json};
 use crate::http::jobs::{ServedKind, answer_put, commit, restart};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::refuse_misspelled;
 
 /// Largest settings of a job, with its secret, bytes.
 const SETTINGS_BYTES_MAX: usize = 16 * 1024;
@@ -56,6 +57,7 @@ pub async fn put(http: Caller, target: RequestTarget, headers: HeaderMap, body: 
 /// The change that a `PUT` requests in `snapshot`.
 pub fn plan(name: &str, body: &[u8], snapshot: &StateSnapshot) -> Result<ChangeSync, Failure> {
     let (mut settings, secret) = parse(body)?;
+    refuse_misspelled(spelling::of_selection(settings.filter.as_deref()))?;
     let topic = TopicName::parse(&settings.database)?;
     if !settings.paused || !snapshot.jobs().contains_key(name) {
         databases::find(snapshot, &topic)?;

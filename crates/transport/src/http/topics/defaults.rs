@@ -8,6 +8,7 @@ use banyan_api::defaults::{self as api, DefaultsList, SubtreeDefaults};
 use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
 use banyan_core::command::{Defaults, SetDefaults};
+use banyan_service::definitions::spelling;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -15,6 +16,7 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
+use crate::request::refuse_misspelled;
 
 pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
     consistency::respond(&http, &target, |snapshot| {
@@ -53,7 +55,9 @@ pub(in crate::http) async fn plan(
     let expiry_s = request.expiry_s.map(NonZeroU32::try_from).transpose();
     let expiry_s = expiry_s.map_err(|_| Failure::body("expiry_s: write 1 or more, or null for values that stay."))?;
     target.query()?;
-    change_of(http, target, Some(Defaults { expiry_s }))
+    let change = change_of(http, target, Some(Defaults { expiry_s }))?;
+    refuse_misspelled(spelling::of_root(change.topic.as_str()))?;
+    Ok(change)
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {

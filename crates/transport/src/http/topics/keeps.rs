@@ -11,6 +11,7 @@ use banyan_core::limits::KEEP_SKIPS_MAX;
 use banyan_core::security::{Placeholder, is_name, meet};
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_service::definitions::spelling;
 use banyan_service::read::reader::Consistency;
 use banyan_service::write::keeps::describe;
 use banyan_service::write::keeps::leftovers::{self, Search};
@@ -20,6 +21,7 @@ use crate::http::extract::consistency;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::refuse_misspelled;
 
 /// The leftovers that the answer to a change names, and those that one request deletes.
 const NAMED_MAX: usize = 10;
@@ -65,7 +67,9 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<Keep
 
 /// The rule that a `PUT` requests.
 pub(in crate::http) async fn plan(http: &Caller, body: JsonBody<KeepSettings>) -> Result<KeepRule, Failure> {
-    parse(http, &body.read_with_advice(r#"{"filter":"tele/#"}"#).await?)
+    let rule = parse(http, &body.read_with_advice(r#"{"filter":"tele/#"}"#).await?)?;
+    refuse_misspelled(spelling::of_keep_rule(&rule))?;
+    Ok(rule)
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {

@@ -7,6 +7,7 @@ use banyan_api::problem::ProblemKind;
 use banyan_api::quota::{self as api, Quotas, SubtreeQuota};
 use banyan_core::command::{Quota, SetQuota};
 use banyan_core::keyspace::quota::QuotaRow;
+use banyan_service::definitions::spelling;
 
 use crate::http::access::Caller;
 use crate::http::extract::consistency;
@@ -14,6 +15,7 @@ use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::message::refuse_reserved;
+use crate::request::refuse_misspelled;
 
 pub(crate) async fn list(http: Caller, target: RequestTarget) -> Answer {
     consistency::respond(&http, &target, |snapshot| {
@@ -46,7 +48,9 @@ pub(in crate::http) async fn plan(
 ) -> Result<SetQuota, Failure> {
     let api::Quota { bytes, topics } = body.read_with_advice(r#"{"bytes":BYTES,"topics":COUNT}"#).await?;
     target.query()?;
-    change_of(http, target, Some(Quota { bytes, topics }))
+    let change = change_of(http, target, Some(Quota { bytes, topics }))?;
+    refuse_misspelled(spelling::of_root(change.topic.as_str()))?;
+    Ok(change)
 }
 
 pub(crate) async fn delete(http: Caller, target: RequestTarget) -> Answer {

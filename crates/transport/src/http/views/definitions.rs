@@ -13,6 +13,7 @@ use banyan_core::state::{Outcome, StateSnapshot};
 use banyan_index::{Definition, InvalidDefinition};
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
+use banyan_service::definitions::spelling;
 use banyan_views::ViewError;
 use bytes::Bytes;
 
@@ -22,6 +23,7 @@ use crate::http::extract::conditions::{Form, entity_tag};
 use crate::http::extract::target::RequestTarget;
 use crate::http::extract::{body, conditions, consistency};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::refuse_misspelled;
 
 pub(in crate::http) async fn list(http: Caller, target: RequestTarget) -> Answer {
     Ok(Json(read_all(&http, &target).await?).into_response())
@@ -103,6 +105,7 @@ pub(in crate::http) async fn plan(http: &Caller, body: Bytes, state: &StateSnaps
 
 async fn parse(http: &Caller, body: Bytes) -> Result<Definition, Failure> {
     let definition = blocking::compute(move || Definition::parse(&body)).await?;
+    refuse_misspelled(spelling::of_selection(Some(definition.filter.as_str())))?;
     if definition.filter.is_reserved() {
         let checked = http.service.ordinary_roots().check(definition.filter.as_str());
         checked.map_err(|reserved| InvalidDefinition::new("filter", reserved))?;
