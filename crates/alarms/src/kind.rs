@@ -4,9 +4,10 @@ use strum::{VariantArray, VariantNames};
 
 use self::AlarmKind::{
     AlertBehind, ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
-    InsecurePeers, Lagging, LinkDisplaced, LinkLoop, LoginService, MembersDiffer, MessagesDropped, NetworkSlow,
-    NoQuorum, NotKept, OtherCluster, PausedByRestore, Repaired, RunningOut, SettingsDiffer, SinkBehind, SinkGap,
-    SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesRefused,
+    InsecurePeers, Lagging, LinkDisplaced, LinkLoop, LoginService, MembersDiffer, MessagesDropped, Misspelled,
+    NetworkSlow, NoQuorum, NotKept, OtherCluster, PausedByRestore, Repaired, RulesUnenforced, RunningOut,
+    SettingsDiffer, SinkBehind, SinkGap, SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable,
+    ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -43,6 +44,10 @@ pub enum AlarmKind {
     MembersDiffer,
     /// The cluster has rules for clients, and a node accepts any other node.
     InsecurePeers,
+    /// The cluster has users, and no administrator has chosen whether their rules apply.
+    RulesUnenforced,
+    /// A stored access rule or definition has a filter or topic that cannot work.
+    Misspelled,
     /// A node has another value than most members for a setting that must be equal.
     SettingsDiffer,
     /// A call of an issuer's login service has failed in the last minute.
@@ -169,6 +174,14 @@ impl AlarmKind {
             InsecurePeers => {
                 "The cluster has users and rules, but the node accepts other nodes without certificates: any program \
                  that reaches its peer port can read and write everything."
+            }
+            RulesUnenforced => {
+                "The cluster has users and access rules, but only observes them: every client can read and write all topics. Without an \
+                 administrator, every client can also take backups and change definitions."
+            }
+            Misspelled => {
+                "A stored access rule or definition has a filter in the notation of another system, such as plant/*/limits, and \
+                 matches only topics with exactly that spelling. Such a deny rule protects nothing."
             }
             SettingsDiffer => {
                 "A setting that must be equal on all nodes has another value on this one. Until that ends, the leader applies \
@@ -319,6 +332,15 @@ impl AlarmKind {
             InsecurePeers => {
                 "Set peer_certificate, peer_key and peer_ca on all nodes instead of insecure_peers (docs/operate/listeners.md, \
                  Between nodes). Until then only the nodes should reach this port."
+            }
+            RulesUnenforced => {
+                "See banyanctl security refusals. If it lists no client that must work, run banyanctl security enforce; otherwise run \
+                 banyanctl security observe until you have given them credentials. If the cluster has no administrator, create one: \
+                 banyanctl user set admin --role admin --ask-password. That enforces the rules, unless you have chosen observe."
+            }
+            Misspelled => {
+                "banyanctl role list, token list, and the command that shows the definition print the right spelling. Correct or \
+                 delete it; the alarm then clears by itself."
             }
             SettingsDiffer => {
                 "Give every node the same value, and restart those that you have changed; the notice then clears by itself."

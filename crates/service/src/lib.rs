@@ -339,6 +339,7 @@ impl Service {
         tasks.spawn("job placement", Arc::clone(scheduler).keep_spreading());
         tasks.spawn("alerts", Arc::clone(&parts.alerts).keep_running());
         tasks.spawn("alarms of drops", health::accounting::keep_watching(layers.clone()));
+        tasks.spawn("alarms of rules", definitions::alarms::keep_watching(layers.clone()));
         tasks.spawn("alarms of jobs", Arc::clone(scheduler).keep_watching());
         tasks.spawn(
             "counts of sinks",

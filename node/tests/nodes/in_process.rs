@@ -35,6 +35,7 @@ pub(crate) struct Node {
     runtime: Runtime,
     /// Made at the first request: a node may have no HTTP listener.
     endpoint: OnceLock<Endpoint>,
+    settings: Settings,
     _data: TempDir,
     _peer_ports: Arc<[ReservedPort]>,
 }
@@ -112,12 +113,13 @@ impl Node {
         change(&mut settings);
         let runtime = Runtime::new().expect("a runtime");
         let server = runtime
-            .block_on(Server::start(settings, components))
+            .block_on(Server::start(settings.clone(), components))
             .expect("the node starts");
         Self {
             server: Some(server),
             runtime,
             endpoint: OnceLock::new(),
+            settings,
             _data: data,
             _peer_ports: Arc::clone(ports),
         }
@@ -159,6 +161,19 @@ impl Node {
         if let Some(server) = self.server.take() {
             self.runtime.block_on(server.stop());
         }
+    }
+
+    /// Stops it, and starts it on the same data with changed settings. Its listeners get new ports.
+    pub fn restart_with(&mut self, change: impl FnOnce(&mut Settings)) {
+        self.stop();
+        change(&mut self.settings);
+        self.runtime = Runtime::new().expect("a runtime");
+        let started = self
+            .runtime
+            .block_on(Server::start(self.settings.clone(), components()));
+        self.server = Some(started.expect("the node starts"));
+        self.endpoint = OnceLock::new();
+        self.wait_until_ready();
     }
 
     /// Starts a clean shutdown and returns at once.

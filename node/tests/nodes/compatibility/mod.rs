@@ -15,12 +15,14 @@
 //! | [`backups`] | reads the snapshots, exports and dumps |
 //! | [`definitions`] | the behaviour of the sinks, policies and jobs that a released program has stored |
 //! | [`meanings`] | the same from archives; `apply` and `dump` |
+//! | [`access`] | the mode and the rules of the previous level, after the raise |
 //! | [`levels`], [`mixed`] | clusters in which one node supports only the previous level |
 //! | [`rolling`], [`views`] | an upgrade from the previous version, node by node |
 //! | [`neighbours`] | nodes that are too old to run beside today's |
 //! | [`scripts`] | everyday commands, compared with the programs of the previous version |
 //! | [`shell`], [`situations`] | run their lines, and prepare the cluster for them |
 
+mod access;
 mod archives;
 mod backups;
 mod clusters;
