@@ -194,11 +194,9 @@ impl HttpClient {
             },
         };
         let mut headers = headers.to_vec();
-        let token = self
-            .login
-            .token()
-            .filter(|_| headers.iter().all(|(name, _)| *name != AUTHORIZATION));
-        headers.extend(token.map(|token| (AUTHORIZATION, format!("Bearer {token}"))));
+        if headers.iter().all(|(name, _)| *name != AUTHORIZATION) {
+            headers.extend(self.login.authorization().map(|value| (AUTHORIZATION, value)));
+        }
         let request = http_message::request(method, target, &headers, body);
         let response = match timeout_at(until, connection.exchange(&request)).await {
             Ok(Ok(response)) => response,

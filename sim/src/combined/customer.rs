@@ -30,14 +30,11 @@ pub(super) struct Customer {
 /// Creates the administrator, and enforces the rules.
 pub(super) async fn enforce_rules(world: &World) {
     let mut operator = world.operator("security");
-    // The token comes before the role, so the administrator needs no password, whose hash would cost more than the run.
-    operator
-        .insist("PUT", "/v1/security/users/admin", &json!({ "roles": [] }))
-        .await;
-    log_in(&mut operator, "admin", &world.admin).await;
-    let admin = json!({ "roles": ["admin"], "certificate": true });
+    let admin = world.admin.become_administrator();
     operator.insist("PUT", "/v1/security/users/admin", &admin).await;
+    log_in(&mut operator, "admin", &world.admin).await;
     operator.insist("PUT", RESTRICTED, &json!({ "rules": [] })).await;
+    // Below the highest feature level, the first administrator does not do that.
     operator
         .insist("PUT", "/v1/security", &json!({ "mode": "enforce" }))
         .await;
@@ -75,12 +72,11 @@ impl Customer {
         let mut operator = world.operator(self.name);
         let root = if self.is_tenant { "%{tenant}" } else { self.name };
         for (kind, in_common, login) in [
-            ("backend", "read,write", &self.backend),
+            ("backend", "read,write,join", &self.backend),
             ("device", "write", &self.device),
         ] {
             let name = format!("{kind}-{}", self.name);
-            let role =
-                json!({ "rules": [format!("allow read,write {root}/#"), format!("allow {in_common} {COMMON}/#")] });
+            let role = json!({ "rules": [format!("allow read,write,join {root}/#"), format!("allow {in_common} {COMMON}/#")] });
             operator
                 .insist("PUT", &format!("/v1/security/roles/{name}"), &role)
                 .await;

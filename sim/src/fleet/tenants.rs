@@ -18,6 +18,7 @@ pub(super) async fn set_up(fleet: &Fleet) -> Vec<Option<String>> {
             .await
     };
     let token_of = |user: &str| json!({ "user": user, "rules": ["allow admin"] });
+    ask("PUT", "/users/admin", fleet.admin.become_administrator()).await;
     let mut tokens = Vec::new();
     for tenant in fleet.tenants {
         ask(
@@ -32,10 +33,9 @@ pub(super) async fn set_up(fleet: &Fleet) -> Vec<Option<String>> {
     ask(
         "PUT",
         "/roles/everyone",
-        json!({ "rules": ["allow read,write #", "allow monitor"] }),
+        json!({ "rules": ["allow read,write,join #", "allow monitor"] }),
     )
     .await;
-    ask("PUT", "/users/admin", json!({ "roles": ["admin"] })).await;
     let token = ask("POST", "/tokens", token_of("admin")).await;
     let text = |name: &str| token[name].as_str().unwrap_or_default().to_owned();
     fleet.admin.set(Credentials {
@@ -46,12 +46,6 @@ pub(super) async fn set_up(fleet: &Fleet) -> Vec<Option<String>> {
             token: Some(text("id")),
         },
     });
-    ask(
-        "PUT",
-        "/users/admin",
-        json!({ "roles": ["admin"], "password": "admin" }),
-    )
-    .await;
     ask("PUT", "", json!({ "mode": "enforce" })).await;
     tokens
 }

@@ -27,7 +27,7 @@ const TOPICS: &[&str] = &[
 const INDEXES_MAX: usize = 1_000;
 
 /// Client and topic of a question, and for each action whether it is permitted.
-type Decisions = BTreeMap<(Option<Principal>, &'static str), [bool; 4]>;
+type Decisions = BTreeMap<(Option<Principal>, &'static str), [bool; Action::ALL.len()]>;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -93,7 +93,7 @@ impl Invariant for SameDecisions {
                         invariant: ID,
                         at: finished.at,
                         message: format!(
-                            "by the rules of revision {revision}, node {node} permits {who} to read, put, delete, event {topic}: \
+                            "by the rules of revision {revision}, node {node} permits {who} to read, put, delete, event, join {topic}: \
                              {decided:?}, but the rules say {expected:?}"
                         ),
                     });

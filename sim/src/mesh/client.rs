@@ -29,6 +29,8 @@ pub(super) struct Client<'a> {
     pub(super) node: u64,
     /// Replaces the administrator's token.
     pub(super) limited_token: Option<String>,
+    /// Used until the administrator has a token.
+    pub(super) login: Login,
     connections: BTreeMap<u64, HttpClient>,
     body_count: u64,
 }
@@ -43,6 +45,7 @@ impl<'a> Client<'a> {
             cluster,
             node: 0,
             limited_token: None,
+            login: Login::default(),
             connections: BTreeMap::new(),
             body_count: 0,
         };
@@ -77,7 +80,7 @@ impl<'a> Client<'a> {
         headers.extend((!body.is_null()).then(|| ("content-type", "application/json".to_owned())));
         let http = self.connections.entry(node).or_insert_with(|| {
             let net = SimNet::new(Arc::clone(&mesh.wire));
-            HttpClient::new(Arc::new(net), &http_address(node), &Login::default())
+            HttpClient::new(Arc::new(net), &http_address(node), &self.login)
         });
         match http.request(method, target, &headers, body, TIMEOUT).await {
             Some((200..=299, answer)) => return Some(answer),

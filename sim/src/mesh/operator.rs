@@ -16,11 +16,10 @@ const FIRST_CHECKPOINT: &str = "_local/first";
 
 /// Enforces the rules in the client's cluster, and creates its databases.
 pub(super) async fn set_up(mut client: Client<'_>) {
-    // The token comes before the role, so the administrator needs no password, whose hash would cost more than the run.
-    let token = add_user(&mut client, "admin", &[]).await;
-    client.mesh.tokens[client.cluster].get_or_init(|| token);
-    let admin = json!({ "roles": ["admin"], "certificate": true });
+    let admin = client.login.become_administrator();
     client.retry("PUT", "/v1/security/users/admin", &admin).await;
+    let token = add_user(&mut client, "admin", &["admin"]).await;
+    client.mesh.tokens[client.cluster].get_or_init(|| token);
     client.retry("PUT", "/v1/security", &json!({ "mode": "enforce" })).await;
     for database in [DATABASE, UNLINKED] {
         client

@@ -357,7 +357,10 @@ impl Replay {
 
     /// Applies a change of users, roles, tokens or the mode.
     pub(super) fn change_rules(&mut self, change: &ChangeSecurity) {
-        if let Some(rules) = self.current_rules().changed(change, self.revision + 1) {
+        if let Some(rules) = self
+            .current_rules()
+            .changed(change, self.revision + 1, self.feature_level)
+        {
             self.revision += 1;
             self.rules.push((self.revision, rules));
         }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_core::command::{ChangeSecurity, Condition, SecurityChange, TenantChange};
+use banyan_core::feature::{ENFORCES_BY_DEFAULT, FeatureLevel, HAS_EXPLICIT_RULES};
 use banyan_core::security::{Bounds, Credential, Mode, Rule, password_series};
 
 use super::filter::matches;
@@ -24,6 +25,8 @@ pub struct Principal {
 pub struct Rules {
     /// Whether the rules apply.
     pub is_enforced: bool,
+    /// Whether the mode is not `open`.
+    is_chosen: bool,
     revoked: u64,
     revision: u64,
     users: BTreeMap<String, User>,
@@ -87,7 +90,7 @@ impl Rules {
         self.revoked
     }
 
-    /// Whether a client may do `action` (`read`, `put`, `delete` or `event`) with `topic`. `who` is `None` without
+    /// Whether a client may do `action` (`read`, `put`, `delete`, `event` or `join`) with `topic`. `who` is `None` without
     /// credentials.
     #[must_use]
     pub fn permit(&self, who: Option<&Principal>, client_id: &str, action: &str, topic: &str) -> bool {
@@ -189,7 +192,7 @@ impl Rules {
     }
 
     /// Applies a change that would take `revision`. Returns `None` if it is refused, because then it takes none.
-    pub(crate) fn changed(&self, request: &ChangeSecurity, revision: u64) -> Option<Self> {
+    pub(crate) fn changed(&self, request: &ChangeSecurity, revision: u64, level: FeatureLevel) -> Option<Self> {
         let (mut next, change) = (self.clone(), &request.change);
         if self.revision == 0 {
             next.roles.entry("everyone".to_owned()).or_default();
@@ -219,15 +222,23 @@ impl Rules {
             Condition::Absent => current.is_none(),
             Condition::Present => current.is_some(),
         };
-        let revokes = next.take(change, revision).filter(|_| is_met)?;
+        let revokes = next.take(change, revision, level).filter(|_| is_met)?;
         let revokes = revokes || next.ends_logins_of(self);
         let has_moved = |name: &String| {
             let users = self.users.get(name).zip(next.users.get(name));
             users.is_some_and(|(was, is)| was.tenant.is_some() && was.tenant != is.tenant)
         };
         next.tokens.retain(|_, token| !has_moved(&token.user));
-        let (was, is) = (self.is_enforced, next.is_enforced);
         let had_administrator = self.has_administrator();
+        let is_account = matches!(change, SecurityChange::PutUser { .. } | SecurityChange::PutRole { .. });
+        if level >= ENFORCES_BY_DEFAULT && is_account && !had_administrator {
+            if !next.has_administrator() {
+                return None;
+            }
+            next.is_enforced = !next.is_chosen;
+            next.is_chosen = true;
+        }
+        let (was, is) = (self.is_enforced, next.is_enforced);
         if (is || had_administrator) && !next.has_administrator() {
             return None;
         }
@@ -263,10 +274,11 @@ impl Rules {
     }
 
     /// Makes the change itself. Returns whether it takes rights away; `None` if it is refused.
-    fn take(&mut self, change: &SecurityChange, revision: u64) -> Option<bool> {
+    fn take(&mut self, change: &SecurityChange, revision: u64, level: FeatureLevel) -> Option<bool> {
         match change {
             SecurityChange::SetMode(mode) => {
                 self.is_enforced = *mode == Mode::Enforce;
+                self.is_chosen = *mode != Mode::Open;
                 Some(false)
             }
             SecurityChange::PutUser {
@@ -313,7 +325,7 @@ impl Rules {
                 Some(true)
             }
             SecurityChange::PutRole { name, rules, .. } => {
-                let rules = texts(rules);
+                let rules = texts(rules, level);
                 let denies = |rule: &&String| rule.starts_with("deny");
                 let cluster = |rule: &&String| ["operate", "mint", "admin"].iter().any(|right| names(rule, right));
                 if **name == *"admin"
@@ -343,7 +355,7 @@ impl Rules {
                 let token = Token {
                     user: token.user.to_string(),
                     parent: token.parent.as_deref().map(str::to_owned),
-                    rules: texts(&token.rules),
+                    rules: texts(&token.rules, level),
                     client_ids: token.bounds.client_ids.clone().unwrap_or_default(),
                     revision,
                 };
@@ -365,8 +377,13 @@ impl Rules {
     }
 }
 
-fn texts(rules: &[Rule]) -> Vec<String> {
-    rules.iter().map(ToString::to_string).collect()
+/// Below the level with `allow join`, every reader may join, and the raise writes that into its rules.
+fn texts(rules: &[Rule], level: FeatureLevel) -> Vec<String> {
+    let text = |rule: &Rule| match level < HAS_EXPLICIT_RULES {
+        true => rule.to_string().replace("allow read", "allow read,join"),
+        false => rule.to_string(),
+    };
+    rules.iter().map(text).collect()
 }
 
 /// Whether the second word of `rule` contains `action`.
@@ -384,7 +401,7 @@ fn is_allowed<'a>(rules: &[&str], value: impl Fn(&str) -> Option<&'a str>, actio
     let is_match = |rule: &&&str| {
         let Some(filter) = rule.splitn(3, ' ').nth(2) else {
             let monitors = names(rule, "monitor") || names(rule, "operate");
-            return monitors && action == "read" && matches("$SYS/#", topic);
+            return monitors && matches!(action, "read" | "join") && matches("$SYS/#", topic);
         };
         let filled = || filled(filter, &value, rule.starts_with("deny"));
         names(rule, action) && filled().is_some_and(|filter| matches(&filter, topic))

@@ -20,6 +20,11 @@ const DEVICES_PER_CITY: u32 = 10;
 /// Creates the administrator and the customer, and enforces the rules. Returns the revision of the customer's role.
 pub(super) async fn set_up(clients: &Clients) -> u64 {
     let mut random = stream(clients.seed, "setup");
+    let (request, admin) = (
+        ("PUT", "/v1/security/users/admin"),
+        clients.admin.become_administrator(),
+    );
+    clients.repeat(request, &[], &admin, &mut random).await;
     let role_revision = set_rights(clients, 0, None, &mut random).await;
     let mut ask = async |method, path: &str, body: Value| {
         let target = format!("/v1/security{path}");
@@ -40,12 +45,6 @@ pub(super) async fn set_up(clients: &Clients) -> u64 {
             },
         });
     }
-    ask(
-        "PUT",
-        "/users/admin",
-        json!({ "roles": ["admin"], "password": "admin" }),
-    )
-    .await;
     ask("PUT", "", json!({ "mode": "enforce" })).await;
     role_revision
 }

@@ -19,8 +19,6 @@ use crate::client::{Credentials, Login};
 use crate::history::{RuleChange, Time};
 use crate::model::Principal;
 
-/// `Authorization` of the administrator before it has a token: name and password are `admin`.
-const PASSWORD: &str = "Basic YWRtaW46YWRtaW4=";
 /// Time limit for a change: some wait up to 2 s until all members have applied them.
 const TIMEOUT: Duration = Duration::from_millis(2_500);
 /// Pause before a request is repeated.
@@ -100,12 +98,8 @@ impl StewardClient {
         while !self.context.stop.requests.is_cancelled() {
             let node = self.any_node(0.1)?;
             let mut http = HttpClient::new(Arc::clone(&self.context.net), &node.http, &self.login);
-            let password = match self.login.token() {
-                Some(_) => Vec::new(),
-                None => vec![("authorization", PASSWORD.to_owned())],
-            };
             let target = format!("/v1/security{path}");
-            let answer = http.request(method, &target, &password, &body, TIMEOUT);
+            let answer = http.request(method, &target, &[], &body, TIMEOUT);
             match answer.await {
                 // A former attempt has deleted it.
                 Some((404, _)) if method == "DELETE" => return Some(Value::Null),
@@ -145,14 +139,16 @@ impl StewardClient {
 
     async fn set_up(&mut self) -> Option<()> {
         self.pause().await.then_some(())?;
-        let admin = json!({ "roles": ["admin"], "password": "admin" });
+        let admin = self.login.become_administrator();
+        // The other clients are at work already, and get their tokens one after the other.
+        self.ask("PUT", "", json!({ "mode": "observe" })).await?;
         self.ask("PUT", "/users/admin", admin).await?;
         let (all, own) = (["allow admin".to_owned()], self.login.clone());
         self.make_token("admin", &all, &own).await?;
         let work = match self.behaviour.others_are_administrators {
             true => json!({ "roles": ["admin"] }),
             false => {
-                self.ask("PUT", "/roles/work", json!({ "rules": ["allow read,write #"] }))
+                self.ask("PUT", "/roles/work", json!({ "rules": ["allow read,write,join #"] }))
                     .await?;
                 json!({ "roles": ["work"] })
             }
@@ -231,7 +227,7 @@ impl StewardClient {
 
     async fn set_token(&mut self, guest: u32) -> Option<()> {
         let rules = match self.rng.random_range(0..3) {
-            0 => vec!["allow read,write #".to_owned(), "deny put cold/0/#".to_owned()],
+            0 => vec!["allow read,write,join #".to_owned(), "deny put cold/0/#".to_owned()],
             _ => vec!["allow admin".to_owned()],
         };
         let login = self.context.keys.of(guest);
@@ -266,7 +262,8 @@ impl StewardClient {
             10 => "deny put,delete",
             1 => "deny write",
             2 | 3 => "allow write",
-            4 | 5 => "allow read,write",
+            4 | 5 => "allow read,write,join",
+            6 | 7 => "allow read,join",
             _ => "allow read",
         };
         format!("{rule} {filter}")

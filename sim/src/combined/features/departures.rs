@@ -45,7 +45,7 @@ impl Feature for Departures {
     fn run<'a>(&'a self, world: &'a World) -> LocalBoxFuture<'a, ()> {
         Box::pin(async {
             let mut operator = world.operator("departures");
-            let role = json!({ "rules": [format!("allow read,write {ROOT}/%{{tenant}}/#")] });
+            let role = json!({ "rules": [format!("allow read,write,join {ROOT}/%{{tenant}}/#")] });
             operator.insist("PUT", "/v1/security/roles/guest", &role).await;
             let history = json!({ "filter": format!("{ROOT}/#"), "keep_changes": 1_000 });
             operator.insist("PUT", "/v1/histories/guests", &history).await;

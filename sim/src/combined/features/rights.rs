@@ -80,7 +80,7 @@ impl Feature for Rights {
         {
             if let (Operation::Security(change), Outcome::SecurityChanged { revision, .. }) =
                 (&command.operation, outcome)
-                && let Some(changed) = rules.changed(change, *revision)
+                && let Some(changed) = rules.changed(change, *revision, journal.state().feature_level())
             {
                 self.versions.borrow_mut().insert(*revision, changed.clone());
                 rules = changed;
