@@ -71,7 +71,8 @@ export function hasRight(right) {
   const { me } = link
   if (!me) return false
   if (right !== 'read') return me.rights?.includes(right) ?? false
-  return hasRight('admin') || (permitReading(me.rules) && (!me.token_rules || permitReading(me.token_rules)))
+  if (me.mode !== 'enforce' || hasRight('admin')) return true
+  return permitReading(me.rules) && (!me.token_rules || permitReading(me.token_rules))
 }
 
 /** @type {(response: Response) => boolean} */

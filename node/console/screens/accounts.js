@@ -16,7 +16,7 @@ import { badge, button, copyText, empty, notify, WRITES } from '../ui/widgets.js
 
 const CREATE = { ...WRITES, class: 'primary', 'data-needs': 'admin' }
 const LIMIT = { type: 'number', min: 1, placeholder: 'no limit' }
-const RULES_HINT = 'One on each line, such as “allow read,write plant/#”, “deny put plant/+/limits” or “allow monitor”.'
+const RULES_HINT = 'One on each line, such as “allow read,write plant/#”, “allow join jobs/#” or “deny put plant/+/limits”.'
 /** The most users that a node returns at a time. */
 const USERS_PER_REQUEST = 1000
 /** After a search, changes by others are ignored for this long for each request that the search took; ms. */
@@ -185,10 +185,14 @@ function editUser(user) {
     limitFields(user),
     field('Attributes', 'attributes', attributes, { rows: 2, hint: 'One NAME=VALUE on each line, for %{NAME} in rules.' }),
   ]
+  const first =
+    'The first user must be an administrator. From then on, clients need credentials, and those without are disconnected. ' +
+    'To let them continue, set the mode to observe first.'
   const fields = [
+    link.me?.mode === 'open' && h('p', 'note warn', first),
     field('Name', 'name', user?.name, { required: true, readonly: Boolean(user) }),
     field('Password', 'password', '', { type: 'password', autocomplete: 'new-password', hint }),
-    field('Roles', 'roles', user?.roles.join(', '), { hint: 'Separated by commas. The role admin permits everything.' }),
+    field('Roles', 'roles', link.me?.mode === 'open' ? 'admin' : user?.roles.join(', '), { hint: 'Separated by commas. The role admin permits everything.' }),
     field('Tenant', 'tenant', user?.tenant, {
       placeholder: 'none',
       hint: 'Its users have their own client identifiers and groups.',

@@ -12,11 +12,11 @@ import { reportChange, roles, tokens, users } from './accounts.js'
 import { quotas } from './quotas.js'
 
 const MODES = {
-  open: 'No rules apply: every client may read and write everything. Users, roles and tokens can be prepared.',
-  observe: 'Nothing is refused yet, but Refusals lists what the rules would refuse. Leave it on for a day.',
+  open: 'There are no users, so every client may do everything. The first administrator sets the mode to enforce.',
+  observe: 'Every client may read and write all topics. Refusals lists what the rules would refuse. Leave it on for a day.',
   enforce: 'The rules apply. Clients without valid credentials have only the rights of the role everyone.',
 }
-const ACTIONS = { read: 'read', put: 'write a value to', delete: 'delete', event: 'publish an event to' }
+const ACTIONS = { read: 'read', put: 'write a value to', delete: 'delete', event: 'publish an event to', join: 'join a group of' }
 
 /** @type {OpenScreen} */
 export function open(root, { path, query }, signal) {
@@ -40,8 +40,9 @@ export function open(root, { path, query }, signal) {
 
 /** @param {Api['SecurityStatus']} status */
 function modesOf(status) {
-  const cards = Object.entries(MODES).map(([mode, effect]) => {
-    const isCurrent = mode === status.mode
+  const modes = Object.entries(MODES).filter(([mode]) => mode !== 'open' || status.users === 0)
+  const cards = modes.map(([mode, effect]) => {
+    const isCurrent = mode === status.mode && !status.provisional
     const action = isCurrent
       ? badge(mode === 'enforce' ? 'good' : 'warn', 'current mode')
       : button(`Set ${mode}…`, () => setMode(mode, effect), WRITES)
@@ -55,13 +56,14 @@ function modesOf(status) {
   const counts = facts([
     [
       'Administrators',
-      status.administrators.join(', ') || 'None yet. Create a user with the role admin before you enforce the rules.',
+      status.administrators.join(', ') || 'None yet. Create a user with the role admin and a password.',
     ],
     ['Users', format.number(status.users)],
     ['Roles', format.number(status.roles)],
     ['Tokens', format.number(status.tokens)],
   ])
-  return [h('div', 'charts', cards), h('div', 'card', counts)]
+  const unchosen = 'No mode has been chosen, so every client may read and write all topics. Choose one.'
+  return [status.provisional && h('p', 'note warn', unchosen), h('div', 'charts', cards), h('div', 'card', counts)]
 }
 
 /** @type {(mode: string, effect: string) => Promise<void>} */

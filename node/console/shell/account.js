@@ -24,7 +24,7 @@ export function signIn() {
       h(
         'p',
         'muted',
-        'This cluster does not enforce its rules. Once it has an administrator, you need to sign in to manage security.',
+        'This cluster does not enforce its rules for topics. Once it has an administrator, you need to sign in to manage it.',
       ),
     field('User', 'user', '', { autocomplete: 'username' }),
     field('Password', 'password', '', { type: 'password', autocomplete: 'current-password' }),
@@ -65,7 +65,7 @@ export function showAccount() {
   const { me } = link
   if (!me?.user) return signIn()
   const details = facts([
-    ['Cluster rights', me.mode === 'enforce' ? me.rights?.join(', ') || 'none' : 'The rules are not enforced.'],
+    ['Cluster rights', me.rights?.join(', ') || 'none'],
     ['Sign-in ends', me.expires_at && format.relative(me.expires_at)],
     ['Rules', code(me.rules.join('\n') || 'none')],
     ['Token limited to', me.token_rules && !me.token_rules.includes('allow admin') && code(me.token_rules.join('\n'))],
