@@ -25,6 +25,8 @@ x-settings: &settings
   # The listed nodes create a cluster. Later, a node with an empty volume joins it, and an unlisted node leaves.
   BANYAN_NODES: banyan1:7400,banyan2:7400,banyan3:7400
   BANYAN_JOIN_SECRET: ${BANYAN_JOIN_SECRET:-only for trying it out}
+  # The web pages that may use the nodes: those of local development servers.
+  BANYAN_CORS_ORIGINS: http://localhost:*,http://127.0.0.1:*
   BANYAN_DRAIN_ON_STOP_S: "10"
   # There are no users yet, and this network is the containers' own: whoever reaches a port may do everything.
   BANYAN_ALLOW_ANONYMOUS: "true"

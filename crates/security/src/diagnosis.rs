@@ -25,6 +25,15 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
+    /// The explanation for the client.
+    #[must_use]
+    pub fn for_client(&self) -> String {
+        match self.error {
+            LoginError::Page => self.reason.clone(),
+            error => error.to_string(),
+        }
+    }
+
     pub(crate) fn of(login: &Login, error: LoginError, directory: &Directory, now_us: u64) -> Self {
         let credentials = &login.credentials;
         let mut user = claimed_user(login, directory);
@@ -66,10 +75,10 @@ impl Diagnosis {
         Self {
             error,
             user,
-            reason: if error == LoginError::Invalid {
-                reason
-            } else {
-                error.to_string()
+            reason: match (error, &login.page) {
+                (LoginError::Invalid, _) => reason,
+                (LoginError::Page, Some(page)) => page.to_string(),
+                _ => error.to_string(),
             },
             has_unknown_key: verdict.is_some_and(|verdict| verdict.result == Err(Cause::UnknownKey)),
         }

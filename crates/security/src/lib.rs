@@ -16,7 +16,7 @@
 //! | `password_hash`, `generated_password` | the slow hash, and the passwords that need none |
 //! | `new_password` | the hash of a new password, and whether the user has had it before |
 //! | `imported_hash`, `rehash` | the hashes of Mosquitto; the replacement of outdated hashes |
-//! | `rebinding` | the names under which browsers may reach an open node on loopback |
+//! | `page`, `rebinding` | web pages that must prove a user; the names under which browsers may reach a node |
 //! | [`recovery`] | a way in through the data directory |
 //! | `refusals` | what was refused in the last hour |
 //! | [`sign_in`] | tokens that a client gets in exchange for its credentials |
@@ -45,6 +45,7 @@ mod keyed_semaphore;
 mod login;
 pub mod login_service;
 mod new_password;
+mod page;
 mod password;
 mod password_cache;
 mod password_file;
@@ -70,12 +71,13 @@ pub use imported_hash::is_usable_hash;
 pub use jwt::{is_jwt, usable_keys, verify as verify_jwt};
 pub use login::{Admitted, Authenticator, AuthenticatorSettings, Cluster, Login, LoginError};
 pub use new_password::{NewPassword, Succession};
+pub use page::{UnlistedName, UnlistedPage};
 pub use password::Passwords;
 pub use password_cache::{PasswordCache, PasswordCacheCursor};
 pub use password_file::PasswordFile;
 pub use password_hash::{hash_now, hash_with_salt};
 pub use password_key::PasswordKey;
-pub use rebinding::OwnNames;
+pub use rebinding::{OwnNames, is_from_browser};
 pub use refusals::{Occurrence, Refusal, Refusals};
 pub use rules::Rules;
 pub use token::{TokenText, random_text};

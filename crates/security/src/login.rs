@@ -27,7 +27,7 @@ use crate::proof::{Means, Proved};
 use crate::rehash::RehashQueue;
 use crate::token::check_token;
 use crate::uses::Uses;
-use crate::{Credentials, Refusal, Rules, authorities};
+use crate::{Credentials, Refusal, Rules, UnlistedPage, authorities};
 
 /// A client that connects, or sends a request.
 #[derive(Debug, Clone)]
@@ -42,6 +42,8 @@ pub struct Login {
     pub certificate: Option<Arc<ClientCertificate>>,
     /// Whether the network between can read the credentials.
     pub is_exposed: bool,
+    /// The web page that it comes from, if the settings do not list that.
+    pub page: Option<Arc<UnlistedPage>>,
 }
 
 /// Why a client is not let in.
@@ -55,6 +57,9 @@ pub enum LoginError {
         "credentials are required: a user name with a password, a token, or the certificate of a user who may log in with one"
     )]
     Required,
+    /// It is an [`UnlistedPage`], and has proved no user.
+    #[error("the web page has sent no valid credentials, and is not listed in the setting cors_origins")]
+    Page,
     /// They are for other client identifiers.
     #[error("these credentials are not valid for this client identifier")]
     ClientId,
@@ -255,7 +260,7 @@ impl Authenticator {
         let diagnosis = Diagnosis::of(login, error, directory, self.rules.log_time_us());
         let is_wrong = !matches!(
             error,
-            LoginError::Required | LoginError::Suspended | LoginError::Unavailable
+            LoginError::Required | LoginError::Page | LoginError::Suspended | LoginError::Unavailable
         );
         self.failures.fetch_add(is_wrong.into(), Ordering::Relaxed);
         self.unknown_keys
@@ -355,6 +360,15 @@ impl Authenticator {
             Err(LoginError::Required) if self.admits_anonymous(login, directory) => Principal::Anonymous,
             Err(error) => return Err(self.refuse(login, error, directory)),
         };
+        // Wrong credentials are let in while no rules apply, and any page can make some up.
+        if !matches!(principal, Principal::User(_))
+            && login
+                .page
+                .as_ref()
+                .is_some_and(|page| !page.may_be_anonymous(directory))
+        {
+            return Err(self.refuse(login, LoginError::Page, directory));
+        }
         let access = Access::new(principal, login, &self.rules, self.settings.requires_credentials);
         access.observe_login();
         Ok(access)

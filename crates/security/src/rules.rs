@@ -108,9 +108,9 @@ impl Rules {
         &self.0.connect_debts
     }
 
-    /// Counts the refusal of a login.
+    /// Counts the refusal of a login, which has an effect in every mode.
     pub(crate) fn refuse(&self, refusal: Refusal) {
-        self.refuse_client(refusal, None);
+        self.refusals().record(refusal, None, self.log_time_us(), true);
     }
 
     /// Counts the refusal of a client that has `credential`.

@@ -39,6 +39,7 @@ pub(crate) fn read(
 fn unknown(variable: String) -> Problem {
     let name = variable.trim_start_matches(PREFIX).to_lowercase();
     let message = match nearest(&name, keys::KEYS.iter().map(|key| key.name)).and_then(keys::find) {
+        _ if let Some(advice) = crate::removed::advice(&name) => advice,
         Some(key) => format!("unknown setting; did you mean `{}`?", key.variable()),
         None => "unknown setting; `banyan --help` lists all of them".to_owned(),
     };

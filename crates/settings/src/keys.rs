@@ -161,11 +161,9 @@ settings! {
         PASSWORD_CACHE_KEY_FILE = password_cache_key_file, text(None), example "/etc/banyan/password-cache.key",
             "File outside `data_dir` with at least 16 random characters. With this key, successful checks of chosen passwords are \
              stored, so logins after a restart of all nodes need no slow hash";
-        WEBSOCKET_ORIGINS = websocket_origins, list(&[]), example ["https://app.example.org"],
-            "Origins of web pages that may connect over WebSocket, as SCHEME://HOST[:PORT]; empty: any origin";
         CORS_ORIGINS = cors_origins, list(&[]), example ["https://app.example.org"],
-            "Origins of web pages that may read and write over HTTP (CORS), as SCHEME://HOST[:PORT], PORT * for any; \
-             empty: only the node's own";
+            "Origins of web pages that may use HTTP, and WebSocket without credentials, as SCHEME://HOST[:PORT], \
+             PORT * for any; empty: only the node's own";
         CONSOLE = console: bool, Kind::Switch { default: true }, example false,
             "Serve the web console at /console/; it has only the rights of its user";
     }
@@ -393,9 +391,7 @@ settings! {
         proxy_certificates: Option<ProxyCertificates>,
         /// Reverse proxies whose headers name the client.
         trusted_proxies: Vec<Network>,
-        /// Origins whose pages may connect over WebSocket. Empty: any.
-        websocket_origins: Vec<String>,
-        /// Origins whose pages may read and write over HTTP. Empty: only this node's own.
+        /// Origins whose pages may use HTTP, and WebSocket without credentials. Empty: only this node's own.
         cors_origins: Vec<PageOrigin>,
         /// The names in `plain_user_properties`.
         control_names: ControlNames,

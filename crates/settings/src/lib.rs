@@ -24,7 +24,7 @@
 //! | `memory` | defaults that follow `memory_bytes` |
 //! | [`address`] | `host:port`, and `id@host:port` |
 //! | `page_origin` | origins of web pages |
-//! | `nearest` | "did you mean" |
+//! | `nearest`, `removed` | "did you mean"; the replacements of former settings |
 
 pub mod address;
 mod environment;
@@ -40,6 +40,7 @@ mod nearest;
 pub mod node_list;
 mod page_origin;
 mod remotes;
+mod removed;
 mod validate;
 mod value;
 

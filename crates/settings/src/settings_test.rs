@@ -362,24 +362,11 @@ fn the_proxy_protocol_is_asked_for_by_kind() {
 }
 
 #[test]
-fn origins_are_written_as_browsers_send_them() {
-    let settings = settings("websocket_origins = [\"https://app.example.org\", \"http://localhost:3000\"]");
-    assert_eq!(
-        settings.websocket_origins,
-        ["https://app.example.org", "http://localhost:3000"]
+fn removed_settings_name_their_replacement() {
+    assert_says(
+        &refused("websocket_origins = [\"https://app.example.org\"]"),
+        &["websocket_origins", "cors_origins"],
     );
-    for wrong in [
-        "app.example.org",
-        "https://",
-        "https://app.example.org/",
-        "https://*.example.org",
-        "*",
-    ] {
-        assert_says(
-            &refused(&format!("websocket_origins = [\"{wrong}\"]")),
-            &[wrong, "without a path", "https://app.example.org"],
-        );
-    }
 }
 
 #[test]

@@ -222,6 +222,7 @@ impl LoneReplica {
             address: Ipv4Addr::LOCALHOST.into(),
             certificate: None,
             is_exposed: false,
+            page: None,
         };
         self.authenticator.admit_later(&login).await.expect("a valid token")
     }

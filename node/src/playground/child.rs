@@ -23,7 +23,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 const DISK_FREE_MIN: &str = "256 MiB";
 
 /// Origins whose pages may read and write: local development servers.
-const CORS_ORIGINS: &str = "http://localhost:*";
+const CORS_ORIGINS: &str = "http://localhost:*,http://127.0.0.1:*";
 
 /// The environment variable with tokio's number of worker threads.
 const TOKIO_WORKERS: &str = "TOKIO_WORKER_THREADS";

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Extension;
 use banyan_outbound::{JobParts, login_service, provider, run_jobs, sinks};
 use banyan_runtime::blocking;
 use banyan_runtime::tasks::Tasks;
@@ -73,9 +72,16 @@ pub(super) fn serve_clients(
         let settings = mqtt_settings.with_transport(ClientTransport::WebSocket);
         let (service, stop) = (service.clone(), stop.clone());
         let clients = clients.clone();
-        ServeMqtt::new(move |stream, peer| {
+        ServeMqtt::new(move |stream, peer, page| {
             let stream = stream.counted_by(&connections.websocket);
-            mqtt::serve_stream(stream, peer, service.clone(), settings.clone(), stop.clone(), &clients);
+            mqtt::serve_stream(
+                stream,
+                peer,
+                service.clone(),
+                settings.with_page(page),
+                stop.clone(),
+                &clients,
+            );
         })
     };
     let sink_targets = sinks::Outlets {
@@ -90,7 +96,7 @@ pub(super) fn serve_clients(
         packet_bytes_max: settings.packet_bytes_max,
         attachment_bytes_max: settings.attachment_bytes_max,
         mqtt: Some(serve_mqtt),
-        websocket_origins: settings.websocket_origins.clone().into(),
+        own_names: OwnNames::of(settings),
         trusted_proxies: settings.trusted_proxies.as_slice().into(),
         cors_origins: settings
             .cors_origins
@@ -125,14 +131,7 @@ pub(super) fn serve_clients(
         let serve = mqtt::serve(listener, service, settings, stop.clone());
         accepting.spawn("MQTT listener", clients.track_future(serve));
     }
-    // With TLS the browser compares the name with the certificate.
-    let on_loopback = routes.clone().layer(Extension(OwnNames::of(settings)));
-    for (listener, address) in listeners.http.into_iter().zip(&settings.http) {
-        let routes = if address.is_loopback() { &on_loopback } else { &routes };
-        let serve = http::serve(listener, routes.clone(), memory.clone(), stop.clone());
-        accepting.spawn("HTTP listener", clients.track_future(serve));
-    }
-    for listener in listeners.https {
+    for listener in listeners.http.into_iter().chain(listeners.https) {
         let serve = http::serve(listener, routes.clone(), memory.clone(), stop.clone());
         accepting.spawn("HTTP listener", clients.track_future(serve));
     }

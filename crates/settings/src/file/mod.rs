@@ -67,6 +67,9 @@ fn read_toml(file: &str, text: &str, values: &mut Values, problems: &mut Vec<Pro
 
 /// The error message for an unknown key.
 fn unknown(name: &str, value: &DeValue<'_>) -> String {
+    if let Some(advice) = crate::removed::advice(name) {
+        return advice;
+    }
     if let Some(key) = nearest(name, keys::KEYS.iter().map(|key| key.name)).and_then(keys::find) {
         return format!(
             "unknown key `{name}`; did you mean `{}`? For example: {}",

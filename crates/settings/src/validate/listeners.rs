@@ -224,25 +224,6 @@ impl Validation<'_> {
         })
     }
 
-    /// Origins in the format of browsers: anything else would never match.
-    pub(super) fn websocket_origins(&mut self) -> Vec<String> {
-        let origins = self.values.list(&keys::WEBSOCKET_ORIGINS).to_vec();
-        for origin in &origins {
-            let is_origin = origin
-                .split_once("://")
-                .is_some_and(|(scheme, host)| !scheme.is_empty() && !host.is_empty() && !host.contains(['/', '*']));
-            if !is_origin {
-                let message = format!(
-                    "`websocket_origins` lists `{origin}`; write scheme, host and port as browsers send them, without a path: \
-                     {}",
-                    keys::WEBSOCKET_ORIGINS.example
-                );
-                self.problem(&keys::WEBSOCKET_ORIGINS, message);
-            }
-        }
-        origins
-    }
-
     pub(super) fn cors_origins(&mut self) -> Vec<PageOrigin> {
         let mut origins = Vec::new();
         for text in self.values.list(&keys::CORS_ORIGINS) {

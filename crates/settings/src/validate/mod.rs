@@ -46,7 +46,6 @@ impl Validation<'_> {
         let proxy_protocol = self.proxy_protocol();
         let trusted_proxies = self.trusted_proxies();
         let proxy_certificates = self.proxy_certificates(&proxy_protocol, &trusted_proxies);
-        let websocket_origins = self.websocket_origins();
         let cors_origins = self.cors_origins();
         let control_names = self.control_names();
         let ordinary_roots = self.ordinary_roots();
@@ -81,7 +80,6 @@ impl Validation<'_> {
                     proxy_protocol,
                     proxy_certificates,
                     trusted_proxies,
-                    websocket_origins,
                     cors_origins,
                     control_names,
                     ordinary_roots,

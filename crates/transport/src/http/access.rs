@@ -26,10 +26,10 @@ use banyan_service::Consistency;
 use banyan_service::definitions::warnings;
 use futures_util::StreamExt;
 
+use super::Http;
 use super::extract::target::TargetSyntax;
 use super::respond::problem::{Answer, Failure};
 use super::routes::RouteState;
-use super::{Http, cors};
 use crate::request::audit::{Audit, CLUSTER_CHANGED, End, Route};
 pub(super) use crate::request::failure::sentence;
 use crate::request::{Requester, require_level, transaction};
@@ -302,12 +302,9 @@ pub(super) async fn authorize(
         },
         client_id: None,
         address: address_of(request.extensions()),
-        // Browsers show certificates also for pages of other origins.
-        certificate: match cors::is_own_page(request.headers()) {
-            true => peer.and_then(|peer| peer.certificate.clone()),
-            false => None,
-        },
+        certificate: peer.and_then(|peer| peer.certificate.clone()),
         is_exposed: peer.is_some_and(|peer| peer.is_exposed),
+        page: request.extensions().get().cloned(),
     };
     let access = admit(http, needs, &login).await?;
     if url_token.is_some() && !access.only_reads() {
@@ -433,6 +430,7 @@ async fn admit(http: &Http, needs: Needs, login: &Login) -> Result<Arc<Access>, 
         let kind = match error {
             LoginError::Invalid | LoginError::ClientId | LoginError::Suspended => ProblemKind::InvalidCredentials,
             LoginError::Required => ProblemKind::CredentialsRequired,
+            LoginError::Page => return Failure::new(ProblemKind::OriginNotAllowed, sentence(&diagnosis.for_client())),
             LoginError::TooManyAttempts => ProblemKind::TooManyRequests,
             LoginError::Unavailable => return Failure::unavailable(&error.to_string()),
         };

@@ -74,8 +74,8 @@ async fn apply(http: Http, mut request: Request, endpoint: Endpoint) -> Response
     let measured = Measured::begin(&http, &request);
     let remainder = Remainder::watch(&mut request);
     let is_couch = couch::serves(request.uri().path());
-    let (page, own_answer) = Page::judge(&http, &request);
-    if is_couch && page.may_use_cookies(request.headers()) {
+    let (page, own_answer) = Page::judge(&http, &mut request);
+    if is_couch && page.may_use_cookies() {
         couch::session::accept_cookie(request.headers_mut());
     }
     let mut response = match (own_answer, measured.context) {

@@ -70,6 +70,7 @@ use banyan_core::limits;
 use banyan_outbound::ServeCouch;
 use banyan_outbound::sinks::Outlets;
 use banyan_runtime::net::network::Network;
+use banyan_security::OwnNames;
 use banyan_security::sign_in::RecentSignIns;
 use banyan_service::Service;
 use banyan_settings::PageOrigin;
@@ -109,10 +110,10 @@ pub struct HttpSettings {
     pub message_streams_max: usize,
     /// Handles connections that begin as a WebSocket at `/mqtt`; `None` disables them.
     pub mqtt: Option<ServeMqtt>,
-    /// Origins of the pages that may open such a connection; empty: all origins.
-    pub websocket_origins: Arc<[String]>,
     /// Origins of pages that may read and write, in addition to pages served by this node.
     pub cors_origins: Arc<[PageOrigin]>,
+    /// The names under which browsers may reach this node.
+    pub own_names: OwnNames,
     /// Reverse proxies whose headers name the client.
     pub trusted_proxies: Arc<[Network]>,
     /// The page at `/console/`; `None` disables it.
@@ -134,8 +135,8 @@ impl Default for HttpSettings {
             feeds_max: 10_000,
             message_streams_max: 128,
             mqtt: None,
-            websocket_origins: Arc::default(),
             cors_origins: Arc::default(),
+            own_names: OwnNames::default(),
             trusted_proxies: Arc::default(),
             console: None,
             sink_targets: Outlets::default(),

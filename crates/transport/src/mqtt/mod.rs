@@ -45,6 +45,7 @@ use banyan_core::limits;
 use banyan_mqtt::connection::settings::ConnectionSettings;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_runtime::net::{BoxStream, Listener, Peer};
+use banyan_security::UnlistedPage;
 use banyan_service::Service;
 use banyan_service::clients::DeliverySettings;
 use banyan_service::cluster::drain::ClientTransport;
@@ -79,6 +80,8 @@ pub struct MqttSettings {
     refusals: Arc<RefusalLog>,
     /// The transport of the listener, which selects the address that clients are redirected to.
     pub transport: ClientTransport,
+    /// The web page that has opened the connection, if the settings do not list it.
+    page: Option<Arc<UnlistedPage>>,
     /// The setting `drain_will_delay_s`.
     will_grace_s: u16,
     /// The setting `ignore_forbidden_wills`.
@@ -95,6 +98,18 @@ impl MqttSettings {
             transport,
             ..self.clone()
         })
+    }
+
+    /// Returns the same settings for a WebSocket that `page` has opened.
+    #[must_use]
+    pub fn with_page(self: &Arc<Self>, page: Option<Arc<UnlistedPage>>) -> Arc<Self> {
+        match page {
+            Some(_) => Arc::new(Self {
+                page,
+                ..Self::clone(self)
+            }),
+            None => Arc::clone(self),
+        }
     }
 
     /// Selects the MQTT settings from the settings of the node.
@@ -133,6 +148,7 @@ impl MqttSettings {
             progress_permits: FairSemaphore::in_order(PROGRESS_PENDING_MAX),
             refusals: Arc::default(),
             transport: ClientTransport::Mqtt,
+            page: None,
             will_grace_s: settings.drain_will_delay_s,
             ignores_forbidden_wills: settings.ignore_forbidden_wills,
             delivery: DeliverySettings {

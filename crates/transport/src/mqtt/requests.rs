@@ -274,6 +274,7 @@ impl Task {
             address: self.peer.address.ip(),
             certificate: self.peer.certificate.clone(),
             is_exposed: self.peer.is_exposed,
+            page: self.settings.page.clone(),
         }
     }
 
@@ -293,16 +294,17 @@ impl Task {
                 self.close_without_connack("the user is far over the rate that its roles permit");
             }
             Decided::Refused(diagnosis) => {
+                let detail = diagnosis.for_client();
                 let (error, insight) = (diagnosis.error, self.insight());
                 (insight.user, insight.detail) = (diagnosis.user, Some(diagnosis.reason));
                 let reason = match error {
                     LoginError::Invalid => ReasonCode::BadUserNameOrPassword,
-                    LoginError::Required | LoginError::Suspended => ReasonCode::NotAuthorized,
+                    LoginError::Required | LoginError::Page | LoginError::Suspended => ReasonCode::NotAuthorized,
                     LoginError::ClientId => ReasonCode::ClientIdentifierNotValid,
                     LoginError::TooManyAttempts => ReasonCode::ConnectionRateExceeded,
                     LoginError::Unavailable => ReasonCode::ServerUnavailable,
                 };
-                self.refuse(reason, error.to_string());
+                self.refuse(reason, detail);
             }
         }
     }
@@ -318,6 +320,7 @@ impl Task {
             address: self.peer.address.ip(),
             certificate: None,
             is_exposed: self.peer.is_exposed,
+            page: self.settings.page.clone(),
         };
         let service = self.service.clone();
         self.held = Some(Box::pin(async move {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use banyan_runtime::net::{Net, Tcp};
+use banyan_settings::PageOrigin;
 use banyan_transport::http;
 use banyan_transport::http::HttpSettings;
 use bytes::Bytes;
@@ -93,7 +94,7 @@ fn feeds_and_writes_share_a_connection() {
 
 #[test]
 fn own_pages_are_recognized_by_the_authority() {
-    let node = Node::start();
+    let node = Node::start_with(|settings| settings.http_advertise = PageOrigin::parse("http://db.example:81"));
     run(async {
         let client = Client::connect(&node.url).await;
         for (origin, status) in [("http://db.example:8080", 201), ("http://db.example:3000", 403)] {

@@ -14,10 +14,10 @@ pub(crate) mod certificates;
 mod fleet_ca;
 mod peers;
 mod proxy;
-mod tls;
+pub(crate) mod tls;
 mod tunnel;
 mod unavailable;
-mod websocket;
+pub(crate) mod websocket;
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -86,7 +86,12 @@ struct WebSocket<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
     /// Requests an upgrade with `headers`; returns the connection, and the head of the response.
     async fn ask(mut stream: S, headers: &str) -> io::Result<(Self, String)> {
-        let request = format!("GET /mqtt HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n");
+        let host = if headers.contains("Host: ") {
+            ""
+        } else {
+            "Host: localhost\r\n"
+        };
+        let request = format!("GET /mqtt HTTP/1.1\r\n{host}{headers}\r\n");
         stream.write_all(request.as_bytes()).await?;
         stream.flush().await?;
         let mut received = BytesMut::new();
@@ -204,7 +209,27 @@ fn open_cut(address: SocketAddr, how: Cut) -> SocketAddr {
     })
 }
 
-/// The same over TLS.
+/// As [`open`], with `more` headers in the upgrade, and with TLS if there is a `config`.
+pub fn open_with(address: SocketAddr, more: &str, config: Option<Arc<ClientConfig>>) -> SocketAddr {
+    let headers = headers("mqtt") + more;
+    tunnel::open(move || {
+        let (headers, config) = (headers.clone(), config.clone());
+        async move {
+            Ok(match config {
+                Some(config) => {
+                    let (socket, _) = WebSocket::ask(tunnel::tls(address, config).await?, &headers).await?;
+                    tunnel::pipe(move |near| socket.carry(near, Cut::Whole))
+                }
+                None => {
+                    let (socket, _) = WebSocket::ask(TcpStream::connect(address).await?, &headers).await?;
+                    tunnel::pipe(move |near| socket.carry(near, Cut::Whole))
+                }
+            })
+        }
+    })
+}
+
+/// As [`open`], over TLS.
 pub fn open_over_tls(address: SocketAddr, config: Arc<ClientConfig>) -> SocketAddr {
     tunnel::open(move || {
         let config = Arc::clone(&config);
@@ -308,41 +333,6 @@ fn websocket_violations_close_with_matching_code() {
         assert_eq!(socket.next().await.unwrap().1[0], 0x20);
         socket.send(&frame(TEXT, true, b"hello")).await.unwrap();
         assert_eq!(socket.close_code().await, 1003);
-    });
-}
-
-/// Browsers send the origin of the page: if origins are configured, others are refused. A client without an Origin
-/// header is not a browser.
-#[test]
-fn other_origins_are_refused() {
-    let strict = Node::start_with(|settings| {
-        settings.websocket_origins = vec!["https://app.example.org".to_owned(), "http://localhost:3000".to_owned()];
-    });
-    let open = Node::start();
-    tunnel::run(async {
-        for (origin, status) in [
-            ("Origin: https://app.example.org\r\n", 101),
-            ("Origin: HTTPS://App.Example.Org\r\n", 101),
-            ("Origin: http://localhost:3000\r\n", 101),
-            ("", 101),
-            ("Origin: https://evil.example.org\r\n", 403),
-            ("Origin: https://app.example.org.evil.org\r\n", 403),
-            ("Origin: http://app.example.org\r\n", 403),
-            ("Origin: http://localhost\r\n", 403),
-            ("Origin: null\r\n", 403),
-            (
-                "Origin: https://app.example.org\r\nOrigin: https://evil.example.org\r\n",
-                403,
-            ),
-        ] {
-            let asked = headers("mqtt") + origin;
-            for (node, status) in [(&strict, status), (&open, 101)] {
-                let stream = TcpStream::connect(http(node)).await.unwrap();
-                let (_, head) = WebSocket::ask(stream, &asked).await.unwrap();
-                assert!(head.starts_with(&format!("http/1.1 {status} ")), "{origin}: {head}");
-                assert!(status == 101 || head.contains("application/problem+json"), "{head}");
-            }
-        }
     });
 }
 

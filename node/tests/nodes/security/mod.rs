@@ -24,6 +24,7 @@
 //! | [`matrix`] | which requests each kind of client may send, as `docs/internals/rights.md` shows them |
 //! | [`mistakes`] | what went wrong in other systems |
 //! | [`neighbours`] | users who share a cluster |
+//! | [`pages`] | web pages that the settings do not list |
 //! | [`passwords`] | connections after a new password or narrower limits |
 //! | [`program`] | `banyanctl`, as an administrator uses it |
 //! | [`rebinding`] | browsers under foreign host names |
@@ -66,6 +67,7 @@ pub(crate) mod login_service;
 mod matrix;
 mod mistakes;
 mod neighbours;
+mod pages;
 mod passwords;
 mod presence;
 pub(crate) mod program;

@@ -1,7 +1,8 @@
 //! MQTT over WebSocket: the upgrade at `/mqtt`.
 //!
 //! The client offers the subprotocol `mqtt`, and the node accepts it [MQTT-6.0.0-3, -4]. From then on the connection
-//! belongs to the MQTT listener, as a byte stream like any other.
+//! belongs to the MQTT listener, as a byte stream like any other. A web page cannot send credentials with the upgrade, so it is
+//! judged at its CONNECT.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,14 +11,13 @@ use axum::Extension;
 use axum::extract::State;
 use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
-use axum::http::header::{
-    CONNECTION, ORIGIN, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL, UPGRADE,
-};
+use axum::http::header::{CONNECTION, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::IntoResponse;
 use banyan_api::problem::ProblemKind;
 use banyan_runtime::net::{BoxStream, Peer};
 use banyan_runtime::tasks;
+use banyan_security::UnlistedPage;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tungstenite::handshake::derive_accept_key;
@@ -31,13 +31,15 @@ const SUBPROTOCOL: &str = "mqtt";
 /// Maximum size of a message beyond one packet of the maximum size, for further packets.
 const MESSAGE_EXTRA_BYTES: usize = 64 * 1024;
 
-/// Accepts connections that were upgraded to MQTT, with the address of their client.
+/// Accepts connections that were upgraded to MQTT, with the address of their client, and its page if that is not listed.
 #[derive(Clone)]
-pub struct ServeMqtt(Arc<dyn Fn(BoxStream, Peer) + Send + Sync>);
+pub struct ServeMqtt(Arc<Serve>);
+
+type Serve = dyn Fn(BoxStream, Peer, Option<Arc<UnlistedPage>>) + Send + Sync;
 
 impl ServeMqtt {
     /// Passes connections to `serve`, which must not block.
-    pub fn new(serve: impl Fn(BoxStream, Peer) + Send + Sync + 'static) -> Self {
+    pub fn new(serve: impl Fn(BoxStream, Peer, Option<Arc<UnlistedPage>>) + Send + Sync + 'static) -> Self {
         Self(Arc::new(serve))
     }
 }
@@ -52,6 +54,7 @@ impl fmt::Debug for ServeMqtt {
 pub(crate) async fn upgrade(
     State(http): State<Http>,
     Extension(peer): Extension<Peer>,
+    page: Option<Extension<Arc<UnlistedPage>>>,
     headers: HeaderMap,
     // Before `upgrade`, which checks the request and removes this extension.
     on_upgrade: Option<Extension<OnUpgrade>>,
@@ -63,12 +66,6 @@ pub(crate) async fn upgrade(
             "MQTT over WebSocket is not served here.",
         ));
     };
-    if !may_connect(&headers, &http.settings.websocket_origins) {
-        return Err(Failure::new(
-            ProblemKind::OriginNotAllowed,
-            "The setting websocket_origins does not allow pages of this origin.",
-        ));
-    }
     let upgrade = upgrade.map_err(|rejection| {
         Failure::header(
             "Upgrade",
@@ -90,6 +87,7 @@ pub(crate) async fn upgrade(
             Ok(socket) => serve(
                 BoxStream::new(ByteStream::new(BoxStream::new(TokioIo::new(socket)), message_bytes_max)),
                 peer,
+                page.map(|Extension(page)| page),
             ),
             Err(error) => tracing::debug!(address = %peer.address, %error, "WebSocket upgrade failed"),
         }
@@ -103,19 +101,4 @@ pub(crate) async fn upgrade(
         (SEC_WEBSOCKET_PROTOCOL, SUBPROTOCOL),
     ];
     Ok((StatusCode::SWITCHING_PROTOCOLS, headers).into_response())
-}
-
-/// Whether a request without Origin, or from a page of one of these origins, may connect (RFC 6455 §10.2). Programs
-/// send no Origin, and could send any: the header protects browser users from foreign pages.
-fn may_connect(headers: &HeaderMap, origins: &[String]) -> bool {
-    let is_allowed = |origin: &[u8]| {
-        origins
-            .iter()
-            .any(|allowed| allowed.as_bytes().eq_ignore_ascii_case(origin))
-    };
-    origins.is_empty()
-        || headers
-            .get_all(ORIGIN)
-            .iter()
-            .all(|origin| is_allowed(origin.as_bytes()))
 }

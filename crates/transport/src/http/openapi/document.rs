@@ -163,7 +163,7 @@ fn problems(route: &Route, description: &Description) -> BTreeSet<ProblemKind> {
     let mut kinds = BTreeSet::from_iter(description.problems.iter().copied());
     if route.needs != Needs::Nothing {
         kinds.extend([InvalidCredentials, CredentialsRequired, Forbidden, TooManyRequests]);
-        kinds.extend([InvalidParameter, InvalidHeader, Unavailable]);
+        kinds.extend([InvalidParameter, InvalidHeader, OriginNotAllowed, Unavailable]);
     }
     if !route.method.is_safe() {
         kinds.extend([OriginNotAllowed, OutcomeUnknown]);

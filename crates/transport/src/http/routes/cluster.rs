@@ -201,7 +201,7 @@ pub(super) fn node() -> Vec<Route> {
         .fails(&[Unavailable]);
     let mqtt = call("connect_mqtt", "MQTT over WebSocket")
         .responds(101, "A WebSocket with the subprotocol `mqtt`.", &[])
-        .fails(&[InvalidHeader, OriginNotAllowed]);
+        .fails(&[InvalidHeader]);
     let json = call("get_openapi", "This description as JSON").responds(
         200,
         "OpenAPI 3.1.",

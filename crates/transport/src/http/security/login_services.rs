@@ -101,6 +101,7 @@ async fn explain(caller: &Caller, check: CheckLogin) -> CheckedLogin {
         address: caller.access.address().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
         certificate: None,
         is_exposed: false,
+        page: None,
     };
     caller.service.authenticator().explain_login(&login).await
 }

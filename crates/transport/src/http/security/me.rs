@@ -80,6 +80,7 @@ pub(in crate::http) async fn set_password(
         address: caller.address,
         certificate: None,
         is_exposed: false,
+        page: None,
     };
     if !caller.service.authenticator().is_password_of(&login, &name).await {
         return Err(Failure::new(ProblemKind::Forbidden, "The old password is wrong."));
