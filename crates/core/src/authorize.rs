@@ -6,7 +6,7 @@ use crate::command::{
 use crate::dead_letter::LetterOwner;
 use crate::planted::{Bug, planted};
 use crate::security::{Action, Actions, ClusterRight, Rights};
-use crate::topic::{SubscriptionFilter, TopicFilter, TopicName, ViewFilter, is_query};
+use crate::topic::{SubscriptionFilter, TopicFilter, TopicName, ViewFilter, is_of_replies, is_query, is_reply};
 
 /// The right that a client lacks for a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -22,6 +22,9 @@ pub enum Denied {
     /// A right over the cluster.
     #[error("the right `{0}` is missing")]
     Cluster(ClusterRight),
+    /// A reply topic has no owner, or one of another tenant.
+    #[error("{0} is not a reply topic of this tenant; begin a Response Topic with the Response Information of CONNACK")]
+    Reply(String),
 }
 
 /// The terms on which a request is permitted.
@@ -121,6 +124,7 @@ impl Rights {
     /// The client may not publish events of `topic`.
     pub fn authorize_event(&self, topic: &TopicName) -> Result<Permit, Denied> {
         match self.decide(topic) {
+            _ if is_reply(topic.as_str()) => Ok(Permit::Full),
             (permitted, _) if !permitted.contains(Action::Event) => Err(denied(Action::Event, topic)),
             (_, denied) if denied.contains(Action::Put) => Ok(Permit::EventOnly),
             _ => Ok(Permit::Full),
@@ -150,8 +154,9 @@ impl Rights {
         let records =
             ViewFilter::of(filter.filter()).and_then(|view| view.rows.or_else(|| TopicFilter::parse("#").ok()));
         let mut filters = records.iter().chain([filter.filter()]);
-        // A query reads with the rights of its client.
-        match !is_query(filter.filter()) && filters.all(|filter| self.readable(filter).is_empty()) {
+        // A query reads with the rights of its client, and replies are narrowed to its own.
+        let needs_rule = !is_query(filter.filter()) && !is_of_replies(filter.filter());
+        match needs_rule && filters.all(|filter| self.readable(filter).is_empty()) {
             true => Err(denied(Action::Read, filter.filter())),
             false => Ok(()),
         }

@@ -250,8 +250,6 @@ settings! {
         PUBLISH_RATE_MAX = publish_rate_max: u32, number(0, 0..=1_000_000), example 1000,
             "Messages per second accepted from one MQTT client; the node reads from faster clients more slowly; 0: no \
              limit";
-        RESPONSE_INFORMATION = response_information: Option<String>, text(None), example "responses",
-            "Response Information for MQTT 5.0 clients that request it: the prefix of their response topics";
         PLAIN_USER_PROPERTIES = plain_user_properties, list(&[]), example ["timestamp"],
             "Which of timestamp, if-revision, if-absent and if-present clients use for data of their own; \
              set the same value on every node";

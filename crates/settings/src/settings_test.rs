@@ -367,6 +367,7 @@ fn removed_settings_name_their_replacement() {
         &refused("websocket_origins = [\"https://app.example.org\"]"),
         &["websocket_origins", "cors_origins"],
     );
+    assert_says(&refused("response_information = \"responses\""), &["delete it"]);
 }
 
 #[test]

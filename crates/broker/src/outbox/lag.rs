@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 
 use banyan_budget::Budget;
 use banyan_core::position::MessagePosition;
+use banyan_core::topic::is_reply;
 use banyan_mqtt::packet::QoS;
 use banyan_mqtt::reason::ReasonCode;
 
@@ -122,7 +123,7 @@ impl Queue {
     /// close the connection. Changed status topics are sent again once the connection has caught up, and an empty
     /// retained message that deleted nothing changes no copy.
     pub(super) fn miss(&mut self, message: &Message, qos: QoS) -> u64 {
-        if message.topic().is_system() {
+        if message.topic().is_system() && !is_reply(message.topic().as_str()) {
             self.lag.missed_status = true;
         } else if !message.retain() {
             if qos == QoS::AtMostOnce {

@@ -18,6 +18,7 @@ mod character;
 mod filter;
 mod level_map;
 mod name;
+mod reply;
 mod roots;
 mod shared;
 mod trie;
@@ -28,6 +29,7 @@ pub(crate) mod testing;
 
 pub use filter::{FilterLevel, TopicFilter, TopicFilterError};
 pub use name::{TopicName, TopicNameError};
+pub use reply::{REPLY_PREFIX, is_of_replies, is_reply};
 pub use roots::{OrdinaryRoots, Reserved, is_system};
 pub(crate) use shared::PREFIX as SHARED_PREFIX;
 pub use shared::{SharedFilter, SubscriptionFilter};

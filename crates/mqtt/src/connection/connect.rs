@@ -85,6 +85,7 @@ pub(super) struct Pending {
     connack: ConnAck,
     /// The Keep Alive in effect, seconds.
     keep_alive_s: u16,
+    wants_response_information: bool,
 }
 
 /// Reason code and reason string of a CONNACK that refuses the client.
@@ -153,14 +154,15 @@ impl Connection {
         let server_keep_alive_s = self.server_keep_alive_s(connect);
         let keep_alive_s = server_keep_alive_s.unwrap_or(connect.keep_alive_s);
         let connack = match connect.version {
-            ProtocolVersion::V5 => ConnAck {
-                response_information: self.response_information(connect),
-                ..self.connack_5(assigned, session_expiry_s, server_keep_alive_s)
-            },
+            ProtocolVersion::V5 => self.connack_5(assigned, session_expiry_s, server_keep_alive_s),
             ProtocolVersion::V3 => ConnAck::default(),
         };
         let is_plain = self.client.authentication == Authentication::Plain;
-        self.phase = Phase::Registering(Box::new(Pending { connack, keep_alive_s }));
+        self.phase = Phase::Registering(Box::new(Pending {
+            connack,
+            keep_alive_s,
+            wants_response_information: connect.request_response_information,
+        }));
         out.push(Effect::Authenticated(Box::new(Authenticated {
             client_id: self.client.client_id.clone(),
             assigned,
@@ -210,8 +212,11 @@ impl Connection {
             return;
         };
         match result {
-            RegisterResult::Registered(registered) => {
-                let pending = std::mem::take(&mut **pending);
+            RegisterResult::Registered(mut registered) => {
+                let mut pending = std::mem::take(&mut **pending);
+                if pending.wants_response_information {
+                    pending.connack.response_information = registered.reply_topic.take(); // [MQTT-3.1.2-28]
+                }
                 self.phase = Phase::Connected;
                 self.timers.connected(pending.keep_alive_s, now_ms);
                 self.begin_session(pending.connack, registered, out);
@@ -233,6 +238,7 @@ impl Connection {
             time_us,
             start_id,
             expires_at_us,
+            reply_topic: _,
         } = registered;
         if self.client.annotate {
             connack.user_properties.extend([
@@ -271,12 +277,6 @@ impl Connection {
         let max_s = self.settings.keep_alive_max_s;
         let too_long = connect.keep_alive_s == 0 || connect.keep_alive_s > max_s;
         (connect.version == ProtocolVersion::V5 && max_s < u16::MAX && too_long).then_some(max_s)
-    }
-
-    /// Response Information, if the client requests it [MQTT-3.1.2-28].
-    fn response_information(&self, connect: &Connect) -> Option<String> {
-        let asked = connect.request_response_information;
-        self.settings.response_information.clone().filter(|_| asked)
     }
 
     /// CONNACK for an accepted 5.0 client: contains only limits and missing features, no defaults.

@@ -38,7 +38,7 @@ pub enum Effect {
         /// The command to replicate, with its sender. It owns its bytes, so it does not keep the read buffer in memory.
         command: Command,
     },
-    /// Run the request that the client has published to `$db/txn` or `$db/history`, and publish its answer. The driver then calls
+    /// Run the request that the client has published to `$db/txn` or `$db/history`, and send it the answer. The driver then calls
     /// [`Connection::on_outcome`](super::Connection::on_outcome). The connection reads no further input until then.
     Transact {
         /// Returned with the outcome.
@@ -176,6 +176,8 @@ pub struct Registered {
     pub start_id: Option<u64>,
     /// For the annotation `banyan-expires`: the end of the client's credentials in log time.
     pub expires_at_us: Option<u64>,
+    /// For Response Information: the topic beneath which only this client reads.
+    pub reply_topic: Option<String>,
 }
 
 /// State of a session from its former connections.

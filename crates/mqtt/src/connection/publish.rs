@@ -3,7 +3,7 @@
 use banyan_core::command::{Command, Delete, Event, Operation, Put, Sender};
 use banyan_core::control;
 use banyan_core::control::{ControlError, ControlNames, PropertyCarrier, WriteProperties};
-use banyan_core::topic::{OrdinaryRoots, Reserved, TopicName, TopicNameError};
+use banyan_core::topic::{OrdinaryRoots, Reserved, TopicName, TopicNameError, is_reply};
 use bytes::Bytes;
 
 use super::acks::Answer;
@@ -227,7 +227,7 @@ impl Connection {
         }
         let topic = self.topic(publish)?;
         if let Err(reserved) = check_writable(&topic, &self.settings.ordinary_roots)
-            && (publish.retain || !is_request(&topic))
+            && (publish.retain || !is_request(&topic) && !is_reply(topic.as_str()))
         {
             return Err(Refusal::Answer(ReasonCode::NotAuthorized, reserved.to_string()));
         }

@@ -51,8 +51,6 @@ pub struct ConnectionSettings {
     pub refuse_shared: bool,
     /// Refuse every CONNECT with this code and reason string: the node has too many connections.
     pub refuse_all: Option<(ReasonCode, &'static str)>,
-    /// Response Information for 5.0 clients that request it.
-    pub response_information: Option<String>,
     /// Server Reference for 5.0 clients that are redirected to another server.
     pub server_reference: Option<String>,
     /// The user properties that have a meaning.
@@ -81,7 +79,6 @@ impl Default for ConnectionSettings {
             refuse_root_wildcard: false,
             refuse_shared: false,
             refuse_all: None,
-            response_information: None,
             server_reference: None,
             control_names: ControlNames::default(),
             ordinary_roots: OrdinaryRoots::default(),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_core::control::Control;
 use banyan_core::limits::SHARED_SUBSCRIPTIONS_PER_SESSION_MAX;
-use banyan_core::topic::{SubscriptionFilter, TopicFilterError, VIEW_PREFIX, ViewFilter, is_query};
+use banyan_core::topic::{SubscriptionFilter, TopicFilterError, VIEW_PREFIX, ViewFilter, is_of_replies, is_query};
 use bytes::Bytes;
 
 use super::Connection;
@@ -255,6 +255,10 @@ impl Connection {
             let detail = "a subscription to a view cannot be shared; remove $share/GROUP/".to_owned();
             return Err(Refused::new(ReasonCode::SharedSubscriptionsNotSupported, detail));
         }
+        if matches!(&filter, SubscriptionFilter::Shared(shared) if is_of_replies(shared.filter())) {
+            let detail = "a subscription to replies cannot be shared; remove $share/GROUP/".to_owned();
+            return Err(Refused::new(ReasonCode::SharedSubscriptionsNotSupported, detail));
+        }
         if subscription.latest && matches!(filter, SubscriptionFilter::Shared(_)) {
             let detail = "banyan-deliver=latest is not supported for shared subscriptions: their members receive each message once";
             return Err(Refused::new(ReasonCode::ImplementationSpecificError, detail.to_owned()));
@@ -395,7 +399,7 @@ impl Connection {
     fn is_narrowed(&self, filter: &SubscriptionFilter) -> bool {
         self.rights
             .as_ref()
-            .filter(|_| !is_query(filter.filter()))
+            .filter(|_| !is_query(filter.filter()) && !is_of_replies(filter.filter()))
             .is_some_and(|rights| {
                 let records =
                     ViewFilter::of(filter.filter()).map_or_else(|| Some(filter.filter().clone()), |view| view.rows);

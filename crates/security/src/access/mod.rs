@@ -2,6 +2,7 @@
 
 mod changes;
 mod limits;
+mod replies;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use banyan_core::keyspace::Scan;
 use banyan_core::party::{Party, PartyMember};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::security::{Action, ClusterRight, Credential, EVERYONE, Mode, Rights, Rule, Subject, are_covered};
-use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
+use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName, is_of_replies, is_reply};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::{sleep, timeout};
 
@@ -186,10 +187,12 @@ impl Permissions {
         }
     }
 
-    /// Whether the client may receive `topic`: also notices about its own session.
+    /// Whether the client may receive `topic`: also notices about its own session, and replies, of which its subscriptions match
+    /// only its own.
     #[must_use]
     pub fn may_receive(&self, topic: &TopicName) -> bool {
-        topic.as_str().starts_with("$SYS/gap") || self.may_read(topic) || planted(Bug::P14)
+        let is_own = topic.as_str().starts_with("$SYS/gap") || is_reply(topic.as_str());
+        is_own || self.may_read(topic) || planted(Bug::P14)
     }
 }
 
@@ -522,6 +525,7 @@ impl Access {
         let (action, topic) = match refused {
             Refused::Denied(Denied::Topic { action, topic }) => (action.name().to_owned(), Some(topic.clone())),
             Refused::Denied(Denied::Cluster(right)) => (right.to_string(), None),
+            Refused::Denied(Denied::Reply(topic)) => (Action::Event.name().to_owned(), Some(topic.clone())),
             Refused::Ended(_) => ("connect".to_owned(), None),
             Refused::TooFast { .. } => ("write".to_owned(), None),
         };
@@ -629,6 +633,7 @@ impl Access {
             self.authorize_security(operation)?;
             return Ok(Permit::Full);
         }
+        self.authorize_replies(operation)?;
         // The user matters for changes of security alone.
         self.decide(Permit::Full, |rights| rights.authorize(operation, None))
     }
@@ -839,6 +844,10 @@ impl Access {
     /// What the client may read of `filter`; `None`: all of it.
     #[must_use]
     pub fn among(&self, filter: &TopicFilter) -> Option<Vec<TopicFilter>> {
+        if is_of_replies(filter) {
+            let own = self.own_replies(filter);
+            return (own.as_ref() != Some(filter)).then(|| Vec::from_iter(own));
+        }
         match self.permissions() {
             Permissions::Unrestricted => None,
             Permissions::Limited(rights) => {

@@ -130,7 +130,6 @@ impl MqttSettings {
             refuse_shared: settings.refuse_shared_subscriptions,
             wildcards_max: settings.wildcard_subscriptions_per_session_max,
             refuse_root_wildcard: settings.refuse_root_wildcard,
-            response_information: settings.response_information.clone(),
             server_reference: settings.server_reference.clone(),
             control_names: settings.control_names,
             ordinary_roots: settings.ordinary_roots.clone(),

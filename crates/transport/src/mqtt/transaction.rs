@@ -1,20 +1,24 @@
 //! Transactions as request and response (§4.10): a PUBLISH to `$db/txn` has the body of `POST /v1/transactions`. One to
 //! `$db/history` has the parameters of `GET /v1/history`.
 //!
-//! The answer, or the problem, is an event of the requester itself to its Response Topic. The request is acknowledged after that.
+//! The answer, or the problem, is written to the same connection, under the Response Topic. It is not published, so it needs neither
+//! a subscription nor a right, and no other client can get it. It has QoS 0 and precedes the acknowledgement: a client that has
+//! missed the answer has missed that too, and repeats the request.
 
 use std::sync::Arc;
 
 use banyan_api::PROBLEM_JSON;
-use banyan_core::command::{Event, Operation, Sender, Transaction};
+use banyan_core::command::{Event, Sender, Transaction};
 use banyan_core::control::{self, Control};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
-use banyan_core::security::Action;
 use banyan_core::state::Outcome;
-use banyan_core::topic::TopicName;
+use banyan_core::topic::{SubscriptionFilter, TopicName};
+use banyan_mqtt::connection::deliver::OutgoingMessage;
 use banyan_mqtt::connection::{HISTORY_TOPIC, ProposeResult, Token};
-use banyan_security::Refused;
+use banyan_mqtt::packet::QoS;
+use banyan_security::{Permissions, Refused};
 use banyan_service::ProposeError;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::task::Task;
@@ -26,7 +30,17 @@ use crate::request::transaction::Layout;
 use crate::request::{Requester, record_bytes_max, transaction};
 
 /// Resolves when the request can be acknowledged.
-pub(super) type RunningTransaction = BoxFuture<'static, (Token, Result<ProposeResult, ProposeError>)>;
+pub(super) type RunningTransaction = BoxFuture<'static, (Token, Served)>;
+
+/// The acknowledgement of a request, and its response if it has one.
+type Served = Result<(ProposeResult, Option<Response>), ProposeError>;
+
+/// The answer to a request, or its problem.
+pub(super) struct Response {
+    topic: TopicName,
+    payload: Bytes,
+    metadata: Metadata,
+}
 
 impl Task {
     pub(super) fn begin_transaction(&mut self, token: Token, sender: Sender, request: Event) {
@@ -47,13 +61,46 @@ impl Task {
         }));
     }
 
-    pub(super) fn end_transaction(&mut self, token: Token, ended: Result<ProposeResult, ProposeError>) {
+    pub(super) fn end_transaction(&mut self, token: Token, ended: Served) {
         (self.transaction, self.events_after) = (None, None);
         self.keep_rate();
         match ended {
-            Ok(result) => self.connection.on_outcome(token, result, &mut self.effects),
+            Ok((result, response)) => {
+                if let Some(response) = response {
+                    self.respond(&response);
+                }
+                self.connection.on_outcome(token, result, &mut self.effects);
+            }
             Err(error) => self.on_outcome(token, Err(error)),
         }
+    }
+
+    fn respond(&mut self, response: &Response) {
+        // The request may have waited while the client lost its access.
+        if matches!(self.access.permissions(), Permissions::Ended(_)) {
+            return;
+        }
+        // Some libraries find the receiver of a message by these.
+        let subscription_ids = Vec::from_iter(self.connection.subscriptions().filter_map(|(filter, subscription)| {
+            let matches = matches!(filter, SubscriptionFilter::Plain(filter) if filter.matches(&response.topic));
+            subscription.subscription_id.filter(|_| matches)
+        }));
+        let message = OutgoingMessage {
+            topic: &response.topic,
+            payload: &response.payload,
+            metadata: &response.metadata,
+            qos: QoS::AtMostOnce,
+            retain: false,
+            subscription_ids: &subscription_ids,
+            message_expiry_s: None,
+            annotations: None,
+            logged: None,
+            user_properties: &[],
+            templates: None,
+        };
+        // Flush pending packets first to preserve their order.
+        self.carry_out();
+        self.connection.deliver(&message, &mut self.write.bytes);
     }
 }
 
@@ -78,9 +125,7 @@ impl ResponseFields {
                 .map_err(|error| format!("correlation-data-invalid: {error}"))
         };
         Ok(Self {
-            topic: topic
-                .filter(|topic| !topic.is_reserved())
-                .ok_or("response-topic-invalid: a request needs a Response Topic that does not begin with $")?,
+            topic: topic.ok_or("response-topic-invalid: a request needs a topic name as its Response Topic")?,
             of_answer: metadata("application/json")?,
             of_problem: metadata(PROBLEM_JSON)?,
         })
@@ -107,23 +152,15 @@ async fn prepare(requester: &Requester, request: &Event) -> Result<(Transaction,
     Ok((transaction, layout))
 }
 
-async fn serve(
-    requester: &Requester,
-    sender: Sender,
-    request: &Event,
-    response_bytes_max: u32,
-) -> Result<ProposeResult, ProposeError> {
-    let Requester { service, access, .. } = requester;
+async fn serve(requester: &Requester, sender: Sender, request: &Event, response_bytes_max: u32) -> Served {
+    let access = &requester.access;
     if let Err(error) = control::refuse_sequence(&request.metadata) {
-        return Ok(ProposeResult::Invalid(error.to_string()));
+        return Ok((ProposeResult::Invalid(error.to_string()), None));
     }
     let fields = match ResponseFields::of(&request.metadata) {
         Ok(fields) => fields,
-        Err(reason) => return Ok(ProposeResult::Invalid(reason)),
+        Err(reason) => return Ok((ProposeResult::Invalid(reason), None)),
     };
-    access
-        .require_topic(Action::Event, &fields.topic)
-        .map_err(ProposeError::Refused)?;
     let room = (response_bytes_max as usize).saturating_sub(fields.topic.len() + fields.of_problem.as_bytes().len());
     let prepared = match request.topic.as_bytes() == HISTORY_TOPIC {
         true => None,
@@ -143,7 +180,9 @@ async fn serve(
             )
             .await
             {
-                Ok(outcome @ (Outcome::Fenced | Outcome::Duplicate)) => return Ok(ProposeResult::Outcome(outcome)),
+                Ok(outcome @ (Outcome::Fenced | Outcome::Duplicate)) => {
+                    return Ok((ProposeResult::Outcome(outcome), None));
+                }
                 Ok(outcome) => layout
                     .answer(access, &outcome, room)
                     .map(|answer| (answer, ProposeResult::Outcome(outcome))),
@@ -162,23 +201,10 @@ async fn serve(
             ProposeResult::Answered,
         ),
     };
-    let response = Event {
+    let response = Response {
         topic: fields.topic,
         payload: payload.into(),
         metadata,
-        publisher: requester.publisher.clone(),
-        qos: request.qos,
-        expiry_s: None,
     };
-    // The transaction is decided, so it is acknowledged even if the log cannot take the response: the client must not repeat it.
-    if response.qos == 0
-        || service
-            .writer()
-            .write(access, Operation::from(response.clone()))
-            .await
-            .is_err()
-    {
-        let _ = service.events().publish(access, Event { qos: 0, ..response }, 0);
-    }
-    Ok(result)
+    Ok((result, Some(response)))
 }

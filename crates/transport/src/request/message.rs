@@ -7,7 +7,7 @@ use banyan_core::command::{Condition, Delete, Event, Operation, Put};
 use banyan_core::control::{self, ControlError, ControlNames, PropertyCarrier, WriteProperties, both_conditions};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::timestamp::{Author, parse_json_time_us};
-use banyan_core::topic::{Reserved, TopicName};
+use banyan_core::topic::{Reserved, TopicName, is_reply};
 use banyan_service::Service;
 use bytes::Bytes;
 use serde_json::value::RawValue;
@@ -31,7 +31,9 @@ pub(crate) fn translate(
     names: Option<ControlNames>,
 ) -> Result<Translated, Failure> {
     let topic = TopicName::parse(&message.topic)?;
-    refuse_reserved(&requester.service, &topic)?;
+    if message.retain || !is_reply(topic.as_str()) {
+        refuse_reserved(&requester.service, &topic)?;
+    }
     let qos = message.qos;
     if qos > 2 {
         return Err(Failure::body("qos must be 0, 1 or 2."));

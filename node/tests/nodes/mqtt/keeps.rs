@@ -228,6 +228,7 @@ fn retained_messages_are_copied_with_their_time_but_transactions_are_not() {
         "answer",
         &[],
     ));
+    assert_eq!(topic_of(&device.next()), "answer");
     let copy: Value = serde_json::from_str(&node.get("/v1/topics/b/1?view=record").1).unwrap();
     assert_eq!(
         (&copy["payload"], &copy["timestamp"]),

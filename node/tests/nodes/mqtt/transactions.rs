@@ -74,7 +74,7 @@ fn errors_are_answered_and_answers_fit_into_a_packet() {
     for (request, reason) in [
         (event("$db/txn", CREATE), ReasonCode::ImplementationSpecificError),
         (
-            transaction(CREATE, "$db/txn", &[]),
+            transaction(CREATE, &"a/".repeat(100), &[]),
             ReasonCode::ImplementationSpecificError,
         ),
         (state("$db/txn", CREATE), ReasonCode::NotAuthorized),

@@ -28,6 +28,7 @@
 //! | [`passwords`] | connections after a new password or narrower limits |
 //! | [`program`] | `banyanctl`, as an administrator uses it |
 //! | [`rebinding`] | browsers under foreign host names |
+//! | [`replies`] | answers reach only the client that has asked |
 //! | [`requests`] | HTTP requests within their rules |
 //! | [`resets`] | copies of subscribers whose rights change |
 //! | [`restarts`] | logins without a slow hash |
@@ -72,6 +73,7 @@ mod passwords;
 mod presence;
 pub(crate) mod program;
 mod rebinding;
+mod replies;
 mod requests;
 mod resets;
 mod restarts;

@@ -1,6 +1,5 @@
 //! Rights within transactions, and the owners of idempotency keys.
 
-use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::Client;
 use banyan_testing::packets::{payload_of, transaction};
 use serde_json::{Value, json};
@@ -84,14 +83,10 @@ fn lists_and_their_receipts_show_only_readable_topics() {
 }
 
 #[test]
-fn the_response_needs_the_rights_of_the_requester() {
+fn a_request_over_mqtt_has_the_rights_of_the_requester() {
     let node = node();
     let mut client = Client::connect(node.mqtt(), &login("app", APP)).expect("CONNACK");
-    client.follow("own/reply");
     let delete = |topic| json!({ "then": [{ "delete": { "topic": topic } }] }).to_string();
-    let refused = client.publish(transaction(delete("own/1"), "seen/reply", &[]));
-    assert_eq!(refused.expect("PUBACK").reason, ReasonCode::NotAuthorized);
-    get(&node, APP, "/v1/topics/own/1").ok();
     client.put(transaction(delete("seen/1"), "own/reply", &[]));
     assert!(payload_of(&client.next()).contains("/problems/forbidden"));
 }

@@ -377,23 +377,20 @@ fn server_keep_alive() {
     }
 }
 
-/// [MQTT-3.1.2-28]: Response Information is sent only on request, and only if it is configured.
+/// [MQTT-3.1.2-28]: Response Information is sent only on request.
 #[test]
 fn response_information_only_on_request() {
-    for (setting, asks, told) in [
-        (Some("responses"), true, Some("responses")),
-        (Some("responses"), false, None),
-        (None, true, None),
-    ] {
-        let mut harness = Harness::accepted(ConnectionSettings {
-            response_information: setting.map(str::to_owned),
-            ..Default::default()
-        });
+    for (asks, told) in [(true, Some("own")), (false, None)] {
+        let mut harness = Harness::accepted(ConnectionSettings::default());
         harness.packet(Packet::Connect(Box::new(Connect {
             request_response_information: asks,
             ..connect(V5)
         })));
-        let Effect::Send(Packet::ConnAck(connack)) = &harness.register(registered())[0] else {
+        let registered = RegisterResult::Registered(Registered {
+            reply_topic: Some("own".to_owned()),
+            ..Registered::default()
+        });
+        let Effect::Send(Packet::ConnAck(connack)) = &harness.register(registered)[0] else {
             panic!()
         };
         assert_eq!(connack.response_information.as_deref(), told);

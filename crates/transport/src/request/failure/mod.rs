@@ -3,6 +3,7 @@
 mod conversions;
 
 use banyan_api::problem::{Problem, ProblemKind};
+use banyan_core::authorize::Denied;
 use banyan_core::keyspace::DefinitionKind;
 use banyan_core::limits::{FUNCTION_VIEWS_MAX, TRANSACTION_COPIED_BYTES_MAX, TRANSACTION_EXAMINED_BYTES_MAX};
 use banyan_core::state::{HistoryRefusal, Outcome, PatchError, SyncRefusal};
@@ -223,6 +224,7 @@ impl Failure {
                 failure.0.retry_after_s = Some(*wait_s);
                 failure
             }
+            (_, Refused::Denied(Denied::Reply(_))) => Self::new(ProblemKind::Forbidden, detail),
             (None, _) => Self::new(
                 ProblemKind::CredentialsRequired,
                 format!("{detail} Send a token (Authorization: Bearer), or a user name with its password (Basic)."),
