@@ -22,8 +22,6 @@ export interface HistoryOptions extends CallOptions {
   limit?: number
   /** The `next` of a call with the same selection. */
   cursor?: string
-  /** The answers are events below this topic: `replies`. */
-  replyTo?: string
 }
 
 export interface StepOptions extends HistoryOptions {

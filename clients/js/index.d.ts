@@ -65,7 +65,7 @@ export interface Database {
   /** Like `edit`: sets these members of a JSON object, and removes those that are `null` (RFC 7396). */
   patch(topic: string, changes: object, options?: PatchOptions): Promise<Written>
   /** Runs `then` if all conditions hold, otherwise `else`: at one revision, all or nothing. */
-  transaction(request: Transaction, options?: ReplyOptions): Promise<TransactionResult>
+  transaction(request: Transaction, options?: CallOptions): Promise<TransactionResult>
   /** Prefer `edit`. Here `undefined` deletes the value, and content type, properties and expiry are replaced. */
   update<T = any>(topic: string, change: Updater<T>, options?: ValueOptions & CallOptions): Promise<Written>
   /** Sends an event: it is delivered, but not stored as a value. */
@@ -73,7 +73,7 @@ export interface Database {
   /** The events from `ready` on. Those during a lost connection are missed. */
   events<T = unknown>(filter: string): AsyncIterableIterator<Message<T>> & { readonly ready: Promise<void> }
   /** Sends an event, and returns the first answer. Fails with `HandlerFailed`, or with `NoAnswer` after the timeout. */
-  request<T = unknown>(topic: string, value?: Value, options?: ValueOptions & ReplyOptions): Promise<Message<T>>
+  request<T = unknown>(topic: string, value?: Value, options?: ValueOptions & CallOptions): Promise<Message<T>>
   /** Calls `handler` for each new message of `filter`, sends its result or error to the caller, and then acknowledges the message. */
   serve<T = unknown>(filter: string, handler: Handler<T>, options?: ServeOptions): Service
   /** Returns a function that removes the listener. */
@@ -313,11 +313,6 @@ export interface Service {
   readonly ready: Promise<void>
   /** Lets running handlers finish, within the timeout. */
   close(): Promise<void>
-}
-
-export interface ReplyOptions extends CallOptions {
-  /** The answer is an event below this topic: `replies`. */
-  replyTo?: string
 }
 
 export type Updater<T> = (value: T | undefined) => T | undefined | Promise<T | undefined>

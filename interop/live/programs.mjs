@@ -89,7 +89,7 @@ await check('stock clients ask and answer', async () => {
     await call('connect', urls, login)
     assert.equal((await call('request', 'stock', kind)).value, `${kind}!`)
     await call('serve', 's', kind, { group: 'all' })
-    const request = `-h 127.0.0.1 -p ${node.ports.mqtt} -u admin -t ${kind} -e to/${kind} -m [1] -D publish correlation-data 42 -F %D:%p`
+    const request = `-h 127.0.0.1 -p ${node.ports.mqtt} -u admin -t ${kind} -e replies/${kind} -m [1] -D publish correlation-data 42 -F %D:%p`
     assert.equal(await run('mosquitto_rr', [...request.split(' '), '-P', PASSWORD]), '42:[1]\n')
     await call('close')
   })

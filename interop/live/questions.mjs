@@ -195,7 +195,8 @@ async function withFalseNode(title, answer, action, options) {
           .parser({ protocolVersion: 5 })
           .on('packet', ({ cmd, messageId, subscriptions, unsubscriptions }) => {
             const userProperties = { cluster: '1', time: '1', 'sequence-window': '32' }
-            if (cmd === 'connect') send({ cmd: 'connack', reasonCode: 0, properties: { userProperties } })
+            const properties = { userProperties, responseInformation: '$db/reply/1' }
+            if (cmd === 'connect') send({ cmd: 'connack', reasonCode: 0, properties })
             if (cmd === 'unsubscribe') active.delete(unsubscriptions[0]) && send({ cmd: 'unsuback', messageId, granted: [0] })
             if (cmd !== 'subscribe') return
             const [{ topic }] = subscriptions

@@ -58,7 +58,7 @@ function fleetOf(name) {
 /** The steps that are not those of a library. `name` is the scenario's first level of topics, and its store. */
 function stepsAround({ kind: username, relay, urls, attempt }, name) {
   const admin = (...request) => asAdmin(relay.nodes[0], ...request)
-  let started
+  let started, spy
   return {
     connect: (options, addresses = urls) =>
       attempt('connect', addresses, { username, password: PASSWORD, timeout: PATIENCE_MS, ...options }),
@@ -72,12 +72,25 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
       return attempt('connect', urls, { password: token, clientId: name, timeout: PATIENCE_MS, ...options })
     },
     async command(topic, value) {
-      const [client, responseTopic] = [await stockClient(relay.nodes[0]), `replies/${name}`]
+      const client = await stockClient(relay.nodes[0], { properties: { requestResponseInformation: true } })
+      const responseTopic = `${client.connackPacket.properties.responseInformation}/${name}`
       await client.subscribeAsync(responseTopic)
       client.publish(topic, JSON.stringify(value), { qos: 1, properties: { responseTopic } })
       const [, answer] = await once(client, 'message')
       await client.endAsync()
       return JSON.parse(answer)
+    },
+    async spy() {
+      spy = { client: await stockClient(relay.nodes[0]), topics: [] }
+      const isOfScenario = (topic, payload) => topic.startsWith(`${name}/`) || payload.includes('secret')
+      spy.client.on('message', (topic, payload) => isOfScenario(topic, payload) && spy.topics.push(topic))
+      await spy.client.subscribeAsync([`${name}/#`, 'replies/#', '$db/#'], { qos: 1 })
+    },
+    async spied() {
+      await spy.client.publishAsync(`${name}/end`, '', { qos: 1 })
+      while (spy.topics.at(-1) !== `${name}/end`) await once(spy.client, 'message')
+      await spy.client.endAsync()
+      return spy.topics.slice(0, -1)
     },
     start: (...step) => void (started = attempt(...step)),
     finish: () => started,

@@ -4,6 +4,7 @@ import mqtt from 'mqtt'
 
 import { TIMER_MS_MAX } from './deadline.js'
 import { Emitter } from './signals.js'
+import { REPLIES } from './topics.js'
 import { Traffic } from './traffic.js'
 
 /** @import { IClientOptions, IPublishPacket, MqttClient } from 'mqtt' */
@@ -12,6 +13,7 @@ import { Traffic } from './traffic.js'
 /**
  * @typedef {object} Session
  * @property {string} cluster
+ * @property {string} replyTopic only this client reads below it
  * @property {number} window the writes that may be in flight
  * @property {number} packetMax bytes
  * @property {() => number} now the cluster's clock by the monotonic one, which may stop while the device sleeps; ms
@@ -31,7 +33,7 @@ import { Traffic } from './traffic.js'
 
 /** A node without a quorum holds a CONNECT for 5 s. */
 export const CONNECT_TIMEOUT_MS = 6000
-export const FOREIGN = 'this broker is not Banyan 0.6 or later: check the address'
+export const FOREIGN = 'this broker is not Banyan 0.7 or later: check the address'
 /** The reason of MQTT.js. */
 export const SILENT = 'Keepalive timeout'
 /** The options of MQTT.js that the library needs for itself. */
@@ -114,6 +116,7 @@ export class Connection extends Emitter {
           'banyan-own-properties': 'on',
           ...(worker && { 'banyan-cursors': 'on', 'banyan-failures': 'on' }),
         },
+        requestResponseInformation: true,
         ...worker,
         ...(renews && methodOf(this.#token)),
       },
@@ -158,13 +161,14 @@ export class Connection extends Emitter {
   #open(packet) {
     const { annotations, packetMax } = answerOf(packet)
     const { cluster, time, 'sequence-window': window } = annotations
-    if (!cluster || !time || !window) return this.end(FOREIGN)
+    const replyTopic = packet.properties?.responseInformation
+    if (!cluster || !time || !window || !replyTopic?.startsWith(REPLIES)) return this.end(FOREIGN)
     const [wall, steady] = [Date.now(), performance.now()]
     this.#session = {
       cluster,
+      replyTopic,
       packetMax,
-      // A new cluster of 0.6 announces 0 until it has raised its feature level.
-      window: Math.min(+window || 1, packet.properties?.receiveMaximum ?? Infinity),
+      window: Math.min(+window, packet.properties?.receiveMaximum ?? Infinity),
       now: () => +time * 1000 + (performance.now() - steady),
       nowByWall: () => +time * 1000 + (Date.now() - wall),
       lag: Math.min(steady - this.#start, 2000),

@@ -77,7 +77,7 @@ export class Database extends Emitter {
     }
     this.#requests = new Requests(
       link,
-      (filter) => this.#acquire(filter, false)[0],
+      (filter) => this.#hold(filter, false)[0],
       (draft, options) => this.#publish(draft, options),
     )
     for (const [name, value] of Object.entries({ ...FIXED, properties: undefined })) {
@@ -141,6 +141,11 @@ export class Database extends Emitter {
    */
   #acquire(filter, needsRecords = true) {
     checkTopic(filter, true)
+    return this.#hold(filter, needsRecords)
+  }
+
+  /** @type {(filter: string, needsRecords: boolean) => [Copy, () => void]} */
+  #hold(filter, needsRecords) {
     const known = this.#copies.get(filter)
     const copy = known && !known.error ? known : new Copy(this.#link, filter)
     this.#copies.set(filter, copy)
@@ -327,7 +332,7 @@ export class Database extends Emitter {
 
   /** @type {api.Database['transaction']} */
   async transaction(request, options = {}) {
-    options = takeOptions(options, [...CALL_OPTIONS, 'replyTo'])
+    options = takeOptions(options, CALL_OPTIONS)
     check(isObject(request), 'a transaction must be an object with if, then and else')
     const [bytes, , doubt] = encode(request)
     if (doubt) this.#warn(doubt)
@@ -357,7 +362,7 @@ export class Database extends Emitter {
 
   /** @type {api.Database['request']} */
   async request(topic, value = null, options = {}) {
-    options = takeOptions(options, [...EVENT_OPTIONS, 'replyTo'])
+    options = takeOptions(options, EVENT_OPTIONS)
     return this.#requests.send(draftOf('event', topic, value, options), options)
   }
 

@@ -2,10 +2,10 @@
 
 import { NotAllowed, OutcomeUnknown, refusalOf, Refused, Unavailable } from './errors.js'
 import { randomName } from './link.js'
-import { checkTopic } from './topics.js'
+import { REPLIES } from './topics.js'
 
-/** @import { ReplyOptions } from '../index.js' */
-/** @import { Answer, Session } from './connection.js' */
+/** @import { CallOptions } from '../index.js' */
+/** @import { Session } from './connection.js' */
 /** @import { Link } from './link.js' */
 
 /** @type {Record<number, typeof Unavailable>} by the status of a problem */
@@ -16,21 +16,19 @@ const OVERHEAD_BYTES = 1400
 /**
  * Sends `body`, again on each new connection, and returns the answer. A transaction has a key, so it runs once.
  *
- * @type {(link: Link, topic: '$db/history' | '$db/txn', body: string, options: ReplyOptions) => Promise<string>}
+ * @type {(link: Link, topic: '$db/history' | '$db/txn', body: string, options: CallOptions) => Promise<string>}
  */
-export async function exchange(link, topic, body, { replyTo = 'replies', ...options }) {
-  checkTopic(replyTo)
+export async function exchange(link, topic, body, options) {
   options.signal?.throwIfAborted()
   const [id, writes] = [randomName(), topic === '$db/txn']
   const { size } = new Blob([body])
-  const responseTopic = `${replyTo}/${id}`
-  const stops = [() => link.request((client) => client.unsubscribe(responseTopic))]
+  // The node answers on the same connection, without a subscription.
+  const responseTopic = REPLIES + id
+  /** @type {(() => void)[]} */
+  const stops = []
   /** @type {Session[]} the connections on which it may have run */
   const attempts = []
-  let isOver = false
   const answered = new Promise((resolve, reject) => {
-    /** @param {Answer} answer */
-    const refuse = (answer) => reject(refusalOf('cannot receive the answer (see the option replyTo)', answer))
     /** @param {Session} session */
     function publish(session) {
       const properties = { responseTopic, ...(writes && { userProperties: { 'banyan-write-id': id } }) }
@@ -38,7 +36,7 @@ export async function exchange(link, topic, body, { replyTo = 'replies', ...opti
       link.upload(
         size,
         (client) => client.publish(topic, body, { qos: 1, properties }),
-        (answer) => answer.code >= 0x80 && attempts.pop() && refuse(answer),
+        (answer) => answer.code >= 0x80 && attempts.pop() && reject(refusalOf(topic, answer)),
       )
     }
     function send() {
@@ -50,10 +48,7 @@ export async function exchange(link, topic, body, { replyTo = 'replies', ...opti
       if (size + OVERHEAD_BYTES > session.packetMax) {
         return reject(new Refused(`the request exceeds packet_bytes_max (${session.packetMax}): split it`))
       }
-      link.request(
-        (client) => client.subscribe(responseTopic, { qos: 1 }),
-        (answer) => (answer.code >= 0x80 ? refuse(answer) : isOver || publish(session)),
-      )
+      publish(session)
     }
     stops.push(
       link.on('state', send),
@@ -71,7 +66,6 @@ export async function exchange(link, topic, body, { replyTo = 'replies', ...opti
     if (!writes || !attempts.length) throw cause
     throw new OutcomeUnknown(`the transaction may have run: ${Object(cause).message}`, { cause })
   } finally {
-    isOver = true
     stops.forEach((stop) => stop())
   }
 }

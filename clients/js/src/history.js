@@ -9,7 +9,7 @@ import { checkTopic } from './topics.js'
 /** @import * as api from '../history.js' */
 /** @import { Database } from '../index.js' */
 
-const OPTIONS = ['fromTime', 'toTime', 'since', 'until', 'where', 'order', 'limit', 'cursor', 'replyTo', 'timeout', 'signal']
+const OPTIONS = ['fromTime', 'toTime', 'since', 'until', 'where', 'order', 'limit', 'cursor', 'timeout', 'signal']
 /** Writes on the same connection wait behind a page. */
 const PAGE_ITEMS = 1000
 const REQUEST_BYTES_MAX = 65_536
@@ -63,7 +63,7 @@ function packetOf({ topic, payload: text, payload_base64: base64, content_type: 
  * @returns {Promise<api.Past<T>>}
  */
 async function read(db, filter, query, options, itemsOf) {
-  const { fromTime: from, toTime: to, limit = Infinity, replyTo, timeout, signal, ...others } = options
+  const { fromTime: from, toTime: to, limit = Infinity, timeout, signal, ...others } = options
   const { link } = Object(db)
   check(link, 'the first argument must be the result of connect()')
   checkTopic(filter, true)
@@ -74,7 +74,7 @@ async function read(db, filter, query, options, itemsOf) {
   const items = []
   for (;;) {
     query.limit = Math.min(limit - items.length, PAGE_ITEMS)
-    const page = JSON.parse(await exchange(link, '$db/history', JSON.stringify(query), { replyTo, timeout, signal }))
+    const page = JSON.parse(await exchange(link, '$db/history', JSON.stringify(query), { timeout, signal }))
     const { revision, horizon, partial = false, truncated = false, next } = page
     items.push(...itemsOf(page))
     for (const { topic, timestamp } of page.items ?? []) link.seen.add(topic, timestamp / 1000)

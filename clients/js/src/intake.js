@@ -3,7 +3,7 @@
 // A device may be limited to the client identifier that its program has chosen, or have its rights only under that one. If the node
 // refuses the service's own connection or subscription, the service therefore shares the connection of the database.
 
-import { MARKER, nextIdentifier } from './copy.js'
+import { nextIdentifier } from './copy.js'
 import { IMPLEMENTATION_SPECIFIC, NotAllowed, refusalOf, Refused } from './errors.js'
 import { Link, LOGIN_REFUSED, unnamedClientId } from './link.js'
 import { Emitter } from './signals.js'
@@ -108,7 +108,7 @@ export class Intake extends Emitter {
     const follow = () => (copy.error ? this.#fail(copy.error) : this.#step(copy.isCurrent && Boolean(link.connection?.isWorker)))
     /** @param {IPublishPacket} packet */
     const receive = (packet) => {
-      if (!link.connection?.isWorker || packet.topic === MARKER || !matches(this.#filter, packet.topic)) return
+      if (!link.connection?.isWorker || packet.topic[0] === '$' || !matches(this.#filter, packet.topic)) return
       // Without a group, the connection acknowledges a message at once.
       if (!packet.retain || copy.isChange(packet)) this.emit('message', { ...packet, qos: 0 })
     }

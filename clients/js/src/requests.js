@@ -4,9 +4,9 @@ import { within } from './deadline.js'
 import { HandlerFailed, NoAnswer } from './errors.js'
 import { randomName } from './link.js'
 import { contentOf, PROBLEM, withValue } from './records.js'
-import { checkTopic } from './topics.js'
+import { REPLIES } from './topics.js'
 
-/** @import { CallOptions, Message, ReplyOptions } from '../index.js' */
+/** @import { CallOptions, Message } from '../index.js' */
 /** @import { Copy } from './copy.js' */
 /** @import { Link } from './link.js' */
 /** @import { Draft } from './records.js' */
@@ -16,9 +16,8 @@ export class Requests {
   #subscribe
   #publish
   #name = randomName()
-  #count = 0
-  /** @type {Map<string, Copy>} the subscription below each `replyTo` */
-  #inboxes = new Map()
+  /** @type {Copy | undefined} */
+  #inbox
   /** @type {Map<string, (answer?: Message<any>) => void>} by response topic, so a service need not return the correlation data */
   #awaited = new Map()
 
@@ -35,27 +34,24 @@ export class Requests {
     link.on('state', () => link.error && this.#awaited.forEach((settle) => settle()))
   }
 
-  /** @type {(draft: Draft, options: ReplyOptions) => Promise<Message<any>>} */
-  async send(draft, { replyTo = 'replies', timeout = this.#link.timeout, signal }) {
-    checkTopic(replyTo)
-    const known = this.#inboxes.get(replyTo)
-    const inbox = known && !known.error ? known : this.#subscribe(`${replyTo}/${this.#name}/+`)
-    this.#inboxes.set(replyTo, inbox)
+  /** @type {(draft: Draft, options: CallOptions) => Promise<Message<any>>} */
+  async send(draft, { timeout = this.#link.timeout, signal }) {
+    // The node narrows the wildcard to this client.
+    if (!this.#inbox || this.#inbox.error) this.#inbox = this.#subscribe(`${REPLIES}+/${this.#name}/+`)
+    const inbox = this.#inbox
     await this.#link.wait(
       inbox.until('step', () => inbox.isCurrent || inbox.error),
       { timeout, signal },
     )
     if (inbox.error) throw inbox.error
-    const responseTopic = `${replyTo}/${this.#name}/${++this.#count}`
+    // Random, so that a worker can answer only the requests that it has received.
+    const correlationData = randomName()
+    const responseTopic = `${this.#link.lastSession?.replyTopic}/${this.#name}/${correlationData}`
     /** @type {Promise<Message<any> | undefined>} */
     const answered = new Promise((resolve) => this.#awaited.set(responseTopic, resolve))
-    const failure = () =>
-      new NoAnswer(`${draft.topic}: no answer within ${timeout} ms: check that a service runs, and may publish below ${replyTo}`)
+    const failure = () => new NoAnswer(`${draft.topic}: no answer within ${timeout} ms: check that a service runs`)
     try {
-      await this.#publish(
-        { ...draft, extras: { responseTopic, correlationData: `${this.#name}:${this.#count}` } },
-        { timeout, signal },
-      )
+      await this.#publish({ ...draft, extras: { responseTopic, correlationData } }, { timeout, signal })
       const answer = await within(answered, { timeout, signal, failure })
       if (!answer) throw new NoAnswer(`${draft.topic}: no answer: ${this.#link.error?.message}`)
       if (answer.contentType === PROBLEM) throw new HandlerFailed(draft.topic, Object(answer.value))

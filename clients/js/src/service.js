@@ -10,7 +10,7 @@ import { Intake } from './intake.js'
 import { takeOptions } from './options.js'
 import { annotation, ATTEMPT, ATTEMPTS_MAX, draftOf, KEY, PROBLEM, servedOf } from './records.js'
 import { Emitter } from './signals.js'
-import { checkTopic, matches } from './topics.js'
+import { checkTopic, matches, REPLIES } from './topics.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
 /** @import { Handler, ServeOptions } from '../index.js' */
@@ -31,6 +31,8 @@ const UNACKNOWLEDGED_MIN = 128
 const CONCURRENCY_MAX = 4096
 /** Only messages that await no acknowledgement can exceed it: nothing holds them back. */
 const JOBS_MAX = 100_000
+/** Ordinary topics for callers that cannot use Response Information. Access rules apply to them. */
+const SHARED_REPLIES = 'replies/'
 /** The pauses of the worker's own retries double between these. */
 const PAUSE_MS_MIN = 1000
 const PAUSE_MS_MAX = 30_000
@@ -230,9 +232,18 @@ export class Service extends Emitter {
 
   /** @type {(packet: IPublishPacket, outcome: { value?: unknown, error?: unknown }) => Promise<void>} */
   async #answer({ properties: { responseTopic, correlationData } = {} }, outcome) {
+    // Otherwise a caller could publish on any topic with the rights of this worker.
+    if (responseTopic && ![REPLIES, SHARED_REPLIES].some((start) => responseTopic.startsWith(start))) {
+      const advice = `the caller must choose a Response Topic below its Response Information, or below ${SHARED_REPLIES}`
+      throw new Refused(`${responseTopic}: not answered: ${advice}`, { cause: outcome.error })
+    }
     /** @type {(topic: string, value: unknown, contentType?: string) => Promise<unknown>} */
     const send = (topic, value, contentType) =>
-      this.#parts.publish({ ...draftOf('event', topic, value, { contentType }), extras: correlationData && { correlationData } })
+      this.#parts.publish({
+        ...draftOf('event', SHARED_REPLIES, value, { contentType }),
+        topic,
+        extras: correlationData && { correlationData },
+      })
     try {
       if ('error' in outcome) throw outcome.error
       if (responseTopic) await send(responseTopic, outcome.value ?? null)

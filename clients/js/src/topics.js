@@ -2,6 +2,9 @@
 
 import { check } from './errors.js'
 
+/** The beginning of all private reply topics. */
+export const REPLIES = '$db/reply/'
+
 const USABLE = /^(?!\$)[^\p{Cc}\p{Cs}]{1,1024}$/u
 
 /** @type {(topic: string, isFilter?: boolean) => void} */

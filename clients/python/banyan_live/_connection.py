@@ -20,7 +20,7 @@ from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.reasoncodes import ReasonCode
 
-from ._topics import CHARACTER
+from ._topics import CHARACTER, REPLIES
 
 DEFAULT_PORTS = {"mqtt": 1883, "mqtts": 8883, "ws": 80, "wss": 443}
 KEEP_ALIVE_S = 20
@@ -101,6 +101,12 @@ class Answer(NamedTuple):
     @property
     def annotations(self) -> dict[str, str]:
         return dict(getattr(self.properties, "UserProperty", []))
+
+    @property
+    def reply_topic(self) -> str | None:
+        """Of a CONNACK: the topic below which only this client reads."""
+        topic: str = getattr(self.properties, "ResponseInformation", "")
+        return topic if topic.startswith(REPLIES) else None
 
 
 class Received(NamedTuple):
@@ -188,6 +194,7 @@ class Connection(Client):
             asked = properties_for(
                 PacketTypes.CONNECT,
                 UserProperty=[("banyan-annotate", "on"), ("banyan-own-properties", "on"), *of_worker],
+                RequestResponseInformation=1,
                 ReceiveMaximum=worker.receive_maximum,
                 SessionExpiryInterval=worker.session_expiry_s,
                 **self._method,

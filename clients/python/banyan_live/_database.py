@@ -26,7 +26,6 @@ from ._options import (
     HistoryOptions,
     PatchOptions,
     QueryOptions,
-    RequestOptions,
     ServeOptions,
     ValueOptions,
     ViewOptions,
@@ -105,7 +104,7 @@ class Database:
         self._warnings: set[object] = set()
         self._checked: dict[int, Live[Any]] = {}
         """The open copies with a schema, by their identity."""
-        subscribe = partial(self._acquire, needs_records=False)
+        subscribe = partial(self._hold, needs_records=False)
         self._requests = Requests(link, subscribe, self._publish)
         self._questions = Questions(link, partial(self._report, "warning"))
         self._services: set[Service] = set()
@@ -268,9 +267,7 @@ class Database:
         return self._replace(topic, change, draft, options, is_exact=False)
 
     @eager
-    def transaction(
-        self, request: Mapping[str, Any], *, reply_to: str = "replies", timeout: float | None = None
-    ) -> Call[TransactionResult]:
+    def transaction(self, request: Mapping[str, Any], *, timeout: float | None = None) -> Call[TransactionResult]:
         """Runs `then` if all conditions in `if` hold, otherwise `else`: at one revision, all or nothing."""
         try:
             operations = [each for name in ("then", "else") for one in request.get(name, []) for each in one.values()]
@@ -280,12 +277,10 @@ class Database:
         body, _, doubt = encode(dict(request))
         if doubt:
             self._report("warning", doubt)
-        return self._transact(topics, body, reply_to, timeout)
+        return self._transact(topics, body, timeout)
 
-    async def _transact(
-        self, topics: Sequence[str], body: bytes, reply_to: str, timeout: float | None
-    ) -> TransactionResult:
-        exchange = Exchange(self._link, "$db/txn", body, reply_to)
+    async def _transact(self, topics: Sequence[str], body: bytes, timeout: float | None) -> TransactionResult:
+        exchange = Exchange(self._link, "$db/txn", body)
         async with self.queue.turn(topics, timeout):
             await self._link.wait(self._writer.drained(), timeout)
             answer = await exchange.answer(timeout)
@@ -300,11 +295,11 @@ class Database:
         return self._publish(draft_of("event", topic, value, options), options.get("timeout") or self._link.timeout)
 
     @eager
-    def request(self, topic: str, value: object = None, **options: Unpack[RequestOptions]) -> Call[Message[Any]]:
+    def request(self, topic: str, value: object = None, **options: Unpack[EventOptions]) -> Call[Message[Any]]:
         """Sends an event, and returns the first answer. Raises `HandlerFailed`, or `NoAnswer` after the timeout."""
-        check_options(options, RequestOptions)
-        reply_to, timeout = options.get("reply_to", "replies"), options.get("timeout") or self._link.timeout
-        return self._requests.send(draft_of("event", topic, value, options), reply_to, timeout)
+        check_options(options, EventOptions)
+        timeout = options.get("timeout") or self._link.timeout
+        return self._requests.send(draft_of("event", topic, value, options), timeout)
 
     def serve(self, filter: str, handler: Handler, **options: Unpack[ServeOptions]) -> Service:
         """Calls `handler` for each new message, sends its result or error to the caller, and then acknowledges it."""
@@ -420,6 +415,9 @@ class Database:
 
     def _acquire(self, filter: str, *, needs_records: bool = True) -> Copy:
         check_topic(filter, is_filter=True)
+        return self._hold(filter, needs_records=needs_records)
+
+    def _hold(self, filter: str, *, needs_records: bool) -> Copy:
         copy = self._copies.get(filter)
         if not copy or copy.error:
             copy = self._copies[filter] = Copy(self._link, filter)

@@ -3,7 +3,6 @@
 import asyncio
 import json
 import secrets
-from functools import partial
 from typing import Any, Literal
 
 from paho.mqtt.packettypes import PacketTypes
@@ -11,7 +10,7 @@ from paho.mqtt.packettypes import PacketTypes
 from ._connection import Answer, properties_for
 from ._errors import FAILURE_MIN, BanyanError, NotAllowed, OutcomeUnknown, Refused, Unavailable, refusal_of
 from ._link import Link, Session
-from ._topics import check_topic
+from ._topics import REPLIES
 
 # By the status of a problem.
 ERRORS = {401: NotAllowed, 403: NotAllowed, 429: Unavailable, 503: Unavailable, 504: Unavailable}
@@ -22,11 +21,11 @@ OVERHEAD_BYTES = 1400
 class Exchange:
     """Sends `body`, again on each new connection. A transaction has a key, so it runs once."""
 
-    def __init__(self, link: Link, topic: Literal["$db/history", "$db/txn"], body: bytes, reply_to: str) -> None:
-        check_topic(reply_to)
+    def __init__(self, link: Link, topic: Literal["$db/history", "$db/txn"], body: bytes) -> None:
         self._link, self._topic, self._body = link, topic, body
         self._id, self._writes = secrets.token_hex(16), topic == "$db/txn"
-        self._response_topic = f"{reply_to}/{self._id}"
+        self._response_topic = REPLIES + self._id
+        """The node answers on the same connection, without a subscription."""
         self._attempts: list[Session] = []
         """The connections on which it may have run."""
         self._outcome: asyncio.Future[bytes | BanyanError] = asyncio.get_running_loop().create_future()
@@ -34,11 +33,11 @@ class Exchange:
     async def answer(self, timeout: float | None) -> Any:
         link, topic = self._link, self._response_topic
         stops = [
-            link.states.on(lambda _: self._subscribe()),
+            link.states.on(lambda _: self._send()),
             link.messages.on(lambda message: self._settle(message.payload) if message.topic == topic else None),
         ]
         try:
-            self._subscribe()
+            self._send()
             outcome = await link.wait(self._outcome, timeout, lambda: False)
             if isinstance(outcome, BanyanError):
                 raise outcome
@@ -54,14 +53,12 @@ class Exchange:
         finally:
             for stop in stops:
                 stop()
-            if link.session:
-                link.session.connection.unsubscribe(topic)
 
     def _settle(self, outcome: bytes | BanyanError) -> None:
         if not self._outcome.done():
             self._outcome.set_result(outcome)
 
-    def _subscribe(self) -> None:
+    def _send(self) -> None:
         if self._link.error:
             self._settle(self._link.error)
         elif not (session := self._link.session):
@@ -70,22 +67,17 @@ class Exchange:
             self._settle(Refused("the cluster was replaced"))
         elif len(self._body) + OVERHEAD_BYTES > session.packet_max:
             self._settle(Refused(f"the request exceeds packet_bytes_max ({session.packet_max}): split it"))
-        else:
-            _, packet_id = session.connection.subscribe(self._response_topic, 1)
-            session.connection.awaited[packet_id] = partial(self._publish, session)
+        elif not self._outcome.done():
+            self._publish(session)
 
-    def _publish(self, session: Session, subscribed: Answer) -> None:
-        if self._is_refusal(subscribed) or self._outcome.done():
-            return
+    def _publish(self, session: Session) -> None:
         key = self._writes and [("banyan-write-id", self._id)]
         properties = properties_for(PacketTypes.PUBLISH, ResponseTopic=self._response_topic, UserProperty=key)
         self._attempts.append(session)
         sent = session.connection.publish(self._topic, self._body, 1, properties=properties)
-        self._link.upload(
-            session, len(self._body), sent.mid, lambda answer: self._is_refusal(answer) and self._attempts.pop()
-        )
+        self._link.upload(session, len(self._body), sent.mid, self._acknowledged)
 
-    def _is_refusal(self, answer: Answer) -> bool:
+    def _acknowledged(self, answer: Answer) -> None:
         if answer.code >= FAILURE_MIN:
-            self._settle(refusal_of("cannot receive the answer (see the option reply_to)", answer.code, answer.reason))
-        return answer.code >= FAILURE_MIN
+            del self._attempts[-1:]
+            self._settle(refusal_of(self._topic, answer.code, answer.reason))

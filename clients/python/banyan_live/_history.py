@@ -119,7 +119,7 @@ async def read_past(
 ) -> Past[T]:
     check_topic(filter, is_filter=True)
     query = {**query, **options, "filter" if "+" in filter or "#" in filter else "topic": filter}
-    limit, timeout, reply_to = query.get("limit"), query.pop("timeout", None), query.pop("reply_to", "replies")
+    limit, timeout = query.get("limit"), query.pop("timeout", None)
     if limit is not None and not (isinstance(limit, int) and limit > 0):
         raise Refused("limit must be a positive whole number")
     for name in ("from", "to"):
@@ -132,7 +132,7 @@ async def read_past(
         query["limit"] = min((limit or math.inf) - len(items), PAGE_ITEMS)
         if len(body := json.dumps(query, default=str).encode()) > REQUEST_BYTES_MAX:
             raise Refused("the options exceed 64 KiB: shorten them")
-        page = await Exchange(link, "$db/history", body, reply_to).answer(timeout)
+        page = await Exchange(link, "$db/history", body).answer(timeout)
         items.extend(items_of(page))
         for item in page.get("items", []):
             link.seen.add(item["topic"], item["timestamp"] / 1e6)

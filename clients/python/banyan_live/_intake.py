@@ -13,7 +13,7 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
 from ._connection import Answer, Received, Worker, properties_for
-from ._copy import MARKER, Copy, next_identifier
+from ._copy import Copy, next_identifier
 from ._errors import FAILURE_MIN, IMPLEMENTATION_SPECIFIC, BanyanError, NotAllowed, Refused, refusal_of
 from ._link import CONNECT_TIMEOUT_S, LOGIN_REFUSED, Disconnect, Link
 from ._options import ConnectOptions
@@ -119,7 +119,7 @@ class Intake:
                 self._step(copy.is_current and self._is_worker)
 
         def receive(message: Received) -> None:
-            if not self._is_worker or message.topic == MARKER or not matches(self._filter, message.topic):
+            if not self._is_worker or message.topic.startswith("$") or not matches(self._filter, message.topic):
                 return
             # Without a group, the connection acknowledges a message at once.
             if not message.retain or copy.is_change(message):

@@ -38,7 +38,7 @@ OLD_BROKER = 0x84
 IDENTIFIER_REFUSED = 0x85
 LOGIN_REFUSED = (0x83, IDENTIFIER_REFUSED, 0x86, 0x87, 0x8C, 0x90)
 REDIRECTED = (0x9C, 0x9D)
-FOREIGN = "this broker is not Banyan 0.6 or later: check the address"
+FOREIGN = "this broker is not Banyan 0.7 or later: check the address"
 FORKED = "this belongs to the process before a fork: open it again"
 # A token of the cluster, or a JWT.
 TOKEN = re.compile(r"bnyn_|eyJ[\w-]+\.[\w-]+\.[\w-]+$")
@@ -76,8 +76,8 @@ class Session:
         self.uploading = 0
         """The size of the payloads in flight, bytes."""
         self.cluster = annotations["cluster"]
-        # A new cluster of 0.6 announces 0 until it has raised its feature level.
-        window = int(annotations["sequence-window"]) or 1
+        self.reply_topic = connack.reply_topic
+        window = int(annotations["sequence-window"])
         self.window = min(window, getattr(connack.properties, "ReceiveMaximum", math.inf))
         self.packet_max = getattr(connack.properties, "MaximumPacketSize", math.inf)
         self._time, self._steady = float(annotations["time"]), steady()
@@ -188,7 +188,7 @@ class Link:
             timer.cancel()
             if connack.code:
                 connection.end(connack)
-            elif not connack.annotations.keys() >= {"cluster", "time", "sequence-window"}:
+            elif not (connack.reply_topic and connack.annotations.keys() >= {"cluster", "time", "sequence-window"}):
                 connection.end(Answer(0, FOREIGN))
             elif not self.error:
                 self.session = self.last_session = Session(connection, connack, began_at)

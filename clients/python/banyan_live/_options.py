@@ -61,11 +61,6 @@ class PatchOptions(EventOptions, total=False):
     """Makes the first value if the topic has none. Otherwise that fails with `ConditionFailed`."""
 
 
-class RequestOptions(EventOptions, total=False):
-    reply_to: str
-    """The answer is an event below this topic: `replies`."""
-
-
 class ServeOptions(TypedDict, total=False):
     group: str
     """Each message goes to one service of this group. Without it, every service gets each."""
@@ -94,8 +89,6 @@ class HistoryOptions(TypedDict, total=False):
     """The largest number of items. Without it, the call returns all."""
     cursor: str | None
     """The `next` of a call with the same selection."""
-    reply_to: str
-    """The answers are events below this topic: `replies`."""
     timeout: float
     """Of each page."""
 

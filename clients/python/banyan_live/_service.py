@@ -24,10 +24,12 @@ from ._options import ServeOptions, check_options
 from ._records import ATTEMPT, ATTEMPTS_MAX, KEY, PROBLEM, ServedMessage, draft_of, served_of
 from ._requests import Publish
 from ._signals import Signal, in_thread
-from ._topics import check_topic, matches
+from ._topics import REPLIES, check_topic, matches
 
 Handler = Callable[[ServedMessage[Any]], object]
 
+# Ordinary topics for callers that cannot use Response Information. Access rules apply to them.
+SHARED_REPLIES = "replies/"
 # A node assigns this many messages to a member of a group in any case.
 UNACKNOWLEDGED_MIN = 128
 CONCURRENCY_MAX = 4096
@@ -276,10 +278,16 @@ class Service:
             request.extras.get("ResponseTopic", ""),
             {"CorrelationData": request.extras.get("CorrelationData")},
         )
+        # Otherwise a caller could publish on any topic with the rights of this worker.
+        if topic and not topic.startswith((REPLIES, SHARED_REPLIES)):
+            advice = (
+                f"the caller must choose a Response Topic below its Response Information, or below {SHARED_REPLIES}"
+            )
+            raise Refused(f"{topic}: not answered: {advice}") from outcome if isinstance(outcome, Exception) else None
 
         async def send(value: object, content_type: str | None = None) -> None:
-            draft = draft_of("event", topic, value, {"content_type": content_type})
-            await self._parts.publish(replace(draft, extras=extras), math.inf)
+            draft = draft_of("event", SHARED_REPLIES, value, {"content_type": content_type})
+            await self._parts.publish(replace(draft, topic=topic, extras=extras), math.inf)
 
         try:
             if isinstance(outcome, Exception):

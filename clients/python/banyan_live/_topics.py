@@ -4,6 +4,8 @@ import re
 
 from ._errors import Refused
 
+# The beginning of all private reply topics.
+REPLIES = "$db/reply/"
 # MQTT does not permit control characters and surrogates.
 CHARACTER = r"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]"
 USABLE = re.compile(rf"(?!\$){CHARACTER}{{1,1024}}")
