@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Quota {
-    /// The largest size of the subtree's topics, payloads and properties.
+    /// The largest size of the subtree's topics, payloads, properties, attachments and losing revisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<NonZeroU64>,
     /// The largest number of values in the subtree.
@@ -24,7 +24,7 @@ pub struct SubtreeQuota {
     pub topic: String,
     /// Its limits.
     pub quota: Quota,
-    /// The size of its values, bytes.
+    /// The size of its values, attachments and losing revisions, bytes.
     pub used_bytes: u64,
     /// The number of its values.
     pub used_topics: u64,

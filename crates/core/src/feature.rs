@@ -26,6 +26,12 @@ use std::fmt;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FeatureLevel(u16);
 
+/// Quotas count the attachments and losing revisions of documents.
+pub const COUNTS_DOCUMENTS: FeatureLevel = FeatureLevel(8);
+
+/// Apply writes no dead letter, alert, will or presence value that would bring back data of a removed tenant or user.
+pub const CANCELS_PENDING: FeatureLevel = FeatureLevel(8);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {

@@ -19,15 +19,25 @@ const VERSION: u8 = 1;
 pub struct QuotaRow {
     /// The limits.
     pub quota: Quota,
-    /// Bytes of the topics, payloads and properties that are counted.
+    /// Bytes of the topics, payloads and properties that are counted, and of what their documents store beside them.
     pub bytes: u64,
     /// The number of values that are counted.
     pub topics: u64,
     /// The number of writes that the quota has refused.
     pub refusals: u64,
-    /// While the values from before the quota are being counted: the key of the next.
+    /// While the values and then the documents from before the quota are being counted: the key of the next.
     pub uncounted: Option<Bytes>,
 }
+
+impl QuotaRow {
+    /// Whether the use includes the value or the document with `key`.
+    pub(crate) fn has_counted(&self, key: &[u8]) -> bool {
+        self.uncounted.as_ref().is_none_or(|next| key < &next[..])
+    }
+}
+
+// One key marks the progress through both kinds of rows.
+const _: () = assert!((KeyKind::Topic as u8) < KeyKind::Sync as u8);
 
 impl DefinitionRow for QuotaRow {
     const KIND: DefinitionKind = DefinitionKind::Quota;

@@ -103,7 +103,7 @@ impl State {
                         .published(&mut self.rows, &applied.changes[from..], &mut applied.assigned)?;
                 }
                 Item::Compact { limit } => self.topics.compact(&mut self.rows, limit, |rows, topics, stored| {
-                    self.sync.revise_deleted(rows, topics, stored)
+                    self.sync.revise_deleted(rows, topics, &mut self.subtrees, stored)
                 })?,
                 Item::Trim {
                     limit,
@@ -146,6 +146,8 @@ impl State {
             }
             self.consumers.serve_groups(&mut self.rows, &mut applied.assigned)?;
         }
+        self.sync
+            .release_surplus(&mut self.rows, &self.topics, &mut self.subtrees, &applied.changes)?;
         applied.delivery_outcomes = self.consumers.end_entry(&mut self.rows)?;
         self.histories.end_entry(&mut self.rows)?;
         self.subtrees.end_entry(&mut self.rows)?;

@@ -52,6 +52,12 @@ impl Content {
         self.payload.len() + self.metadata.as_bytes().len() + self.attachments.iter().map(of_attachment).sum::<usize>()
     }
 
+    /// Size of its payload and metadata, bytes.
+    #[must_use]
+    pub fn value_bytes(&self) -> u64 {
+        (self.payload.len() + self.metadata.as_bytes().len()) as u64
+    }
+
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_option(out, self.expires_at_us, |at, out| out.extend(at.to_be_bytes()));
         put_field(out, self.metadata.as_bytes());

@@ -1,7 +1,7 @@
 //! The migrations of a state whose feature level rises towards the floor.
 
 use super::{CHANGES_MEANINGS, MARKS_KEPT_VALUES, MARKS_MEANINGS, TELLS_COPIES_APART};
-use crate::feature::{FeatureLevel, HAS_EXPLICIT_RULES};
+use crate::feature::{COUNTS_DOCUMENTS, FeatureLevel, HAS_EXPLICIT_RULES};
 use crate::state::{ApplyError, State};
 
 impl State {
@@ -17,6 +17,9 @@ impl State {
         if has_reached(TELLS_COPIES_APART) {
             let id = self.cluster.origins().values().fold(0, |id, row| id ^ row.nonce);
             self.consumers.begin_epoch_of_sinks(&mut self.rows, id);
+        }
+        if has_reached(COUNTS_DOCUMENTS) {
+            self.subtrees.begin_counting_documents(&mut self.rows)?;
         }
         // A definition that has passed level 6 has no mark, because its meaning is unknown.
         if former < CHANGES_MEANINGS && level >= MARKS_MEANINGS {

@@ -3,9 +3,11 @@
 mod defaults;
 mod keeps;
 mod quotas;
+mod surplus;
 
 pub use self::keeps::Keeps;
 pub(super) use self::quotas::Planned;
+pub(super) use self::surplus::stored_surplus;
 use super::rows::Rows;
 use super::{ApplyError, DefinitionTable, OpenError};
 use crate::command::Defaults;

@@ -1,5 +1,7 @@
 //! Quotas of subtrees: their use, and the writes that would exceed them. Each quota above a topic applies to it.
 //!
+//! The use is that of the values, and the [surplus](super::surplus) of their documents.
+//!
 //! Only the writes of clients are refused, and only those that add to what is exceeded. Presence and dead letters count, and always pass.
 
 use std::collections::BTreeMap;
@@ -9,8 +11,10 @@ use bytes::Bytes;
 
 use super::Subtrees;
 use super::defaults::roots_of;
+use super::surplus::documents_range;
 use crate::command::{Condition, Operation, SetQuota};
 use crate::counter;
+use crate::feature::COUNTS_DOCUMENTS;
 use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::topic::subtree_range;
 use crate::keyspace::{RecordHead, TopicRecord};
@@ -29,6 +33,8 @@ pub(in crate::state) struct Planned<'a> {
     content_bytes: Option<u64>,
     /// Whether the topic cannot keep its value instead.
     is_certain: bool,
+    /// The bytes by which the surplus of its document grows.
+    surplus_growth: i64,
 }
 
 impl<'a> Planned<'a> {
@@ -38,6 +44,27 @@ impl<'a> Planned<'a> {
             topic,
             content_bytes: Some((metadata.as_bytes().len() + payload.len()) as u64),
             is_certain: false,
+            surplus_growth: 0,
+        }
+    }
+
+    /// A change of the document at `topic` that leaves its value as it is.
+    pub(in crate::state) const fn surplus(topic: &'a TopicName, surplus_growth: i64) -> Self {
+        Self {
+            topic,
+            content_bytes: None,
+            is_certain: false,
+            surplus_growth,
+        }
+    }
+
+    /// A write, or a deletion for `None`, that is certain to take effect.
+    pub(in crate::state) const fn certain(topic: &'a TopicName, content_bytes: Option<u64>) -> Self {
+        Self {
+            topic,
+            content_bytes,
+            is_certain: true,
+            surplus_growth: 0,
         }
     }
 
@@ -49,9 +76,8 @@ impl<'a> Planned<'a> {
                 ..Self::value(&put.topic, &put.metadata, &put.payload)
             }],
             Operation::Delete(delete) => vec![Self {
-                topic: &delete.topic,
-                content_bytes: None,
                 is_certain: delete.condition == Condition::None && delete.timestamp_us.is_none(),
+                ..Self::certain(&delete.topic, None)
             }],
             Operation::Revert(revert) => {
                 let values = revert
@@ -122,7 +148,7 @@ impl Subtrees {
         uncounted.filter_map(|(root, _)| TopicName::parse(root).ok())
     }
 
-    /// Counts the next values that are older than their quota.
+    /// Counts the next values and documents that are older than their quota.
     pub(in crate::state) fn count_quotas(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
         for root in Vec::from_iter(self.uncounted_quotas()) {
             if !rows.is_item_full() {
@@ -133,12 +159,18 @@ impl Subtrees {
     }
 
     fn count_for_quota(&mut self, rows: &mut Rows, root: &TopicName) -> Result<(), ApplyError> {
-        let row = self.quotas.get(root.as_str());
-        let Some(lower) = row.and_then(|row| row.uncounted.clone()) else {
+        self.count_values(rows, root)?;
+        self.count_documents(rows, root)
+    }
+
+    fn count_values(&mut self, rows: &mut Rows, root: &TopicName) -> Result<(), ApplyError> {
+        let (row, (_, upper)) = (self.quotas.get(root.as_str()), subtree_range(root));
+        let Some(lower) = row.and_then(|row| row.uncounted.clone()).filter(|key| *key < upper) else {
             return Ok(());
         };
-        let (mut bytes, mut topics, mut uncounted) = (0, 0, None);
-        let (snapshot, (_, upper)) = (rows.sorted_snapshot(), subtree_range(root));
+        let (mut bytes, mut topics) = (0, 0);
+        let mut uncounted = (rows.level() >= COUNTS_DOCUMENTS).then(|| documents_range(root).0);
+        let snapshot = rows.sorted_snapshot();
         for stored in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = stored?;
             if rows.is_item_full() {
@@ -169,8 +201,7 @@ impl Subtrees {
         }
         let growth @ [bytes, topics] = growth(topic, current.content_bytes(), head.map(RecordHead::content_bytes));
         for root in roots_of(topic).filter(|_| growth != [0; 2]) {
-            let is_counted = |row: &QuotaRow| row.uncounted.as_ref().is_none_or(|next| key.bytes < next);
-            if self.quotas.get(root).is_some_and(is_counted)
+            if self.quotas.get(root).is_some_and(|row| row.has_counted(&key.bytes))
                 && let Some(row) = self.quotas.get_mut(root)
             {
                 row.bytes = counter::add_signed(row.bytes, bytes);
@@ -190,17 +221,19 @@ impl Subtrees {
         if quotas.is_empty() {
             return Ok(None);
         }
-        // The content of each topic now, and the largest that it can have afterwards.
+        // The content of each topic now, the largest that it can have afterwards, and the growth of its surplus.
         let mut sizes = BTreeMap::new();
         for Planned {
             topic,
             content_bytes,
             is_certain,
+            surplus_growth,
         } in planned()
         {
             if roots_of(topic).any(|root| quotas.contains_key(root)) {
                 let old = topics.current(rows, &TopicKey::of(topic))?.content_bytes();
-                let (_, new) = sizes.entry(topic).or_insert((old, old));
+                let (_, new, surplus) = sizes.entry(topic).or_insert((old, old, 0));
+                *surplus += surplus_growth;
                 *new = if is_certain {
                     content_bytes
                 } else {
@@ -209,11 +242,11 @@ impl Subtrees {
             }
         }
         let mut by_root: BTreeMap<&str, [i64; 2]> = BTreeMap::new();
-        for (topic, (old, new)) in sizes {
+        for (topic, (old, new, surplus)) in sizes {
             let [bytes, topic_count] = growth(topic, old, new);
             for root in roots_of(topic).filter(|root| quotas.contains_key(*root)) {
                 let sum = by_root.entry(root).or_default();
-                *sum = [sum[0] + bytes, sum[1] + topic_count];
+                *sum = [sum[0] + bytes + surplus, sum[1] + topic_count];
             }
         }
         let over = by_root.into_iter().find_map(|(root, [bytes, topic_count])| {

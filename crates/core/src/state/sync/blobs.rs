@@ -4,11 +4,14 @@ use bytes::Bytes;
 
 use super::{SyncRefusal, SyncState};
 use crate::counter;
-use crate::keyspace::sync::{Blob, blob_key, due_key, piece_key};
+use crate::keyspace::sync::{Blob, Document, Table, blob_key, due_key, piece_key};
 use crate::limits::BLOB_PIECE_BYTES;
 use crate::state::rows::Rows;
+use crate::state::subtrees::Planned;
+use crate::state::write::Writer;
 use crate::state::{ApplyError, Outcome};
 use crate::sync::{BlobId, Content};
+use crate::topic::TopicName;
 
 impl SyncState {
     pub(super) fn put_piece(
@@ -74,6 +77,25 @@ impl SyncState {
         self.move_row(rows, old.and_then(due), new.and_then(due), &Bytes::new());
         rows.replace(key, old.as_ref(), new.as_ref());
     }
+}
+
+/// The outcome of a piece with which its attachment exceeds a quota, even if it replaces all that `topic` has. Otherwise the attachments
+/// of refused revisions would be stored for an hour.
+pub(super) fn refusal_of_piece(
+    writer: &mut Writer<'_>,
+    topic: &TopicName,
+    index: u32,
+    bytes: &[u8],
+) -> Result<Option<Outcome>, ApplyError> {
+    if !writer.subtrees.counts_surplus(writer.rows, topic) {
+        return Ok(None);
+    }
+    let length = u64::from(index) * BLOB_PIECE_BYTES as u64 + bytes.len() as u64;
+    let document = writer.rows.load::<Document>(&Table::Document.key_of(topic))?;
+    let growth = length.cast_signed() - document.map_or(0, |document| document.bytes).cast_signed();
+    writer.subtrees.quota_refusal(writer.rows, writer.topics, || {
+        vec![Planned::surplus(topic, growth), Planned::certain(topic, None)]
+    })
 }
 
 /// Whether all attachments of `content` are stored completely.

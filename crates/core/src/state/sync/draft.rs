@@ -1,5 +1,5 @@
 //! A document while a command changes it. [`SyncState::save`] derives all other rows from the difference: contents, references to blobs,
-//! indexes and totals.
+//! indexes, totals and the use of quotas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +13,7 @@ use crate::limits::{DOCUMENT_COST_BYTES, LOST_EDITS_MAX, REV_COST_BYTES};
 use crate::position::MessagePosition;
 use crate::state::ApplyError;
 use crate::state::rows::Rows;
+use crate::state::subtrees::{Subtrees, stored_surplus};
 use crate::sync::{Content, Rev};
 use crate::topic::TopicName;
 
@@ -55,8 +56,16 @@ impl Draft {
 }
 
 impl SyncState {
-    pub(super) fn save(&mut self, rows: &mut Rows, mut draft: Draft) -> Result<(), ApplyError> {
+    pub(super) fn save(
+        &mut self,
+        rows: &mut Rows,
+        subtrees: &mut Subtrees,
+        mut draft: Draft,
+    ) -> Result<(), ApplyError> {
         draft.document.tree.cut();
+        if subtrees.counts_surplus(rows, &draft.topic) {
+            subtrees.use_surplus(&draft.topic, surplus_growth(rows, &draft)?);
+        }
         self.save_contents(rows, &mut draft)?;
         let (database, document, old) = (&mut draft.database, &mut draft.document, draft.stored.as_ref());
         let exists = document.tree.winner().is_some();
@@ -165,7 +174,39 @@ fn share_of(id: &[u8], document: &Document) -> Subtree {
 
 fn size_of_content(content: &Content) -> u64 {
     let attached: u64 = content.attachments.iter().map(|attachment| attachment.length).sum();
-    (content.payload.len() + content.metadata.as_bytes().len()) as u64 + attached
+    content.value_bytes() + attached
+}
+
+/// The bytes by which saving `draft` changes the surplus of its document. Its tree must be cut.
+pub(super) fn surplus_growth(rows: &mut Rows, draft: &Draft) -> Result<i64, ApplyError> {
+    let old: BTreeSet<_> = draft.stored.iter().flat_map(Document::kept).collect();
+    let new: BTreeSet<_> = draft.document.kept().collect();
+    let (former_winner, winner) = (
+        draft.stored.as_ref().and_then(|stored| stored.tree.live().next()),
+        draft.document.tree.live().next(),
+    );
+    if old == new && former_winner == winner {
+        return Ok(0);
+    }
+    let (mut bytes, former_surplus) = match &draft.stored {
+        Some(stored) => (stored.bytes, stored_surplus(rows, &draft.topic, stored)?),
+        None => (0, 0),
+    };
+    for rev in new.difference(&old) {
+        bytes += draft.contents.get(*rev).map_or(0, size_of_content);
+    }
+    for rev in old.difference(&new) {
+        let content = rows.load::<Content>(&content_key(&draft.topic, rev))?;
+        bytes -= content.as_ref().map_or(0, size_of_content);
+    }
+    // A revision that is stored already keeps its content, even if it has arrived again.
+    let value = match winner {
+        Some(rev) if old.contains(rev) => rows.load::<Content>(&content_key(&draft.topic, rev))?,
+        Some(rev) => draft.contents.get(rev).cloned(),
+        None => None,
+    };
+    bytes -= value.map_or(0, |content| content.value_bytes());
+    Ok(bytes.cast_signed() - former_surplus.cast_signed())
 }
 
 pub(super) fn open_draft(rows: &mut Rows, database: Database, topic: TopicName) -> Result<Draft, ApplyError> {

@@ -34,6 +34,7 @@ mod write;
 
 use bytes::Bytes;
 
+use self::blobs::refusal_of_piece;
 pub use self::databases::Databases;
 use self::draft::open_draft;
 use super::jobs::JobState;
@@ -136,13 +137,18 @@ impl SyncState {
             (SyncChange::Job(job), _) => Ok(jobs.change_job(writer.rows, &topic, job)),
             (_, None) => Ok(SyncRefusal::NoDatabase.into()),
             (SyncChange::Revise { topics, through }, _) => {
-                self.revise_subtree(writer.rows, writer.topics, &topic, &topics, through)
+                self.revise_subtree(writer.rows, writer.topics, writer.subtrees, &topic, &topics, through)
             }
             (SyncChange::PutLocal { name, version, members }, Some(database)) => {
                 self.put_local(writer.rows, database, name.kind, name.key_in(&topic), version, members)
             }
             (_, Some(database)) if !database.holds(&topic) => Ok(SyncRefusal::Skipped.into()),
-            (SyncChange::PutPiece { blob, index, bytes }, _) => self.put_piece(writer.rows, &blob, index, &bytes),
+            (SyncChange::PutPiece { blob, index, bytes }, _) => {
+                match refusal_of_piece(writer, &topic, index, &bytes)? {
+                    Some(refusal) => Ok(refusal),
+                    None => self.put_piece(writer.rows, &blob, index, &bytes),
+                }
+            }
             (SyncChange::Write { publisher, write }, Some(database)) => {
                 let draft = open_draft(writer.rows, database, topic)?;
                 self.write_document(writer, draft, write, publisher, applied)

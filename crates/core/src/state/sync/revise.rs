@@ -4,11 +4,13 @@ use super::SyncState;
 use super::draft::{Draft, leaf_content, open_draft};
 use crate::command::IncomingRev;
 use crate::keyspace::TopicRecord;
-use crate::keyspace::sync::{Subtree, Table};
+use crate::keyspace::sync::{Document, Subtree, Table};
 use crate::keyspace::topic::topic_of_stored;
+use crate::limits::DOCUMENT_COST_BYTES;
 use crate::state::rows::{Rows, TopicKey};
+use crate::state::subtrees::{Subtrees, stored_surplus};
 use crate::state::topics::{Current, Topics};
-use crate::state::{ApplyError, Outcome};
+use crate::state::{ApplyError, Change, ChangeKind, Outcome};
 use crate::sync::Content;
 use crate::topic::TopicName;
 
@@ -25,12 +27,13 @@ impl SyncState {
         &mut self,
         rows: &mut Rows,
         topics: &Topics,
+        subtrees: &mut Subtrees,
         subtree: &TopicName,
         changed: &[TopicName],
         through: Option<u64>,
     ) -> Result<Outcome, ApplyError> {
         for (count, topic) in changed.iter().enumerate() {
-            if !self.revise_topic(rows, topics, topic.clone(), Urgency::Paced)? {
+            if !self.revise_topic(rows, topics, subtrees, topic.clone(), Urgency::Paced)? {
                 return Ok(Outcome::Revised { count });
             }
         }
@@ -47,18 +50,62 @@ impl SyncState {
         &mut self,
         rows: &mut Rows,
         topics: &Topics,
+        subtrees: &mut Subtrees,
         stored_topic: &[u8],
     ) -> Result<bool, ApplyError> {
         if self.databases.0.is_empty() {
             return Ok(true);
         }
-        topic_of_stored(stored_topic).map_or(Ok(true), |topic| self.revise_topic(rows, topics, topic, Urgency::Now))
+        topic_of_stored(stored_topic).map_or(Ok(true), |topic| {
+            self.revise_topic(rows, topics, subtrees, topic, Urgency::Now)
+        })
+    }
+
+    /// Revises the documents that use a quota although `changes` have deleted their topics, so that a deletion makes room. A sweep
+    /// continues with those that exceed the entry.
+    pub(in crate::state) fn release_surplus(
+        &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
+        subtrees: &mut Subtrees,
+        changes: &[Change],
+    ) -> Result<(), ApplyError> {
+        if self.databases.0.is_empty() || subtrees.quotas().is_empty() {
+            return Ok(());
+        }
+        for Change { topic, kind, .. } in changes {
+            if !matches!(kind, ChangeKind::Delete(_)) || !subtrees.counts_surplus(rows, topic) {
+                continue;
+            }
+            let Some(database) = self.databases.holding(topic) else {
+                continue;
+            };
+            let key = Table::Document.key_of(topic);
+            if rows.is_exhausted() {
+                if database.sweep.as_ref().is_none_or(|next| key < *next) {
+                    let mut database = database.clone();
+                    database.sweep = Some(key);
+                    self.store_database(rows, database);
+                }
+                continue;
+            }
+            rows.add_read_bytes(DOCUMENT_COST_BYTES);
+            if let Some(document) = rows.load::<Document>(&key)?
+                && has_orphaned_surplus(rows, topics, subtrees, topic, &document)?
+            {
+                let mut draft = open_draft(rows, database.clone(), topic.clone())?;
+                revise(rows, topics, &mut draft, Urgency::Now)?;
+                self.save(rows, subtrees, draft)?;
+            }
+        }
+        Ok(())
     }
 
     fn revise_topic(
         &mut self,
         rows: &mut Rows,
         topics: &Topics,
+        subtrees: &mut Subtrees,
         topic: TopicName,
         urgency: Urgency,
     ) -> Result<bool, ApplyError> {
@@ -70,7 +117,7 @@ impl SyncState {
         }
         let mut draft = open_draft(rows, database, topic)?;
         revise(rows, topics, &mut draft, urgency)?;
-        self.save(rows, draft).map(|()| true)
+        self.save(rows, subtrees, draft).map(|()| true)
     }
 }
 
@@ -89,6 +136,20 @@ impl Draft {
         self.document.is_waiting = false;
         self.document.is_repeated = false;
     }
+}
+
+/// Whether a quota counts bytes of `document` that the deletion of its topic has made needless.
+pub(super) fn has_orphaned_surplus(
+    rows: &mut Rows,
+    topics: &Topics,
+    subtrees: &Subtrees,
+    topic: &TopicName,
+    document: &Document,
+) -> Result<bool, ApplyError> {
+    Ok(document.is_live()
+        && subtrees.counts_surplus(rows, topic)
+        && matches!(topics.current(rows, &TopicKey::of(topic))?, Current::Tombstone(_))
+        && stored_surplus(rows, topic, document)? > 0)
 }
 
 /// Gives a value that repeats the winner a revision after all, if `merged` brings an older value, which would otherwise replace it.

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use super::draft::open_draft;
-use super::revise::{Urgency, revise};
+use super::revise::{Urgency, has_orphaned_surplus, revise};
 use super::{SyncState, visit_rows};
 use crate::command::{Condition, Delete, DeleteFilter};
 use crate::keyspace::sync::{Database, Document, Phase, Table, due_key, key_of_due};
@@ -13,6 +13,7 @@ use crate::limits::{DELETE_FILTER_TOPICS_MAX, LOST_EDIT_AGE_US};
 use crate::metadata::Metadata;
 use crate::state::former::BOUNDS_WORK;
 use crate::state::rows::{ROW_WORK, Rows};
+use crate::state::subtrees::Subtrees;
 use crate::state::topics::{Search, Topics};
 use crate::state::write::{Visibility, Writer};
 use crate::state::{Applied, ApplyError, Outcome, State};
@@ -50,7 +51,13 @@ impl SyncState {
     }
 
     /// Brings the document with `key` up to date with the time and with its database.
-    fn tend_document(&mut self, rows: &mut Rows, topics: &Topics, key: &[u8]) -> Result<(), ApplyError> {
+    fn tend_document(
+        &mut self,
+        rows: &mut Rows,
+        topics: &Topics,
+        subtrees: &mut Subtrees,
+        key: &[u8],
+    ) -> Result<(), ApplyError> {
         let topic = Table::Document.topic_of(key)?;
         let Some(database) = topic.ancestors().find_map(|name| self.databases.0.get(&name).cloned()) else {
             return Err(StoreError(format!("the document {topic} has no database")).into());
@@ -64,10 +71,12 @@ impl SyncState {
         let ends_at_us = document.ends_at_us(&draft.database.settings);
         if !is_wanted || ends_at_us.is_some_and(|at_us| at_us <= now_us) {
             *document = Document::default();
+        } else if has_orphaned_surplus(rows, topics, subtrees, &draft.topic, document)? {
+            revise(rows, topics, &mut draft, Urgency::Now)?;
         } else if document.is_waiting {
             revise(rows, topics, &mut draft, Urgency::Paced)?;
         }
-        self.save(rows, draft)
+        self.save(rows, subtrees, draft)
     }
 
     pub(in crate::state) fn tend(&mut self, writer: &mut Writer<'_>, applied: &mut Applied) -> Result<(), ApplyError> {
@@ -76,7 +85,7 @@ impl SyncState {
                 let key = key_of_due(&key)?;
                 match Table::Blob.rest(key).and_then(|id| id.try_into().ok()) {
                     Some(blob) => self.shrink_blob(rows, blob),
-                    None => self.tend_document(rows, writer.topics, key),
+                    None => self.tend_document(rows, writer.topics, writer.subtrees, key),
                 }
             })?;
         }
@@ -100,7 +109,7 @@ impl SyncState {
         if let Some(lower) = next {
             let (_, upper) = Table::Document.range_beneath(name);
             next = visit_rows(writer.rows, (lower, upper), |rows, key, _| {
-                self.tend_document(rows, writer.topics, &key)
+                self.tend_document(rows, writer.topics, writer.subtrees, &key)
             })?;
         }
         let Some(mut database) = self.databases.0.get(name).cloned() else {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::blobs::has_blobs;
-use super::draft::{Draft, leaf_content};
+use super::draft::{Draft, leaf_content, surplus_growth};
 use super::revise::{Urgency, revise, revise_repeated};
 use super::{SyncRefusal, SyncState};
 use crate::command::{DocumentWrite, IncomingRev};
@@ -37,7 +37,9 @@ impl SyncState {
         if must_revise_before(writer.rows, writer.topics, &draft, &write)? {
             revise(writer.rows, writer.topics, &mut draft, Urgency::Now)?;
             if !is_current(&draft.document.tree, &write) {
-                return self.save(writer.rows, draft).map(|()| SyncRefusal::Conflict.into());
+                return self
+                    .save(writer.rows, writer.subtrees, draft)
+                    .map(|()| SyncRefusal::Conflict.into());
             }
         }
         if let DocumentWrite::Merge(merged) = &write {
@@ -51,25 +53,43 @@ impl SyncState {
         draft.add(write, writer.rows.log_time_us());
         let planted_winner = planted_winner.filter(|rev| draft.document.tree.leaf(rev).is_some());
         let winner = planted_winner.or_else(|| draft.live_winner());
-        if winner != former {
-            let has_arrived = !is_resolution && winner.as_ref().is_some_and(|rev| draft.contents.contains_key(rev));
-            let value = winner.map(|rev| value_of(writer.rows, &draft, &rev)).transpose()?;
-            // The winner may be a stored revision that had lost so far.
-            let planned = value
-                .iter()
-                .map(|value| Planned::value(&draft.topic, &value.metadata, &value.payload));
-            if let Some((refusal, unwritten)) = writer
-                .subtrees
-                .quota_refusal(writer.rows, writer.topics, || planned.collect())?
-                .zip(unwritten)
-            {
-                return self.save(writer.rows, unwritten).map(|()| refusal);
-            }
+        let has_arrived = !is_resolution && winner.as_ref().is_some_and(|rev| draft.contents.contains_key(rev));
+        let is_replaced = winner != former;
+        // The winner may be a stored revision that had lost so far.
+        let value = winner.filter(|_| is_replaced);
+        let value = value.map(|rev| value_of(writer.rows, &draft, &rev)).transpose()?;
+        if let Some(unwritten) = unwritten
+            && let Some(refusal) = quota_refusal(writer, &mut draft, is_replaced, value.as_ref())?
+        {
+            return self.save(writer.rows, writer.subtrees, unwritten).map(|()| refusal);
+        }
+        if is_replaced {
             publish_winner(writer, &draft, value, has_arrived, publisher, applied)?;
             draft.stand_for(&writer.topics.current(writer.rows, &TopicKey::of(&draft.topic))?);
         }
-        self.save(writer.rows, draft).map(|()| Outcome::Done)
+        self.save(writer.rows, writer.subtrees, draft).map(|()| Outcome::Done)
     }
+}
+
+/// The outcome of a write whose `draft` would exceed a quota. If the value of its topic `is_replaced`, `value` is the new one.
+fn quota_refusal(
+    writer: &mut Writer<'_>,
+    draft: &mut Draft,
+    is_replaced: bool,
+    value: Option<&Content>,
+) -> Result<Option<Outcome>, ApplyError> {
+    let mut planned = Vec::new();
+    if writer.subtrees.counts_surplus(writer.rows, &draft.topic) {
+        draft.document.tree.cut();
+        planned.push(Planned::surplus(&draft.topic, surplus_growth(writer.rows, draft)?));
+        // A value that shrinks makes room for the surplus.
+        if is_replaced {
+            planned.push(Planned::certain(&draft.topic, value.map(Content::value_bytes)));
+        }
+    } else if let Some(value) = value {
+        planned.push(Planned::value(&draft.topic, &value.metadata, &value.payload));
+    }
+    writer.subtrees.quota_refusal(writer.rows, writer.topics, || planned)
 }
 
 /// Whether the leaf that an edit or resolution continues is still one. A deletion is continued only if no branch is live.

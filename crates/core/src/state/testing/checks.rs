@@ -1,11 +1,14 @@
 //! Invariants of every state between two entries.
 
 use super::*;
+use crate::feature::COUNTS_DOCUMENTS;
 use crate::keyspace::DefinitionRow;
 use crate::keyspace::backlog::{BACKLOG_PREFIX, BacklogRow};
 use crate::keyspace::group::{POLICY_PREFIX, Retry};
 use crate::keyspace::name::NameList;
+use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::security::SecurityRow;
+use crate::keyspace::sync::Table;
 
 /// All rows except those of origins and meta, with the indexes as they would be stored.
 pub(in crate::state) fn rows(state: &mut State) -> Vec<(Bytes, Bytes)> {
@@ -55,11 +58,11 @@ fn tombstone_ages(state: &mut State) -> Vec<(MessagePosition, Bytes)> {
         .collect()
 }
 
-/// Each quota has counted exactly the values before the first that it has not.
+/// Each quota has counted exactly the values and documents before the first that it has not.
 fn verify_quotas(snapshot: &StateSnapshot) {
     for (root, row) in snapshot.definitions().quotas.iter() {
         let (lower, upper) = crate::keyspace::topic::subtree_range(&crate::topic::TopicName::parse(root).unwrap());
-        let upper = row.uncounted.as_ref().unwrap_or(&upper);
+        let upper = row.uncounted.as_ref().map_or(&upper, |next| next.min(&upper));
         let sizes = Vec::from_iter(
             snapshot
                 .store()
@@ -72,10 +75,41 @@ fn verify_quotas(snapshot: &StateSnapshot) {
         );
         assert_eq!(
             (row.topics, row.bytes),
-            (sizes.len() as u64, sizes.iter().sum()),
+            (
+                sizes.len() as u64,
+                sizes.iter().sum::<u64>() + counted_surplus(snapshot, root, row)
+            ),
             "{root}"
         );
     }
+}
+
+/// The bytes that the counted documents beneath `root` store beside their values.
+fn counted_surplus(snapshot: &StateSnapshot, root: &str, row: &QuotaRow) -> u64 {
+    if snapshot.feature_level < COUNTS_DOCUMENTS {
+        return 0;
+    }
+    let ((lower, upper), mut bytes) = (Table::Document.range(), 0);
+    for stored in snapshot.store().range(&lower, Some(&upper), Direction::Ascending) {
+        let key = stored.unwrap().0;
+        let topic = Table::Document.topic_of(&key).unwrap();
+        if !row.has_counted(&key) || !format!("{topic}/").starts_with(&format!("{root}/")) {
+            continue;
+        }
+        let document = snapshot.document(&topic).unwrap().unwrap();
+        for rev in std::collections::BTreeSet::from_iter(document.kept()) {
+            let content = snapshot.content(&topic, rev).unwrap();
+            bytes += content
+                .attachments
+                .iter()
+                .map(|attachment| attachment.length)
+                .sum::<u64>();
+            if document.tree.live().next() != Some(rev) {
+                bytes += content.value_bytes();
+            }
+        }
+    }
+    bytes
 }
 
 /// Checks the invariants between two entries: indexes, counts and digest match the topic rows.
@@ -310,7 +344,7 @@ fn verify_rows(rows: &[(Bytes, Bytes)], revision_max: u64) -> (u64, u64) {
             KeyKind::Presence => crate::keyspace::presence::validate(key, value).unwrap(),
             KeyKind::History | KeyKind::Partition => crate::keyspace::history::validate(key, value).unwrap(),
             KeyKind::Keep => drop(crate::keyspace::keep::KeepRow::parse(key, value).unwrap()),
-            KeyKind::Quota => drop(crate::keyspace::quota::QuotaRow::parse(key, value).unwrap()),
+            KeyKind::Quota => drop(QuotaRow::parse(key, value).unwrap()),
             KeyKind::Defaults => drop(crate::command::Defaults::parse(key, value).unwrap()),
             // Checked by the tests of receipts and documents.
             KeyKind::Receipt | KeyKind::Sync | KeyKind::Secret => {}

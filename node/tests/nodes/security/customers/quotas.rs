@@ -1,5 +1,6 @@
 //! Bounds on subtrees.
 
+use banyan_api::record::encode_base64;
 use banyan_mqtt::packet::{Packet, Publish, QoS};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ANSWER_TIMEOUT, message};
@@ -73,21 +74,74 @@ fn no_way_to_write_passes_a_quota_and_deletes_always_do() {
     put(B, "b/4", "x").ok();
 }
 
-#[test]
-fn a_revision_that_has_lost_cannot_become_a_value_beyond_the_quota() {
+/// A cluster with the database `b`, which has a quota.
+fn with_database(bytes: &str) -> Shared {
     let shared = Shared::start(&[]);
     shared.set("/couch/b", &json!({}));
-    shared.command("quota set b --bytes 1K");
-    let [loser, winner] = ["a", "b"].map(|digit| format!("1-{}", digit.repeat(32)));
-    for (rev, text) in [(&winner, String::new()), (&loser, "x".repeat(2_000))] {
-        let documents = json!({ "new_edits": false, "docs": [{ "_id": "d", "_rev": rev, "text": text }] });
-        shared.ask(B, "POST", "/couch/b/_bulk_docs", &documents).ok();
-    }
-    let delete = |rev: &str| {
-        shared
-            .ask(B, "DELETE", &format!("/couch/b/d?rev={rev}"), &Value::Null)
-            .status
+    shared.command(&format!("quota set b --bytes {bytes}"));
+    shared
+}
+
+fn used_bytes(shared: &Shared) -> u64 {
+    shared.get("/v1/quotas/b")["used_bytes"].as_u64().unwrap()
+}
+
+/// A document with one attachment for each of the `sizes`, in KiB.
+fn attached(fill: u8, sizes: &[usize]) -> Value {
+    let attachments = sizes.iter().enumerate().map(|(at, size)| {
+        let data = encode_base64(&vec![fill + at as u8; size << 10]);
+        (at.to_string(), json!({ "content_type": "image/png", "data": data }))
+    });
+    json!({ "_attachments": Value::from_iter(attachments) })
+}
+
+#[test]
+fn attachments_count_until_their_document_is_deleted() {
+    let shared = with_database("1M");
+    let put = |path: &str, document: &Value| shared.ask(B, "PUT", &format!("/couch/b/{path}"), document);
+    assert_eq!(put("large", &attached(1, &[2_048])).status, 507);
+    assert_eq!(put("many", &attached(2, &[400, 400, 400])).status, 507);
+    assert_eq!(used_bytes(&shared), 0);
+
+    let first = put("one", &attached(5, &[700])).ok().json();
+    assert_eq!(used_bytes(&shared) >> 10, 700);
+    assert_eq!(put("two", &attached(6, &[700])).status, 507);
+    let value = json!("x".repeat(400 << 10));
+    shared.ask(B, "PUT", "/v1/topics/b/value", &value).problem(507);
+    // The attachment that is replaced makes room.
+    let path = format!("one?rev={}", first["rev"].as_str().unwrap());
+    put(&path, &attached(7, &[900])).ok();
+    assert_eq!(used_bytes(&shared) >> 10, 900);
+
+    shared.command("quota delete b");
+    shared.command("quota set b --bytes 1M");
+    assert_eq!(used_bytes(&shared) >> 10, 900);
+    shared.command("delete b/one");
+    assert_eq!(used_bytes(&shared), 0);
+    put("two", &attached(6, &[700])).ok();
+    shared.command("sync delete b");
+    assert_eq!(used_bytes(&shared) >> 10, 0);
+}
+
+#[test]
+fn losing_revisions_and_the_members_of_deletions_count() {
+    let shared = with_database("3K");
+    let merge = |id: &str, digit: &str, text_bytes: usize, is_deleted: bool| {
+        let (rev, text) = (format!("1-{}", digit.repeat(32)), "x".repeat(text_bytes));
+        let document = json!({ "_id": id, "_rev": rev, "_deleted": is_deleted, "text": text });
+        let documents = json!({ "new_edits": false, "docs": [document] });
+        shared.ask(B, "POST", "/couch/b/_bulk_docs", &documents).status
     };
-    assert_eq!([delete(&winner), delete(&loser), delete(&winner)], [507, 200, 200]);
-    assert_eq!(shared.get("/v1/quotas/b")["used_bytes"], 0);
+    assert_eq!([merge("d", "c", 0, false), merge("d", "b", 2_000, false)], [201; 2]);
+    assert_eq!([merge("d", "a", 2_000, false), merge("e", "a", 2_000, true)], [507; 2]);
+    // The winner would push the present one among the losers.
+    assert_eq!(merge("d", "d", 2_000, false), 507);
+
+    // The loser takes the place of the winner, which adds nothing.
+    shared.command("quota set b --bytes 1");
+    for digit in ["c", "b"] {
+        let path = format!("/couch/b/d?rev=1-{}", digit.repeat(32));
+        shared.ask(B, "DELETE", &path, &Value::Null).ok();
+    }
+    assert_eq!(used_bytes(&shared), 0);
 }

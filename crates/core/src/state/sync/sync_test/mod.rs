@@ -3,6 +3,7 @@
 mod databases;
 mod mesh;
 mod others;
+mod quotas;
 mod rules;
 mod sinks;
 
