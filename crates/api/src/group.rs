@@ -122,8 +122,8 @@ pub struct GroupPolicy {
 /// Answer to `POST /v1/groups/{name}/skip`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Skipped {
-    /// The topic of the dead letter.
-    pub dead_letter: String,
+    /// The topic of the dead letter; `null` for a message of a removed tenant, which is dropped.
+    pub dead_letter: Option<String>,
     /// Its revision.
     pub revision: u64,
 }

@@ -72,6 +72,7 @@ impl Rights {
             | Operation::CountUnstored(_)
             | Operation::ChangeHistory(_)
             | Operation::EraseHistory(_)
+            | Operation::CancelPending(_)
             | Operation::SetPresence(_)
             | Operation::ChangeSink(_)
             | Operation::ChangeSource(_)

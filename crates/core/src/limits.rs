@@ -266,6 +266,10 @@ pub const SECURITY_TOKENS_MAX: usize = 100_000;
 /// Maximum number of tenants that are suspended or were removed. Beyond it, the record of the oldest removal is discarded.
 pub const SECURITY_TENANTS_MAX: usize = 100_000;
 
+/// Maximum number of filters whose waiting messages become no dead letters, because their tenants were removed. Beyond it, the oldest
+/// is discarded.
+pub const CANCELLED_FILTERS_MAX: usize = 4_096;
+
 /// Maximum number of users and tokens that one step of the removal of a tenant deletes.
 pub const TENANT_CHUNK_ACCOUNTS_MAX: usize = 1_000;
 

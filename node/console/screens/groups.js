@@ -95,7 +95,7 @@ function message(name, tenant, { cursor, topic, age_s, holder, deliveries, retry
   const effect = 'It becomes a dead letter. A worker that has it is disconnected.'
   const skip = async () => {
     const { dead_letter } = await send('post', '/v1/groups/{name}/skip', { name, tenant, cursor })
-    notify('good', `The dead letter is ${dead_letter}.`)
+    notify('good', dead_letter ? `The dead letter is ${dead_letter}.` : 'The message of a removed tenant is dropped.')
   }
   const question = () => confirm(`Skip the message ${cursor}?`, effect, 'Skip message', skip)
   const waits = typeof retry_in_s === 'number' ? `pauses for ${format.seconds(retry_in_s)}` : 'waits for a worker'

@@ -97,7 +97,10 @@ impl Commands {
                 if output.is_json() {
                     return output.json(&skipped);
                 }
-                output.line(&format!("the dead letter is {}", printable(&skipped.dead_letter)))
+                match skipped.dead_letter {
+                    Some(topic) => output.line(&format!("the dead letter is {}", printable(&topic))),
+                    None => output.line("the message is dropped, because its tenant was removed"),
+                }
             }
         }
     }

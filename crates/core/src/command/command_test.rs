@@ -264,6 +264,7 @@ fn operations() -> Vec<Operation> {
         }
         .into(),
         EraseHistory(filter.clone()).into(),
+        CancelPending(vec![filter.clone()]).into(),
         Revert {
             filter,
             unchanged_since: 7,
@@ -682,7 +683,7 @@ fn commands_round_trip() {
         (batch.id(), batch.deadline_us(), batch.count()),
         (ID, 99, commands().len())
     );
-    assert_eq!(batch.validate(), Ok(FeatureLevel::FLOOR));
+    assert_eq!(batch.validate(), Ok(FeatureLevel::KNOWN));
     assert_eq!(decoded(&bytes), Ok(commands()));
 }
 
@@ -877,6 +878,7 @@ fn an_operation_requires_its_kind_of_sender() {
             | Operation::SetDefaults(_)
             | Operation::ChangeHistory(_)
             | Operation::EraseHistory(_)
+            | Operation::CancelPending(_)
             | Operation::Revert(_)
             | Operation::SetPresence(_)
             | Operation::ChangeGroup(_)

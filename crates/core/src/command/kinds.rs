@@ -2,12 +2,12 @@
 
 use super::body::Body;
 use super::{
-    Attributed, CaughtUp, ChangeAlert, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink, ChangeSource,
-    ChangeSync, ChangeView, Connect, CountUnstored, Delete, DeleteFilter, Delivered, Disconnect, EraseHistory, Event,
-    Import, Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults, SetKeep, SetPresence, SetQuota,
-    Shed, Subscribe, Transaction, Transitions, Unsubscribe, Withdraw,
+    Attributed, CancelPending, CaughtUp, ChangeAlert, ChangeGroup, ChangeHistory, ChangeSecurity, ChangeSink,
+    ChangeSource, ChangeSync, ChangeView, Connect, CountUnstored, Delete, DeleteFilter, Delivered, Disconnect,
+    EraseHistory, Event, Import, Kick, Progress, Put, Redirect, Release, RetryLetters, Revert, SetDefaults, SetKeep,
+    SetPresence, SetQuota, Shed, Subscribe, Transaction, Transitions, Unsubscribe, Withdraw,
 };
-use crate::feature::Need;
+use crate::feature::{CANCELS_PENDING, Need};
 use crate::wire::{DecodeError, FieldReader};
 
 /// The number of [`Operation::WriteOnly`], which precedes the number of the operation within.
@@ -204,6 +204,8 @@ operations! {
     41 => Transitions(Box<Transitions>), "alert transitions", Node;
     /// Record the messages that these sessions have acknowledged.
     42 => Delivered(Delivered), "delivered", Node;
+    /// Cancel the dead letters and alerts that would bring removed data back.
+    43 => CancelPending(CancelPending), "cancel pending", Operator, Need::of(CANCELS_PENDING, "cancelling pending writes");
 }
 
 // Each write is moved about a dozen times. The larger operations are therefore boxed.

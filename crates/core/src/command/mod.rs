@@ -19,7 +19,7 @@
 //! command    length u32 | (key | party?)? | sender? | kind u8 | body
 //!                                                        kind: see `kinds.rs`; 14 WriteOnly, 15 DeleteUnchanged. Bodies that are
 //!                                                        not below are in `sync.rs`, `history.rs`, `presence.rs`, `group.rs`, `job.rs`, `sink.rs`, `letters.rs`,
-//!                                                        `quota.rs`, `keep.rs`, `source.rs`, `alert.rs`
+//!                                                        `quota.rs`, `keep.rs`, `source.rs`, `alert.rs`, `cancel.rs`
 //! key        0x21 u8 | id u128 | request u128
 //!            or 0x22 u8 | id u128 | request u128 | number u64, not 0: only with Put, Delete and Event, also WriteOnly
 //! party      0x23 u8 | party u64
@@ -93,6 +93,7 @@
 mod alert;
 mod batch;
 mod body;
+mod cancel;
 mod catalog;
 mod connection;
 mod defaults;
@@ -126,6 +127,7 @@ mod write;
 
 pub use alert::{AlertPlace, AlertState, ChangeAlert, Transition, Transitions};
 pub use batch::{Batch, BatchBuilder, BatchId, Commands};
+pub use cancel::CancelPending;
 pub use catalog::{ChangeView, ViewChange};
 pub use connection::{Connect, Disconnect, Kick, Redirect};
 pub use defaults::{Defaults, SetDefaults};

@@ -38,6 +38,7 @@
 mod alternatives;
 pub mod backlog;
 mod buffer;
+pub(crate) mod cancellation;
 pub mod catalog;
 pub mod change;
 pub mod defaults;

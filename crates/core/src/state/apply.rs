@@ -295,6 +295,15 @@ impl State {
                     Ok(self.histories.change_history(&mut self.rows, &mut self.topics, change))
                 }
                 Operation::EraseHistory(erase) => Ok(self.histories.erase(&mut self.rows, &erase)),
+                Operation::CancelPending(cancel) => {
+                    let revision = self.rows.next_revision();
+                    self.consumers.cancel_letters(&mut self.rows, &cancel.0);
+                    self.jobs.cancel_transitions(&mut self.rows, &cancel.0);
+                    Ok(Outcome::Applied {
+                        revision,
+                        created: false,
+                    })
+                }
                 Operation::SetPresence(set) => writer!(self).set_presence(set, applied),
                 Operation::ChangeGroup(change) => writer!(self).change_group(*change, applied),
                 Operation::ChangeSink(change) => writer!(self).change_sink(*change, applied),

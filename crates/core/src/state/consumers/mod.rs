@@ -46,9 +46,10 @@ use self::sinks::backlogs_at;
 use super::jobs::read_jobs;
 use super::rows::{ROW_WORK, Rows};
 use super::{ApplyError, Assigned, Change, OpenError};
+use crate::keyspace::cancellation::Cancellations;
 use crate::keyspace::meta::StatePosition;
 use crate::keyspace::presence::PresenceRow;
-use crate::keyspace::sync::Table;
+use crate::keyspace::sync::{Row, Table};
 use crate::store::StoreSnapshot;
 use crate::topic::TopicName;
 
@@ -66,6 +67,8 @@ pub(super) struct Consumers {
     group_marks: GroupMarks,
     /// The sinks, with their nodes and cursors.
     sinks: Sinks,
+    /// The filters whose earlier messages become no dead letters.
+    cancellations: Cancellations,
     /// The filters and cursors that wait for messages. Derived from the rows of sessions, groups, sinks and backlogs.
     interest: Interest,
     /// The counts and bounds of the stored messages.
@@ -81,6 +84,7 @@ pub(super) struct Consumers {
 impl Consumers {
     /// Reads the consumers in `store`, which is the base of `rows`.
     pub(super) fn open(rows: &Rows, store: &dyn StoreSnapshot, position: &StatePosition) -> Result<Self, OpenError> {
+        let cancellations = store.get(&Table::Cancellations.key(&[]))?;
         let mut consumers = Self {
             sessions: Sessions::default(),
             fence: position.fence,
@@ -88,6 +92,7 @@ impl Consumers {
             groups: Groups::default(),
             group_marks: GroupMarks::default(),
             sinks: read_jobs(store, Table::Sink)?,
+            cancellations: (cancellations.as_ref().map(Cancellations::from_row).transpose()?).unwrap_or_default(),
             interest: Interest::default(),
             stored: StoredMessages::of(position),
             appended: Appended::default(),

@@ -19,7 +19,7 @@ use crate::metadata::Metadata;
 use crate::planted::{Bug, planted};
 use crate::publisher;
 use crate::security::meet;
-use crate::state::rows::{ROW_WORK, Rows};
+use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
 use crate::state::snapshot::damaged;
 use crate::state::write::{Author, Writer};
 use crate::state::{Applied, ApplyError, Outcome, StateSnapshot, SyncRefusal};
@@ -109,6 +109,19 @@ impl JobState {
         }
         self.store_alert(writer.rows, transitions.name, Some(alert));
         Ok(Outcome::Counted { count })
+    }
+
+    /// Gives the alerts that write topics of `filters` the present revision. Their transitions from earlier snapshots are then refused,
+    /// and their node judges all objects again.
+    pub(in crate::state) fn cancel_transitions(&mut self, rows: &mut Rows, filters: &[TopicFilter]) {
+        for (name, mut alert) in self.alerts.clone() {
+            rows.add_work(filters.len() * SMALL_WORK);
+            let is_met = |topics: TopicFilter| filters.iter().any(|filter| meet(filter, &topics).is_some());
+            if alert.input.place.topics().is_some_and(is_met) {
+                alert.revision = rows.revision();
+                self.store_alert(rows, name, Some(alert));
+            }
+        }
     }
 
     /// Records the end of an outage, if nothing shows that the cluster was available for a while after `available_until_us`.

@@ -1,8 +1,8 @@
 //! Removes a tenant by a sequence of ordinary operations, each within the bounds of apply.
 //!
 //! The first step suspends the tenant, and only the last one lifts that. Each step finds its remaining work in the state, so a repeated
-//! request continues an interrupted one, at any node. Everything that can write values ends before the values are deleted, and their earlier
-//! values are erased after that.
+//! request continues an interrupted one, at any node. The tenant's own writers end before the values are deleted, and the pending writes
+//! of shared ones are cancelled. Only then are the earlier values erased, because the deletion of a later value would enter the history.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,10 @@ use std::time::Duration;
 use banyan_api::problem::Problem;
 use banyan_api::security::TenantRemoval;
 use banyan_core::command::{
-    ChangeGroup, ChangeSecurity, ChangeSync, Condition, Delete, DeleteFilter, DocumentWrite, EraseHistory, GroupPolicy,
-    Kick, Operation, SecurityChange, SyncChange, TenantChange,
+    CancelPending, ChangeGroup, ChangeSecurity, ChangeSync, Condition, Delete, DeleteFilter, DocumentWrite,
+    EraseHistory, GroupPolicy, Kick, Operation, SecurityChange, SyncChange, TenantChange,
 };
+use banyan_core::feature::CANCELS_PENDING;
 use banyan_core::limits::DELETE_FILTER_TOPICS_MAX;
 use banyan_core::metadata::Metadata;
 use banyan_core::state::{HistoryError, Outcome, StateSnapshot};
@@ -36,6 +37,8 @@ use crate::write::deletes::Deletes;
 const REQUEST_TIME: Duration = Duration::from_secs(5);
 /// Interval at which the end of groups is checked.
 const GROUPS_INTERVAL: Duration = Duration::from_millis(50);
+/// The most rounds in which values are deleted. Only a client of others, or a shared link, can still write some after the second.
+const ROUNDS_MAX: usize = 3;
 /// Operations that are proposed at a time.
 const CHUNK_OPERATIONS: usize = 256;
 
@@ -200,8 +203,7 @@ impl<O: Operator> Removal<'_, O> {
             self.delete_definitions(writers).await?;
         }
         self.end_conflicts().await?;
-        self.delete_scattered_values().await?;
-        self.delete_values().await?;
+        self.delete_values_for_good().await?;
         let settings = self.definitions(|stage| !stage.is_before_values()).await?;
         self.delete_definitions(settings).await?;
         self.erase_earlier_values().await?;
@@ -360,6 +362,24 @@ impl<O: Operator> Removal<'_, O> {
             resolutions.push(Operation::from(ChangeSync { topic, change }));
         }
         self.write_all(resolutions).await?;
+        Ok(())
+    }
+
+    /// Shared alerts, groups and sinks keep running. They write alert topics and dead letters from values that they have read before the
+    /// deletion, so a further round deletes what they have written until that was cancelled.
+    async fn delete_values_for_good(&mut self) -> Result<(), Stop> {
+        for round in 0..ROUNDS_MAX {
+            let count = self.answer.values;
+            self.delete_scattered_values().await?;
+            self.delete_values().await?;
+            if round > 0 && self.answer.values == count {
+                break;
+            }
+            if self.node.reader.local().feature_level >= CANCELS_PENDING {
+                self.write_all(vec![CancelPending(self.scope.filters.clone()).into()])
+                    .await?;
+            }
+        }
         Ok(())
     }
 

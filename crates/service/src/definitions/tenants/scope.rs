@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use banyan_api::definition::Kind;
 use banyan_api::security::{COUNTED_VALUES_MAX, TenantRemoval};
-use banyan_core::command::{GroupPolicy, Operation, PolicyScope};
+use banyan_core::command::{AlertPlace, GroupPolicy, Operation, PolicyScope};
 use banyan_core::dead_letter::{DEFAULT_ROOT, LetterOwner};
 use banyan_core::keyspace::history::Stamp;
 use banyan_core::keyspace::{Selection, TopicRecord};
@@ -32,7 +32,7 @@ pub(super) struct Scope {
     pub(super) tenant: String,
     /// The filters of the named subtrees.
     subtrees: Vec<TopicFilter>,
-    /// The named subtrees, and the filters of its own dead letters and presence. None covers another.
+    /// The named subtrees, and the filters of its own dead letters and presence, and of the alerts about these. None covers another.
     pub(super) filters: Vec<TopicFilter>,
     /// The places where its dead letters may lie among other values.
     letter_places: Vec<TopicFilter>,
@@ -105,7 +105,15 @@ impl Scope {
         };
         let own_letters = LetterOwner::subtrees_of_tenant(&tenant).map(|root| beneath(&root));
         let own = own_letters.into_iter().flatten().chain(own_presence);
-        let filters = widest(subtrees.iter().cloned().chain(own), &[]);
+        let mut filters = widest(subtrees.iter().cloned().chain(own), &[]);
+        // The topic of an alert lies beneath its object, and so outside of a filter of presence.
+        let mut of_alerts = Vec::new();
+        for alert in snapshot.definitions().alerts.values() {
+            let AlertPlace { roots, below } = &alert.input.place;
+            let own_roots = filters.iter().filter_map(|filter| meet(filter, roots));
+            of_alerts.extend(own_roots.filter_map(|roots| TopicFilter::parse(&format!("{roots}/{below}")).ok()));
+        }
+        filters.extend(widest(of_alerts, &filters));
 
         let policies = snapshot.group_policies();
         let of_policies = policies

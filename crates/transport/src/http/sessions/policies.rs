@@ -168,7 +168,11 @@ pub(crate) async fn skip(http: Caller, target: RequestTarget) -> Answer {
                 .inspector()
                 .run(&snapshot, move |snapshot| snapshot.message_at(position))
                 .await?;
-            let dead_letter = written.map_or(dead_letter, |letter| letter.topic.to_string());
+            let dead_letter = Some(written.map_or(dead_letter, |letter| letter.topic.to_string()));
+            Ok(Json(Skipped { dead_letter, revision }).into_response())
+        }
+        Outcome::Done => {
+            let (dead_letter, revision) = (None, http.service.reader().local().revision);
             Ok(Json(Skipped { dead_letter, revision }).into_response())
         }
         Outcome::NotFound => Err(gone()),

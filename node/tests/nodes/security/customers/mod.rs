@@ -6,6 +6,7 @@
 //! | [`names`] | client identifiers and groups that both use |
 //! | [`quotas`] | bounds on subtrees |
 //! | [`suspension`], [`removal`], [`ownership`], [`cursors`] | tenants as a whole, and devices that move |
+//! | [`returns`] | writes of the cluster that would bring removed data back |
 //! | [`shares`] | limits that both share, and those of roles |
 
 mod authors;
@@ -14,6 +15,7 @@ mod names;
 mod ownership;
 mod quotas;
 mod removal;
+mod returns;
 mod shares;
 mod suspension;
 

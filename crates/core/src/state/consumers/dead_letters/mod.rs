@@ -1,6 +1,7 @@
 //! A group or a sink gives up a message by writing it as a [dead letter](crate::dead_letter), in the same step. A retry takes the
 //! letter back, and stores its message at a new position for that consumer alone.
 
+mod cancelled;
 mod format;
 mod readers;
 
@@ -95,7 +96,8 @@ impl Writer<'_> {
     }
 
     /// Writes the dead letter of a message; the caller then takes the message from the group. Returns the outcome of the write, or `None`
-    /// if the message is not stored any more, or the group's name leaves no room for the topic.
+    /// if the message is not stored any more, or the group's name leaves no room for the topic. The message of a removed
+    /// tenant is dropped, with the outcome `Done`.
     pub(super) fn give_up_for_group(
         &mut self,
         text: &Bytes,
@@ -108,6 +110,11 @@ impl Writer<'_> {
             return Ok(None);
         };
         let shared = group.filter.clone();
+        if self.consumers.is_cancelled(self.rows, &change) {
+            self.consumers
+                .count_for_group(self.rows, text, DeliveryOutcome::Dropped(DropCause::Refused), 1);
+            return Ok(Some(Outcome::Done));
+        }
         let (name, filter) = (shared.group(), shared.filter().as_str());
         let subtree = self.consumers.letter_subtree(self.rows, self.access, text, &change);
         let has_details = self.rows.level() >= RETRIES_LETTERS;
@@ -191,7 +198,8 @@ impl Writer<'_> {
             has_details: true,
         };
         // Two sinks that refuse each other's letters would write letters without end.
-        match draft.put(topic).filter(|_| !change.is_letter()) {
+        let is_dropped = change.is_letter() || self.consumers.is_cancelled(self.rows, &change);
+        match draft.put(topic).filter(|_| !is_dropped) {
             None => self
                 .consumers
                 .count_for_sink(self.rows, name, DeliveryOutcome::Dropped(DropCause::Refused), 1),

@@ -96,8 +96,8 @@ impl Writer<'_> {
             session.has_will = false;
         }
         self.end_connection(&old, session, applied)?;
-        self.announce(
-            client_id,
+        self.announce_end(
+            &old,
             if disconnect.publishes_will {
                 Attendance::Lost(disconnect.cause)
             } else {
@@ -124,7 +124,7 @@ impl Writer<'_> {
         applied.closed.extend(closed(&session, CloseReason::Kicked));
         self.end_session(&session, applied)?;
         if session.connection.is_some() {
-            self.announce(&session.client_id, Attendance::Closed(Some(Cause::Kicked)), applied)?;
+            self.announce_end(&session, Attendance::Closed(Some(Cause::Kicked)), applied)?;
         }
         Ok(Outcome::SessionChanged)
     }
@@ -166,7 +166,7 @@ impl Writer<'_> {
             } else {
                 Cause::Kicked
             };
-            self.announce(client_id, Attendance::Closed(Some(cause)), applied)?;
+            self.announce_end(&session, Attendance::Closed(Some(cause)), applied)?;
         }
         Ok(())
     }
@@ -176,7 +176,7 @@ impl Writer<'_> {
         let relieved = self.consumers.return_without_blame(self.rows, &session.client_id)?;
         let session = relieved.as_deref().unwrap_or(session);
         self.close_connection(session, CloseReason::NodeLost, applied)?;
-        self.announce(&session.client_id, Attendance::Lost(Some(Cause::NodeLost)), applied)
+        self.announce_end(session, Attendance::Lost(Some(Cause::NodeLost)), applied)
     }
 
     /// Ends the connection of `old` without its node.

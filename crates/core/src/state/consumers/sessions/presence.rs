@@ -14,7 +14,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::cause::Cause;
 use crate::command::{Condition, Delete, Presence, Put, SecurityChange, SetPresence, is_of_library};
 use crate::counter;
-use crate::feature::FeatureLevel;
+use crate::feature::{CANCELS_PENDING, FeatureLevel};
+use crate::keyspace::Session;
 use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow, PresenceTopic, encode_count, parse_count};
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::Metadata;
@@ -40,6 +41,8 @@ pub(super) enum Attendance<'a> {
     /// Ended on purpose, by the client or by an operator.
     Closed(Option<Cause>),
     Lost(Option<Cause>),
+    /// Ended after its user was deleted. Its topic may have been deleted too, and is not created again.
+    Removed,
 }
 
 impl Attendance<'_> {
@@ -59,6 +62,7 @@ impl Attendance<'_> {
             }
             Self::Closed(cause) => ("closed", cause),
             Self::Lost(cause) => ("lost", cause),
+            Self::Removed => ("closed", Some(Cause::AccessEnded)),
         };
         let cause = cause
             .filter(|_| has_causes)
@@ -177,6 +181,9 @@ impl Writer<'_> {
         credential: Option<&Credential>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
+        if self.is_removed(credential) {
+            return self.announce(client_id, Attendance::Removed, applied);
+        }
         let place = place_of(self.rows, client_id)?.filter(|place| self.consumers.is_current(place));
         if let (Some(place), Some(setting)) = (place, &self.consumers.presence.setting) {
             // The user of an issuer has its place by claims that its session does not keep.
@@ -188,6 +195,25 @@ impl Writer<'_> {
         }
         let took_over = false;
         self.announce(client_id, Attendance::Online { credential, took_over }, applied)
+    }
+
+    /// Whether the user of `credential`, or its issuer, was deleted, so that nothing may be published in its name.
+    pub(super) fn is_removed(&self, credential: Option<&Credential>) -> bool {
+        self.rows.level() >= CANCELS_PENDING && credential.is_some_and(|own| !self.access.directory().knows(own))
+    }
+
+    /// Writes the topic of a client whose connection has `ended`.
+    pub(super) fn announce_end(
+        &mut self,
+        session: &Session,
+        ended: Attendance<'_>,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
+        let attendance = match self.is_removed(session.credential.as_ref()) {
+            true => Attendance::Removed,
+            false => ended,
+        };
+        self.announce(&session.client_id, attendance, applied)
     }
 
     /// Writes the topic of a client, with the client as the publisher.
@@ -281,7 +307,10 @@ impl Writer<'_> {
             timestamp_us: None,
             expiry_s: keep_s.filter(|_| !is_online),
             never_expires: is_online,
-            condition: Condition::None,
+            condition: match attendance {
+                Attendance::Removed => Condition::Present,
+                _ => Condition::None,
+            },
             qos: 1,
         };
         self.by_author(Author::User(None), |writer| writer.write(put.into(), applied))

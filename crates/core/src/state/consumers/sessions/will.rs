@@ -38,6 +38,10 @@ impl Writer<'_> {
         will: Will,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
+        // Also in the modes in which no rule refuses anything.
+        if self.is_removed(credential) && !planted(Bug::P27) {
+            return Ok(());
+        }
         let (directory, name) = (self.access.directory(), Qualified::of_bytes(&client_id).name);
         let permit = match directory.mode() == Mode::Enforce && !planted(Bug::P27) {
             true => directory
