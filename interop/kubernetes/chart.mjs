@@ -99,7 +99,7 @@ await step('all pods get the account, the labels and the affinity', async () => 
 await step('a Job applies the definitions after each upgrade, unless the pods are stopped', async () => {
   const manifests = await render('', 'everything-values.yaml')
   assert.match(JSON.parse(find(manifests, /definitions.toml: (.*)/)), /^\[roles.reader]\n[^]*file = "ann" }\n$/)
-  assert.match(resource(manifests, 'Job'), /post-upgrade[^]*--login=admin[^]*--secrets[^]*"banyan-passwords"[^]*"banyan-admin"/)
+  assert.match(resource(manifests, 'Job'), /post-upgrade[^]*--login=admin[^]*--yes[^]*"banyan-passwords"[^]*"banyan-admin"/)
   assert.match(await render('definitions.tokenSecret=t', 'everything-values.yaml'), /secretName: "t"[^]*key: "token"/)
   assert.doesNotMatch(await render('stopped=true', 'everything-values.yaml'), /definitions/)
 })

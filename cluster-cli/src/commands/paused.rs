@@ -47,7 +47,7 @@ pub(super) fn print(jobs: &[Paused], output: &mut Output<'_>) -> Result<(), CliE
     }
     output.line(
         "! in the new cluster, these are paused and have no credentials. If it replaces the old one, send the credentials \
-         (banyanctl apply FILE --secrets=jobs,sinks,sources), and continue each:",
+         (banyanctl apply FILE), and continue each:",
     )?;
     jobs.iter()
         .try_for_each(|Paused { kind, name, command }| output.line(&printable(&format!("  {kind} {name}: {command}"))))

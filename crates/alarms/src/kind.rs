@@ -402,9 +402,8 @@ impl AlarmKind {
                  alarm clears by itself a minute after the last takeover."
             }
             PausedByRestore => {
-                "If this cluster replaces the original, give them their credentials again (banyanctl apply FILE \
-                 --secrets=jobs,sinks,sources), and run these commands. In a copy, remove them or leave them paused. The notice \
-                 clears when each is run or removed."
+                "If this cluster replaces the original, give them their credentials again (banyanctl apply FILE), and run these \
+                 commands. In a copy, remove them or leave them paused. The notice clears when each is run or removed."
             }
             Repaired => {
                 "Check the disk and the memory of the machine. The notice clears a week after the last repair, or when you delete \

@@ -37,6 +37,7 @@
 //! | [`security`] | users, roles and tokens |
 //! | [`definition`] | the kinds of definitions |
 //! | [`check`] | refusals and warnings for changes of definitions |
+//! | [`compare`] | whether the cluster has given secrets |
 //! | [`meaning`] | the version whose rules apply to a sink or a policy |
 //! | [`problem`] | errors, RFC 9457 |
 //! | [`schema`] | JSON schemas of texts with a syntax |
@@ -49,6 +50,7 @@ pub mod changes;
 pub mod check;
 pub mod children;
 pub mod cluster;
+pub mod compare;
 pub mod counts;
 pub mod defaults;
 pub mod definition;

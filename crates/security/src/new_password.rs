@@ -31,6 +31,11 @@ pub struct Succession<'a> {
 }
 
 impl Succession<'_> {
+    /// Whether the user has the password now.
+    pub async fn is_current(&self) -> bool {
+        self.current_if_same().await.is_some()
+    }
+
     /// Whether the user has had the password before, and has another one or none now.
     pub async fn is_replaced(&self) -> bool {
         let former = self.user.map_or(&[][..], |user| &user.former_passwords);

@@ -17,13 +17,7 @@ pub(super) async fn apply(program: &Path, plan: &PlaygroundPlan, file: &Path) ->
     let port = plan.nodes.first().ok_or(PlaygroundError::AllEnded)?.http_port;
     let password = kept_password(&plan.dir);
     let mut command = banyanctl(program);
-    // With the secrets, a file that was generated anew is also what the cluster has.
-    command.args([
-        "apply",
-        "--yes",
-        "--secrets",
-        &format!("--endpoint=http://127.0.0.1:{port}"),
-    ]);
+    command.args(["apply", "--yes", &format!("--endpoint=http://127.0.0.1:{port}")]);
     command.args(password.iter().map(|_| format!("--login={ADMIN}")));
     command.arg("--").arg(file).env_remove("BANYAN_TOKEN");
     let spawned = command.stdin(Stdio::piped()).kill_on_drop(true).spawn();

@@ -58,7 +58,7 @@ pub struct Options {
     /// Run a simulated fleet of devices as clients, to watch in the console.
     #[arg(long)]
     pub demo: bool,
-    /// Give the cluster the definitions of this file, as `banyanctl apply --yes --secrets` does.
+    /// Give the cluster the definitions of this file, as `banyanctl apply --yes` does.
     #[arg(long, value_name = "FILE")]
     pub apply: Option<PathBuf>,
     /// MQTT port of the first node; the other nodes use the next ports.

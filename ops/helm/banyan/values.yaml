@@ -147,7 +147,7 @@ definitions:
   secret: ""
   # A Secret whose key `token` has the right `admin`. If empty, the Job logs in with the password of admin.secret.
   tokenSecret: ""
-  # More arguments of `banyanctl apply`, as in [--prune, --yes, --secrets].
+  # More arguments of `banyanctl apply`, as in [--prune, --yes].
   args: []
 
 # A CronJob that saves snapshots.

@@ -69,7 +69,7 @@ impl Change {
     }
 }
 
-/// A change that is made only with `--yes`. The run continues without it.
+/// A change that is not made. The run continues without it.
 #[derive(Serialize)]
 pub(super) struct Skipped {
     #[serde(flatten)]

@@ -224,7 +224,7 @@ fn with_secrets(settings: &Value, step: &Step<'_>, secrets: &Secrets<'_>) -> Val
     body
 }
 
-fn with_body<'a>(mut call: Call<'a>, method: Method, body: &impl Serialize) -> Result<Call<'a>, CliError> {
+pub(super) fn with_body<'a>(mut call: Call<'a>, method: Method, body: &impl Serialize) -> Result<Call<'a>, CliError> {
     (call.method, call.body) = (method, serde_json::to_vec(body)?);
     call.headers.push(("Content-Type", Some("application/json".to_owned())));
     Ok(call)

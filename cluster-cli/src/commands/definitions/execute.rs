@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use banyan_api::compare::SecretState;
 use banyan_api::problem::{Problem, ProblemKind};
 use banyan_api::security::{LOST_JOIN, Me, SecurityStatus};
 use clap::Args;
@@ -13,8 +14,6 @@ use super::check::{self, Secrets, Warning};
 use super::file::{Wanted, refuse};
 use super::kind::{Id, Kind};
 use super::plan::{Step, role_names, texts};
-use super::replaced::ReplacedPasswords;
-use super::resent::Resent;
 use super::risks::{self, Caller};
 use super::session::Session;
 use super::stored::Stored;
@@ -39,10 +38,8 @@ pub(super) struct RunOptions {
     /// Only show the differences; exit code 0 if there are none, otherwise 1
     #[arg(long)]
     pub(super) dry_run: bool,
-    #[command(flatten)]
-    pub(super) secrets: Resent,
-    /// Do not ask before changes that discard data, resume or enable something, or may lock you out. Also set a password that was
-    /// replaced since, and import a user of another tenant
+    /// Do not ask before changes that discard data, replace a secret, resume or enable something, or may lock you out. Also import a
+    /// user of another tenant
     #[arg(long)]
     pub(super) yes: bool,
 }
@@ -58,7 +55,7 @@ pub(super) struct LeftOut<'a> {
 pub(super) fn run(
     session: &Session<'_>,
     steps: Vec<Step<'_>>,
-    mut left_out: LeftOut<'_>,
+    left_out: LeftOut<'_>,
     (wanted, stored): (&Wanted, &Stored),
     options: &RunOptions,
     output: &mut Output<'_>,
@@ -68,11 +65,10 @@ pub(super) fn run(
         wanted,
         stored,
         options,
-        replaced: ReplacedPasswords::new(options.yes),
         warnings: None,
     };
     let secrets = run.read_secrets(&steps)?;
-    let mut steps = run.assess(steps)?;
+    let steps = run.assess(steps)?;
     run.warnings = run.check(&steps, &secrets)?;
     if !output.is_json() {
         for (at, (step, change)) in steps.iter().enumerate() {
@@ -87,16 +83,7 @@ pub(super) fn run(
     check::print(run.warnings.as_deref().unwrap_or_default(), wanted);
     if !options.dry_run {
         run.confirm(&steps)?;
-        let result = run.carry_out(&Vec::from_iter(steps.iter().map(|(step, _)| step)));
-        let (skipped, restored) = run.replaced.settle(&mut steps);
-        if !output.is_json() {
-            skipped.iter().try_for_each(|skipped| skipped.print(output))?;
-            let mut marked_late = steps.iter().filter(|(step, _)| restored.contains(step.id));
-            marked_late.try_for_each(|(step, change)| change.print(step.id, output))?;
-        }
-        warn_of("replaced passwords are set again", restored.iter());
-        left_out.skipped.extend(skipped);
-        result?;
+        run.carry_out(&Vec::from_iter(steps.iter().map(|(step, _)| step)))?;
     }
     let differs = options.dry_run && !(steps.is_empty() && left_out.skipped.is_empty());
     let count = counted(steps.len() as u64, "change");
@@ -140,7 +127,6 @@ struct Run<'a> {
     wanted: &'a Wanted,
     stored: &'a Stored,
     options: &'a RunOptions,
-    replaced: ReplacedPasswords,
     /// Those about the definitions after all steps, if the node has checked them.
     warnings: Option<Vec<Warning>>,
 }
@@ -213,6 +199,12 @@ impl Run<'_> {
                 .is_some_and(|former| !former.secrets.is_empty());
             has_secret && step.secrets.iter().any(|(_, secret)| secret.is_to_generate())
         };
+        // Its clients are locked out until they have the new one, and the file may be older than the cluster.
+        let replaces_secret = |step: &Step<'_>| {
+            let former = self.stored.get(step.id).filter(|_| !step.drops_secrets);
+            let mut states = former.into_iter().flat_map(|former| former.compared.values());
+            states.any(|state| *state == SecretState::Different)
+        };
         let comparison = Comparison::new(self.stored, &steps);
         let widenings = Vec::from_iter(steps.iter().map(|step| comparison.widenings(step)));
         let mut steps = Vec::from_iter(steps.into_iter().zip(widenings).map(|(step, widens)| {
@@ -221,7 +213,8 @@ impl Run<'_> {
             let risk = lockout(&step)
                 .or(renewal)
                 .or_else(|| risks::loss(&step))
-                .or_else(|| risks::relaxation(&step, &widens));
+                .or_else(|| risks::relaxation(&step, &widens))
+                .or_else(|| replaces_secret(&step).then_some("replaces its secret"));
             let change = Change::of(&step, risk, widens);
             (step, change)
         }));
@@ -264,25 +257,13 @@ impl Run<'_> {
             let erasing = erasing.filter(|(step, _)| risks::loss(step).is_some());
             warn_of("earlier values are erased", erasing.map(|(step, _)| step.id));
         }
-        warn_of(
-            "skipped without --yes",
-            left_out.skipped.iter().map(|skipped| &skipped.id),
-        );
+        warn_of("skipped", left_out.skipped.iter().map(|skipped| &skipped.id));
         lacking::report(&left_out.lacking);
-        self.report_restored(steps);
-        let definitions = self.wanted.definitions.values();
-        let secret_count: usize = definitions.map(|definition| definition.secrets.len()).sum();
-        let unsent = secret_count - steps.iter().map(|(step, _)| step.secrets.len()).sum::<usize>();
-        if unsent > 0 && self.options.secrets.is_empty() {
-            let unsent = counted(unsent as u64, "secret");
-            complain(&format_args!(
-                "{unsent} in the cluster cannot be compared; after changing one, name its table, as in --secrets=users.NAME"
-            ));
-        }
+        self.report_restored();
     }
 
     /// Names the links that stay paused after a restore, although the files do not pause them.
-    fn report_restored(&self, steps: &Assessed<'_>) {
+    fn report_restored(&self) {
         for (id, definition) in &self.wanted.definitions {
             if definition.settings["paused"] == true
                 || !self.stored.get(id).is_some_and(|former| former.is_restored_link)
@@ -293,14 +274,9 @@ impl Run<'_> {
                 Kind::Sources => Paused::source(&id.name),
                 _ => Paused::sink(&id.name),
             };
-            let is_sent = steps.iter().any(|(step, _)| step.id == id && !step.secrets.is_empty());
-            let secrets = match definition.secrets.is_empty() || is_sent {
-                true => String::new(),
-                false => format!(". Unless you have sent its secrets again, do that first with --secrets={id}"),
-            };
             complain(&format_args!(
                 "warning: {id} stays paused, because a restore or recovery has paused it. If this cluster replaces the original, \
-                 continue it with `{}`{secrets}",
+                 continue it with `{}`",
                 paused.command
             ));
         }
@@ -389,8 +365,9 @@ impl Run<'_> {
             let text = secret.read(&member[member.len() - 1]).map_err(CliError::Failed)?;
             *member.iter().fold(&mut body, |json, key| &mut json[key]) = text.into();
         }
-        let put = |body: &Value, parameter: Option<(&str, &str)>| self.put(id, body, parameter);
-        let answer = match self.replaced.put(step, &body, put)? {
+        // Somebody may have replaced the password since it was compared.
+        let guard = (id.kind == Kind::Users && !step.secrets.is_empty()).then_some(("unless_replaced", "true"));
+        let answer = match self.put(id, &body, guard)? {
             Err(problem) if problem.kind() == Some(ProblemKind::KeepUnconfirmed) => {
                 warn(&problem.detail);
                 if !self.options.yes && ask::to_confirm("Type yes to set the rule:", "yes").is_err() {

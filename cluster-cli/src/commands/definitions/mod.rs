@@ -11,19 +11,21 @@
 //! | `kind` | the kinds of definitions, with their names and routes |
 //! | `settings` | the one form of equal settings, and the mistakes that need no node to be found |
 //! | `file`, `secret`, `variable`, `render` | reading the files, and the secrets and variables that they name; writing a file |
-//! | `users` | `user import`: a table as wanted users |
+//! | `users`, `columns` | `user import`: a table as wanted users; the meaning of its columns |
 //! | `session`, `stored` | requests as an administrator; the definitions that a cluster has |
 //! | `plan`, `conflicts`, `risks` | the differences in their order; those that a node would refuse; those that need a confirmation |
 //! | `first_administrator` | the order of the steps in a cluster without an administrator |
 //! | `check` | the refusals and warnings of a node, before the first change |
 //! | `login_default` | the default login service, if the files do not name it |
-//! | `resent`, `replaced` | the secrets that `--secrets` selects; the passwords among them that the cluster has replaced |
+//! | `compare` | the secrets that differ from those of the cluster |
 //! | `widening`, `accounts` | the access that a step adds; the same for other imports |
 //! | `change`, `lacking`, `execute` | showing the changes, and the definitions that only the cluster has; making the changes |
 
 pub(super) mod accounts;
 mod change;
 mod check;
+mod columns;
+mod compare;
 mod conflicts;
 mod execute;
 mod file;
@@ -35,8 +37,6 @@ mod plan;
 #[cfg(test)]
 mod reference_test;
 mod render;
-mod replaced;
-mod resent;
 mod risks;
 mod secret;
 mod session;
@@ -121,36 +121,18 @@ pub(crate) struct Apply {
 
 impl Apply {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
-        if let Some(name) = self.misplaced_secret() {
-            return Err(CliError::Usage(format!(
-                "there is no file {name}; to name a secret, write --secrets={name}"
-            )));
-        }
         let mut wanted = file::read(&self.files)?;
         let imported = self.kinds.format.users_in(&self.kinds.imported)?;
         wanted.definitions.retain(|id, _| self.kinds.has(id.kind));
         let session = Session::new(client).with_administrators_of(&wanted);
         let mut stored = stored::read(&session, Kind::ALL.iter().copied())?;
         login_default::skip_omitted(&wanted, &mut stored);
+        let skipped = compare::run(&session, &wanted, &mut stored)?;
         let lacking = plan::lacking(&wanted, &stored).filter(|id| self.kinds.has(id.kind) && !imported.contains(id));
         let (pruned, lacking): (Vec<_>, _) = lacking.partition(|_| self.prune);
-        let mut steps = plan::steps(&wanted, &stored, &self.options.secrets, &pruned)?;
+        let mut steps = plan::steps(&wanted, &stored, &pruned)?;
         login_default::decide(&wanted, &stored, &mut steps)?;
-        let left_out = LeftOut {
-            lacking,
-            skipped: Vec::new(),
-        };
+        let left_out = LeftOut { skipped, lacking };
         execute::run(&session, steps, left_out, (&wanted, &stored), &self.options, output)
-    }
-
-    /// The name in `--secrets sinks.pager`, which counts as a file.
-    fn misplaced_secret(&self) -> Option<&str> {
-        let is_table = |table: &str| Kind::of_table(table).is_some();
-        let missing = self
-            .files
-            .iter()
-            .filter(|path| !self.options.secrets.is_empty() && !path.exists());
-        let mut names = missing.filter_map(|path| path.to_str());
-        names.find(|name| !name.ends_with(".toml") && name.split('.').next().is_some_and(is_table))
     }
 }

@@ -1,11 +1,11 @@
 //! Finds the steps from the stored definitions to the wanted ones.
 
+use banyan_api::compare::SecretState;
 use serde_json::Value;
 
 use super::conflicts;
 use super::file::{Definition, Wanted, refuse};
 use super::kind::{Id, Kind, Member};
-use super::resent::Resent;
 use super::secret::Reference;
 use super::stored::{Stored, StoredDefinition, initial_settings};
 use crate::error::CliError;
@@ -35,13 +35,8 @@ pub(super) fn lacking<'a>(wanted: &Wanted, stored: &'a Stored) -> impl Iterator<
     lacking.map(|(id, _)| id)
 }
 
-/// The steps, deletions first. The cluster does not show secrets, so one that it has counts as equal, unless it is `resent`.
-pub(super) fn steps<'a>(
-    wanted: &'a Wanted,
-    stored: &'a Stored,
-    resent: &Resent,
-    pruned: &[&'a Id],
-) -> Result<Vec<Step<'a>>, CliError> {
+/// The steps, deletions first. A secret that the cluster has counts as equal unless it was [compared](super::compare).
+pub(super) fn steps<'a>(wanted: &'a Wanted, stored: &'a Stored, pruned: &[&'a Id]) -> Result<Vec<Step<'a>>, CliError> {
     let pruned = pruned.iter().rev().map(|&id| Step {
         id,
         before: stored.get(id).map(|former| &former.settings),
@@ -51,7 +46,7 @@ pub(super) fn steps<'a>(
         secrets: Vec::new(),
     });
     let set = wanted.definitions.iter();
-    let mut set = Vec::from_iter(set.map(|(id, definition)| step(id, definition, stored.get(id), resent)));
+    let mut set = Vec::from_iter(set.map(|(id, definition)| step(id, definition, stored.get(id))));
     // A new history may have the topics that another one skips from now on.
     set.sort_by_key(|step| {
         (
@@ -63,7 +58,6 @@ pub(super) fn steps<'a>(
     // A new history may overlap a deleted one.
     let steps = Vec::from_iter(pruned.chain(set).filter(is_change));
     let mut mistakes = conflicts::find(&steps, wanted, stored);
-    mistakes.extend(resent.mistakes(wanted));
     for step in steps.iter().filter(|step| step.drops_secrets) {
         mistakes.extend(lost_secret(step, stored).map(|member| {
             wanted.at(
@@ -77,7 +71,7 @@ pub(super) fn steps<'a>(
     Ok(steps)
 }
 
-fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinition>, resent: &Resent) -> Step<'a> {
+fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinition>) -> Step<'a> {
     let (before, mut after) = (former.map(|former| &former.settings), wanted.settings.clone());
     // As in the API: a file that does not mention denied users admits none of them by accident.
     if let Some(members) = after.as_object_mut() {
@@ -100,16 +94,14 @@ fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinit
         Kind::Sinks => differs("/mode"),
         _ => false,
     };
-    let is_set = |member: &Member| {
-        let member = if member[0] == "password_hash" {
-            &vec!["password".to_owned()]
-        } else {
-            member
-        };
-        former.is_some_and(|former| former.secrets.contains(member) && !former.lacks_secrets || id.kind == Kind::Jobs)
-    };
     let drops_secrets = replaces || id.kind.recipient().iter().any(|pointer| differs(pointer));
-    let is_sent = |member: &Member| drops_secrets || resent.has(id, member) || !is_set(member);
+    let is_sent = |member: &Member| {
+        former.is_none_or(|former| match former.compared.get(member) {
+            Some(SecretState::Replaced) => false,
+            Some(SecretState::Different | SecretState::Missing) => true,
+            Some(SecretState::Same) | None => drops_secrets || !former.has_secret(id, member),
+        })
+    };
     Step {
         id,
         before,

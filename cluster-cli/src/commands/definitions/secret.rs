@@ -50,6 +50,15 @@ impl Reference {
         }
     }
 
+    /// Whether its file or variable does not exist. A file that cannot be read is not absent.
+    pub(super) fn is_absent(&self) -> bool {
+        match self {
+            Self::File { path, .. } => matches!(path.try_exists(), Ok(false)),
+            Self::Variable(name) => std::env::var_os(name).is_none_or(|value| value.is_empty()),
+            Self::Given(_) => false,
+        }
+    }
+
     /// Whether its file is missing, and [`generate`](Self::generate) would create it.
     pub(super) fn is_to_generate(&self) -> bool {
         matches!(self, Self::File { path, may_generate: true } if !path.exists())

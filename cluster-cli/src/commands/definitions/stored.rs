@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use banyan_api::compare::SecretState;
 use banyan_api::problem::ProblemKind;
 use banyan_api::url::BrokerUrl;
 use banyan_core::security::{ADMIN, EVERYONE};
@@ -24,6 +25,20 @@ pub(super) struct StoredDefinition {
     pub(super) lacks_secrets: bool,
     /// Whether it is a source, or a sink to a broker, that a restore has paused.
     pub(super) is_restored_link: bool,
+    /// The results for the wanted secrets that were [compared](super::compare).
+    pub(super) compared: BTreeMap<Member, SecretState>,
+}
+
+impl StoredDefinition {
+    /// Whether the definition `id` has the secret `member`, as far as its settings show that.
+    pub(super) fn has_secret(&self, id: &Id, member: &Member) -> bool {
+        match id.kind {
+            Kind::Jobs => true,
+            // A password and its hash are the same secret.
+            Kind::Users => !self.secrets.is_empty(),
+            _ => self.secrets.contains(member) && !self.lacks_secrets,
+        }
+    }
 }
 
 pub(super) fn read(session: &Session<'_>, kinds: impl Iterator<Item = Kind>) -> Result<Stored, CliError> {
@@ -42,6 +57,7 @@ pub(super) fn read(session: &Session<'_>, kinds: impl Iterator<Item = Kind>) -> 
                     secrets,
                     lacks_secrets,
                     is_restored_link: is_link && item["restored"] == true,
+                    compared: BTreeMap::new(),
                 },
             );
         }

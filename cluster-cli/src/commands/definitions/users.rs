@@ -3,43 +3,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use banyan_core::spelling::{is_same, meant};
+use banyan_core::spelling::is_same;
 use clap::Args;
 use encoding_rs::Encoding;
 use serde_json::{Value, json};
 
 use super::change::{Skipped, first_of};
+use super::columns::{self, Column};
+use super::compare;
 use super::execute::{self, LeftOut, NAMED_MAX, RunOptions};
 use super::file::{Definition, Wanted, name_of, refuse};
 use super::kind::{Id, Kind};
 use super::plan::{self, texts};
-use super::resent::Resent;
 use super::secret::{Reference, new_password, write_privately};
 use super::session::Session;
 use super::stored::{self, Stored};
 use super::widening::tenant_of;
 use crate::cell::{is_json, mark};
 use crate::client::Client;
-use crate::commands::import::{TextRow, parse_encoding, text_rows};
+use crate::commands::import::{TextRow, is_total_label, parse_encoding, text_rows};
 use crate::complain;
 use crate::error::CliError;
 use crate::output::{Output, counted};
 
-/// The settings that a column can hold, each with the other names of such a column.
-const COLUMNS: [(&str, &[&str]); 8] = [
-    ("password", &[]),
-    ("password_hash", &[]),
-    ("roles", &["role"]),
-    ("tenant", &[]),
-    ("client_ids", &["client_id"]),
-    ("networks", &["network"]),
-    ("certificate", &[]),
-    ("disabled", &[]),
-];
 /// The column with the names is the first of these that the table has.
 const NAME_COLUMNS: [&str; 4] = ["username", "user", "login", "name"];
-/// A column with one of these in its name never becomes an attribute, because attributes are shown.
-const SECRET_WORDS: &str = "passw passphrase pwd psk kennwort secret token hash credential apikey privatekey";
 
 /// The options for reading a table of users.
 #[derive(Debug, Args)]
@@ -108,11 +96,23 @@ fn user_in(row: &TextRow, name_column: &str) -> Id {
     Id::new(Kind::Users, name.map_or("", |(_, name)| name))
 }
 
+/// Whether `row` has the sums of a spreadsheet. Above the last row, it must have nothing but its label and numbers.
+fn is_total(row: &TextRow, name_column: &str, is_last: bool) -> bool {
+    let is_label = |cell: &str| cell.split([' ', ':']).any(is_total_label);
+    let texts = row.cells.iter().filter(|(_, cell)| cell.contains(char::is_alphabetic));
+    let has_only_numbers = row.cells.len() > 1 && texts.count() == 1;
+    match is_label(&user_in(row, name_column).name) {
+        true => is_last || has_only_numbers,
+        // The column of the names may have their number.
+        false => is_last && has_only_numbers && is_label(&row.cells[0].1),
+    }
+}
+
 /// Arguments of `user import`.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Columns: name, password or password_hash, roles, tenant, client_ids, networks, certificate, disabled. Every other \
-    column is an attribute. Settings without a column stay as they are. The command is safe to repeat."
+    column is an attribute; write attributes.NAME if its name resembles a setting. Settings without a column stay as they are. The command is safe to repeat."
 )]
 pub(crate) struct Import {
     /// CSV, TSV or rows of JSON; - for standard input
@@ -151,10 +151,11 @@ impl Import {
                 format!("the table has several columns `{column}`, and only one counts; remove the others")
             }),
         );
+        refuse(&self.doubts(&rows, name_column))?;
         let session = Session::new(client);
         // Attributes also fill the topics of presence and keep rules.
         let kinds = [Kind::Presence, Kind::Keeps, Kind::Roles, Kind::Users];
-        let stored = stored::read(&session, kinds.into_iter())?;
+        let mut stored = stored::read(&session, kinds.into_iter())?;
         let mut wanted = Wanted {
             origin: (name_of(&self.table), "row"),
             definitions: BTreeMap::new(),
@@ -166,33 +167,51 @@ impl Import {
         mistakes.dedup();
         refuse(&mistakes)?;
         // Finds unknown roles before a password is generated.
-        plan::steps(&wanted, &stored, &Resent::default(), &[])?;
+        plan::steps(&wanted, &stored, &[])?;
         let mut left_out = LeftOut::default();
         if !self.options.yes {
             left_out.skipped = skip_other_tenants(&mut wanted, &stored);
         }
         self.add_passwords(&mut wanted, &stored)?;
-        let steps = plan::steps(&wanted, &stored, &self.options.secrets, &[])?;
+        left_out.skipped.extend(compare::run(&session, &wanted, &mut stored)?);
+        let steps = plan::steps(&wanted, &stored, &[])?;
         execute::run(&session, steps, left_out, (&wanted, &stored), &self.options, output)
     }
 
-    /// The setting that `column` holds; `None` for an attribute.
-    fn setting_of(&self, column: &str) -> Result<Option<&'static str>, String> {
-        if self.password_column.as_deref().is_some_and(|own| is_same(own, column)) {
-            return Ok(Some("password"));
+    /// The cells of `row` that are neither its name nor skipped.
+    fn cells<'a>(&'a self, row: &'a TextRow, name_column: &'a str) -> impl Iterator<Item = &'a (String, String)> {
+        row.cells.iter().filter(move |(column, _)| {
+            !is_same(column, name_column) && !self.skip.iter().any(|skipped| is_same(skipped, column))
+        })
+    }
+
+    fn column<'a>(&self, name: &'a str) -> Column<'a> {
+        match self.password_column.as_deref().is_some_and(|own| is_same(own, name)) {
+            true => Column::Setting("password"),
+            false => Column::of(name),
         }
-        let is_named = |(name, others): &(&str, &[&str])| others.iter().chain([name]).any(|own| is_same(own, column));
-        if let Some((setting, _)) = COLUMNS.into_iter().find(is_named) {
-            return Ok(Some(setting));
+    }
+
+    /// One text for each column that is probably no attribute, and for each row that is probably no user.
+    fn doubts(&self, rows: &[TextRow], name_column: &str) -> Vec<String> {
+        let mut by_column = BTreeMap::<&str, Vec<&str>>::new();
+        for (column, cell) in rows.iter().flat_map(|row| self.cells(row, name_column)) {
+            by_column.entry(column).or_default().push(cell);
         }
-        let lower = column.to_lowercase().replace(['_', '-', ' '], "");
-        let is_password = meant(column, ["password"]).is_some() || lower == "pass" || lower == "pw";
-        match is_password || SECRET_WORDS.split(' ').any(|word| lower.contains(word)) {
-            true => Err(format!(
-                "the column `{column}` seems to be secret, and would be shown as an attribute: add --password-column or --skip with its name"
-            )),
-            false => Ok(None),
+        let unnamed = by_column
+            .iter()
+            .filter(|(name, _)| self.column(name) == Column::Other(name));
+        let mut doubts = Vec::from_iter(unnamed.filter_map(|(name, cells)| columns::doubt(name, cells)));
+        for (at, row) in rows.iter().enumerate() {
+            if is_total(row, name_column, at + 1 == rows.len()) {
+                doubts.push(format!(
+                    "{}, row {}: the row is labelled as a total: remove it. If it is a user, create that with `banyanctl user set`",
+                    name_of(&self.table),
+                    row.number
+                ));
+            }
         }
+        doubts
     }
 
     fn add(&self, row: &TextRow, name_column: &str, stored: &Stored, wanted: &mut Wanted) -> Result<(), String> {
@@ -217,31 +236,30 @@ impl Import {
             ..Definition::default()
         };
         let mut roles = Vec::from_iter(texts(&user.settings["roles"]).map(str::to_owned));
-        for (column, cell) in &row.cells {
-            if is_same(column, name_column) || self.skip.iter().any(|skipped| is_same(skipped, column)) {
-                continue;
-            }
+        for (column, cell) in self.cells(row, name_column) {
             let text = Some(cell.as_str()).filter(|cell| !cell.is_empty());
-            match (self.setting_of(column)?, text) {
-                (Some("password" | "password_hash"), None) => {}
-                (Some(key @ ("password" | "password_hash")), Some(text)) => {
+            match (self.column(column), text) {
+                (Column::Setting("password" | "password_hash"), None) => {}
+                (Column::Setting(key @ ("password" | "password_hash")), Some(text)) => {
                     user.secrets
                         .insert(vec![key.to_owned()], Reference::Given(text.to_owned()));
                 }
-                (Some("roles"), _) => roles = list(cell),
-                (Some(key @ ("client_ids" | "networks")), _) => user.settings[key] = text.map(list).into(),
-                (Some(key @ ("certificate" | "disabled")), _) => {
+                (Column::Setting("roles"), _) => roles = list(cell),
+                (Column::Setting(key @ ("client_ids" | "networks")), _) => user.settings[key] = text.map(list).into(),
+                (Column::Setting(key @ ("certificate" | "disabled")), _) => {
                     user.settings[key] = flag(cell)
                         .ok_or_else(|| at(&format!("{key}: write true or false")))?
                         .into();
                 }
-                (Some(key), _) => user.settings[key] = text.into(),
-                (None, _) if cell.starts_with('{') && is_json(cell) => {
+                (Column::Setting(key), _) => user.settings[key] = text.into(),
+                _ if cell.starts_with('{') && is_json(cell) => {
                     return Err(format!(
                         "the column `{column}` has objects, but an attribute is a text: leave it out with --skip"
                     ));
                 }
-                (None, _) => set_attribute(&mut user.settings["attributes"], column, text),
+                (Column::Attribute(name) | Column::Other(name), _) => {
+                    set_attribute(&mut user.settings["attributes"], name, text);
+                }
             }
         }
         user.settings["roles"] = [roles, self.roles.clone()].concat().into();
@@ -250,12 +268,14 @@ impl Import {
 
     /// The file has each password before the cluster does, so an interrupted import loses none.
     fn add_passwords(&self, wanted: &mut Wanted, stored: &Stored) -> Result<(), CliError> {
-        let lacking = wanted.definitions.iter_mut().filter(|(id, user)| {
-            user.secrets.is_empty() && stored.get(id).is_none_or(|former| former.secrets.is_empty())
-        });
+        let without_cell = wanted
+            .definitions
+            .iter_mut()
+            .filter(|(_, user)| user.secrets.is_empty());
+        let is_lacking = |id: &Id| stored.get(id).is_none_or(|former| former.secrets.is_empty());
         let Some(path) = &self.generate_passwords else {
-            let count = lacking
-                .filter(|(_, user)| user.settings["certificate"] != Value::Bool(true))
+            let count = without_cell
+                .filter(|(id, user)| is_lacking(id) && user.settings["certificate"] != Value::Bool(true))
                 .count();
             if count > 0 {
                 let count = counted(count as u64, "user");
@@ -268,11 +288,16 @@ impl Import {
         let mut passwords = read_passwords(path)?;
         let former_count = passwords.len();
         let mut reused = Vec::new();
-        for (id, user) in lacking {
-            reused.extend(passwords.contains_key(&id.name).then(|| id.name.clone()));
-            let password = passwords.entry(id.name.clone()).or_insert_with(new_password);
-            user.secrets
-                .insert(vec!["password".to_owned()], Reference::Given(password.clone()));
+        for (id, user) in without_cell {
+            if is_lacking(id) {
+                reused.extend(passwords.contains_key(&id.name).then(|| id.name.clone()));
+                passwords.entry(id.name.clone()).or_insert_with(new_password);
+            }
+            // The password of another user is compared, because it may have been changed in the file.
+            if let Some(password) = passwords.get(&id.name) {
+                user.secrets
+                    .insert(vec!["password".to_owned()], Reference::Given(password.clone()));
+            }
         }
         // That is right after an interruption, but not if the name has passed to another device or customer.
         if !reused.is_empty() {

@@ -38,7 +38,7 @@ use clap::Args;
 
 use self::input::Input;
 use self::table::TableOptions;
-pub(super) use self::table::parse_encoding;
+pub(super) use self::table::{is_total_label, parse_encoding};
 use self::target::Target;
 pub(super) use self::text_rows::{TextRow, text_rows};
 use self::tree::TreeOptions;

@@ -23,7 +23,7 @@
 //! | `sinks` | webhooks, tables and brokers that receive messages |
 //! | `sources`, `links` | subscriptions at other brokers; the checks that they share with sinks |
 //! | `dead_letters` | dead letters of sinks and groups |
-//! | `check` | the dry run of changes of definitions |
+//! | `check`, `compare` | the dry run of changes of definitions; the comparison of their secrets |
 //! | `security` | users, roles and tokens |
 //!
 //! No client input may cause a panic: the lints deny unwrapping and indexing here.
@@ -37,6 +37,7 @@ mod alerts;
 mod budget;
 mod check;
 mod cluster;
+mod compare;
 mod connection;
 mod console;
 mod cors;

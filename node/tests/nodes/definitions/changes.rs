@@ -123,8 +123,8 @@ fn the_caller_can_rename_its_role_and_get_a_new_password_in_one_run() {
     site.apply(&file("old"), "--yes", 0);
     let former = site.read("secrets/root");
     site.write("former", &former);
-    std::fs::remove_file(site.folder.path().join("secrets/root")).unwrap();
-    let options = "--prune --secrets --login root --login-file former";
+    site.write("secrets/root", "another password");
+    let options = "--prune --login root --login-file former";
     assert_contains(
         &site.apply(&file("new"), options, 2).stdout,
         "users.root  ! replaces its secret",
@@ -150,22 +150,17 @@ fn what_an_operator_has_stopped_stays_stopped_unless_confirmed() {
 }
 
 #[test]
-fn secrets_are_sent_if_they_are_missing_or_have_another_recipient_or_on_request() {
+fn secrets_are_sent_if_they_are_missing_or_have_another_recipient() {
     let site = Site::secured();
     let file = "[users.ann]\npassword = { file = 'p' }\n\
                 [sinks.s]\nfilters = ['a']\nto = 'http://127.0.0.1:1/a'\ntoken = { file = 'p' }";
     site.run("user set ann --no-password", 0);
     site.write("p", "first\r\n");
     assert_contains(&site.apply(file, "", 0).stderr, "line 3: sinks.s: ");
-    site.write("p", "second");
     let moved = site.apply(&file.replace("1/a", "1/b"), "", 0);
     assert_contains(&moved.stdout, "token: set");
-    assert_contains(&moved.stderr, "1 secret in the cluster cannot be compared");
+    site.apply("[users.ann]\ntenant = 't'", "", 0);
     assert!(site.admits("ann", "first"));
-    site.apply(file, "--secrets", 0);
-    assert!(site.admits("ann", "second") && !site.admits("ann", "first"));
-    site.apply("[users.ann]\ntenant = 't'", "--secrets", 0);
-    assert!(site.admits("ann", "second"));
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod changes;
 mod dry_run;
 mod first_administrator;
 mod mistakes;
+mod secrets;
 mod teams;
 mod users;
 mod warnings;

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::json;
 
-use super::{Site, assert_contains};
+use super::{AS_ROOT, Site, assert_contains};
 
 fn site_with(table: &str) -> Site {
     let site = Site::secured();
@@ -101,6 +101,49 @@ fn a_wrong_row_stops_the_import_before_its_first_user() {
         assert_contains(&site.run("user import t.csv", 2).stderr, expected);
     }
     assert_eq!(site.json("/v1/security")["users"], 1);
+}
+
+#[test]
+fn totals_and_near_misses_of_columns_are_refused_with_a_remedy() {
+    let site = Site::new();
+    site.apply("[security]\nmode = 'enforce'\n[users.root]\nroles = ['admin']\npassword = { file = 'secrets/root', generate = true }", "--yes", 0);
+    let import = |table: &str, options: &str, code| {
+        site.write("t.csv", table);
+        site.run(&format!("user import t.csv {options} {AS_ROOT}"), code).stderr
+    };
+    for (table, expected) in [
+        ("name,city\na,x\nTotal,1", "row 3: the row is labelled as a total"),
+        ("name\na\nGrand Total:\n\n", "row 3: the row is labelled"),
+        ("city,name\nx,a\nSumme,1", "row 3: the row is labelled"),
+        ("name,seats\na,1\nAcme Total,1\nb,2", "row 3: the row is labelled"),
+        ("name,enabled\na,false", "name it `disabled`, with true for each user"),
+        ("name,active\na,0", "name it `attributes.active`"),
+        ("name,Status\na,blocked", "name it `disabled`"),
+        ("name,tennant\na,acme", "did you mean `tenant`?"),
+        (
+            r#"[{"name":"a"},{"name":"b","isActive":false}]"#,
+            "the column `isActive`",
+        ),
+        ("# exported today\n{\"name\":\"a\"}\n", "JSON begins in line 2"),
+        ("// id, name\n\n[\n  {\"name\": \"a\"}\n]\n", "JSON begins in line 3"),
+    ] {
+        assert_contains(&import(table, "", 2), expected);
+    }
+    assert_contains(
+        &site
+            .run(&format!("import t.csv --topic d/{{name}} {AS_ROOT}"), 2)
+            .stderr,
+        "JSON begins in line 3",
+    );
+    assert!(!site.run(&format!("dump {AS_ROOT}"), 0).stdout.contains("[users.a]"));
+
+    import(
+        "name,attributes.active,enabled,state\ntotal-1,yes,no,Texas",
+        "--skip enabled",
+        0,
+    );
+    let dump = site.run(&format!("dump {AS_ROOT}"), 0).stdout;
+    assert_contains(&dump, r#"attributes = { active = "yes", state = "Texas" }"#);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Changes that widen access are marked, and two of them are skipped. `banyanctl` has the tests of the comparison itself.
+//! Changes that widen access are marked, and one of them is skipped. `banyanctl` has the tests of the comparison itself.
 
 use serde_json::{Value, json};
 
@@ -54,100 +54,18 @@ fn an_import_takes_the_user_of_another_tenant_only_if_confirmed() {
     site.write("none.csv", "name,tenant\nd42,\n");
     site.run("user import acme.csv", 0);
     let tenant = |name| site.json(&format!("/v1/security/users/{name}"))["tenant"].clone();
-    for (options, code) in [
-        ("globex.csv --secrets", 0),
-        ("globex.csv --dry-run", 1),
-        ("none.csv", 0),
-    ] {
+    for (options, code) in [("globex.csv", 0), ("globex.csv --dry-run", 1), ("none.csv", 0)] {
         let ran = site.run(&format!("user import {options}"), code);
         assert_contains(&ran.stdout, "skip    users.d42  ! belongs to the tenant acme");
-        assert_contains(&ran.stderr, "warning: skipped without --yes: users.d42");
+        assert_contains(&ran.stderr, "warning: skipped: users.d42");
     }
     assert!(tenant("d42") == "acme" && tenant("d43") == "globex" && site.admits("d42", "first"));
     let moved = site.run("user import globex.csv --yes", 0);
     assert_contains(
         &moved.stdout,
-        "users.d42  ! widens access: moves from the tenant acme to globex",
+        "users.d42  ! replaces its secret  ! widens access: moves from the tenant acme to globex",
     );
     assert_eq!(tenant("d42"), "globex");
-}
-
-#[test]
-fn a_replaced_password_is_set_again_only_if_confirmed() {
-    const SKIP: &str = "skip    users.ann  ! its password was replaced";
-    let site = Site::secured();
-    let file = "[users.bob]\npassword.file = 'q'\n[users.ann]\npassword.file = 'p'\n";
-    site.write("p", "stolen");
-    site.write("q", "first");
-    site.apply(file, "", 0);
-    site.write("new.csv", "name,password\nann,new");
-    site.run("user import new.csv --secrets", 0);
-
-    site.write("q", "second");
-    let ran = site.apply(file, "--secrets", 0);
-    assert_contains(&ran.stdout, SKIP);
-    assert_contains(&ran.stderr, "warning: skipped without --yes: users.ann");
-    assert!(ran.stdout.ends_with("\n1 change\n") && site.admits("bob", "second"));
-    let changed = format!("{file}attributes.a = 'b'");
-    let answer: Value = serde_json::from_str(&site.apply(&changed, "--secrets=users.ann -o json", 0).stdout).unwrap();
-    assert_eq!(answer["skipped"][0]["name"], "ann");
-    assert_eq!(answer["changes"][0]["differences"].as_array().unwrap().len(), 1);
-    assert_eq!(site.json("/v1/security/users/ann")["attributes"]["a"], "b");
-    site.write("old.csv", "name,password\nann,stolen");
-    assert_contains(&site.run("user import old.csv --secrets", 0).stdout, SKIP);
-    assert!(site.admits("ann", "new") && !site.admits("ann", "stolen"));
-
-    // A user without a password gets that of the file even without --secrets.
-    site.run("user set ann --no-password", 0);
-    assert_contains(&site.apply(file, "", 0).stdout, SKIP);
-    assert!(!site.admits("ann", "stolen"));
-
-    let confirmed = site.apply(file, "--yes", 0);
-    assert_contains(&confirmed.stdout, "; sets a replaced password again");
-    assert_contains(
-        &confirmed.stderr,
-        "warning: replaced passwords are set again: users.ann",
-    );
-    assert!(site.admits("ann", "stolen"));
-}
-
-#[test]
-fn secrets_can_be_named() {
-    let site = Site::secured();
-    let file = "[users.ann]\npassword.file = 'p'\n[users.'b.c']\npassword.file = 'p'\n\
-                [sinks.pager]\nfilters = ['a']\nto = 'http://127.0.0.1:1/'\ntoken.file = 'p'\nheaders.X-Key.file = 'p'";
-    site.write("p", "first");
-    site.apply(file, "", 0);
-    site.write("p", "second");
-    for (options, expected) in [
-        (
-            "--secrets=sinks,sources,jobs",
-            "change  sinks.pager\n          headers.X-Key: set\n          token: set\n",
-        ),
-        (
-            "--secrets=sinks.pager",
-            "change  sinks.pager\n          headers.X-Key: set\n          token: set\n",
-        ),
-        (
-            "--secrets=sinks.pager.token",
-            "change  sinks.pager\n          token: set\n",
-        ),
-        (
-            "--secrets=users.b.c",
-            "change  users.\"b.c\"\n          password: set\n",
-        ),
-    ] {
-        assert_eq!(site.apply(file, options, 0).stdout, format!("{expected}1 change\n"));
-    }
-    for (options, expected) in [
-        ("--secrets=sinks.pagr", "did you mean `sinks.pager`?"),
-        ("--secrets sinks.pager", "write --secrets=sinks.pager"),
-        ("--secrets=", "--secrets"),
-    ] {
-        assert_contains(&site.apply(file, options, 2).stderr, expected);
-    }
-    assert!(site.admits("ann", "first") && site.admits("b.c", "second"));
-    assert_contains(&site.run("apply --secrets f.toml", 0).stdout, "3 changes");
 }
 
 /// The playground applies its file with `--yes`.

@@ -14,7 +14,7 @@ use super::{ADMIN, By, PASSWORD, ask_at, basic, login, secured_cluster};
 use crate::sinks::hook::Hook;
 
 /// Routes that write no more than single topics and documents, or nothing. All others but reads need a request in [`CHANGES`].
-const WITHOUT_LINE: [&str; 17] = [
+const WITHOUT_LINE: [&str; 18] = [
     "PUT /v1/topics",
     "PATCH /v1/topics",
     "PUT /v1/topics/",
@@ -27,6 +27,7 @@ const WITHOUT_LINE: [&str; 17] = [
     "POST /v1/sync/conflicts/{*topic}",
     "POST /couch/{*path}",
     "POST /v1/definitions/check",
+    "POST /v1/definitions/compare",
     "POST /v1/security/check",
     "POST /v1/security/check-jwt",
     "POST /v1/security/check-login",

@@ -217,6 +217,7 @@ const REQUESTS: &[Request] = &[
     to("POST", "/v1/security/check-jwt").with(r#"{"token":""}"#),
     to("POST", "/v1/security/check-login").with(r#"{"user":"x","password":"y"}"#),
     to("POST", "/v1/definitions/check").with("{}"),
+    to("POST", "/v1/definitions/compare").with(r#"{"secrets":[]}"#),
     to("GET", "/v1/security/refusals"),
     to("GET", "/v1/security/users"),
     to("GET", "/v1/security/users/{name}").at("/v1/security/users/other"),

@@ -158,11 +158,7 @@ fn apply_leaves_restored_links_paused_and_production_keeps_its_messages() {
         }
         ran
     };
-    assert!(
-        apply("--yes --secrets=jobs,sinks,sources")
-            .stdout
-            .contains("token: set")
-    );
+    assert!(apply("--yes").stdout.contains("token: set"));
     apply("--dry-run");
     let changed = fs::read_to_string(file)
         .unwrap()

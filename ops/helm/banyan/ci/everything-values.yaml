@@ -43,4 +43,4 @@ definitions:
     roles = ["reader"]
     password = { file = "ann" }
   secret: banyan-passwords
-  args: [--secrets]
+  args: [--yes]

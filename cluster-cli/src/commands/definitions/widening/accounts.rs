@@ -16,7 +16,7 @@ use super::{Comparison, Definitions, Limits, limits_in, raised};
 /// The one widening that needs a confirmation, because it undoes what an operator has done in an emergency.
 pub(in super::super) const ADMITS_REFUSED: &str = "admits logins that are refused at present";
 /// The widening by the first password of an existing user.
-pub(in super::super) const ALLOWS_PASSWORD: &str = "allows logins with a password";
+pub(super) const ALLOWS_PASSWORD: &str = "allows logins with a password";
 
 /// The value of `%{tenant}` for a user with these settings.
 pub(in super::super) fn tenant_of(user: &Value) -> Option<&str> {

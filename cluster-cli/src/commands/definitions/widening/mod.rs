@@ -25,7 +25,7 @@ use super::kind::{Id, Kind};
 use super::plan::{Step, texts};
 use super::stored::Stored;
 
-pub(super) use self::accounts::{ADMITS_REFUSED, ALLOWS_PASSWORD, tenant_of};
+pub(super) use self::accounts::{ADMITS_REFUSED, tenant_of};
 
 /// The definitions of a cluster before and after a run.
 pub(super) struct Comparison<'a> {

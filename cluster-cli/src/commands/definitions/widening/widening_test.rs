@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::super::file::{self, Wanted};
 use super::super::plan;
-use super::super::resent::Resent;
 use super::super::stored::{Stored, StoredDefinition, initial_settings};
+use super::accounts::ALLOWS_PASSWORD;
 use super::*;
 
 fn wanted(text: &str) -> Wanted {
@@ -33,12 +33,13 @@ fn widenings(common: &str, before: &str, after: &str) -> Vec<String> {
                 secrets,
                 lacks_secrets: false,
                 is_restored_link: false,
+                compared: [].into(),
             },
         )
     }));
     let wanted = wanted(&format!("{common}\n{after}"));
     let pruned = Vec::from_iter(plan::lacking(&wanted, &stored));
-    let steps = plan::steps(&wanted, &stored, &Resent::default(), &pruned).unwrap();
+    let steps = plan::steps(&wanted, &stored, &pruned).unwrap();
     let comparison = Comparison::new(&stored, &steps);
     let of_step = |step: &Step<'_>| {
         let texts = comparison.widenings(step).into_iter();

@@ -60,7 +60,9 @@ impl Header {
             (found.count(), header.names().count())
         };
         // Of equal rows, `max_by_key` returns the last.
-        let header = candidates.into_iter().rev().max_by_key(rank).ok_or(failure)?;
+        let header = candidates.into_iter().rev().max_by_key(rank);
+        refuse_json(sample, header.as_ref().is_some_and(|header| rank(header).0 > 0))?;
+        let header = header.ok_or(failure)?;
         match header.row.iter().all(|cell| decode(cell, encoding).is_some()) {
             true => Ok(header),
             false => Err(wrong_encoding(header.number)),
@@ -132,6 +134,26 @@ impl Header {
             ))
         })
     }
+}
+
+/// Refuses JSON that was taken for a table because a comment or a title precedes it. A table that `has_header` may have cells of JSON.
+fn refuse_json(sample: &[u8], has_header: bool) -> Result<(), CliError> {
+    let lines = sample.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    for (line, number) in lines.take(ROWS_MAX).zip(1..) {
+        match line {
+            [b'{' | b'['] | [b'{' | b'[', b'"' | b'{' | b' ', .., b'}' | b']' | b',' | b'[']
+                if !line.contains(&b'\t') =>
+            {
+                return Err(CliError::Usage(format!(
+                    "JSON begins in line {number}, and can have no comment or title: remove the lines above it"
+                )));
+            }
+            [] | [b'#' | b'/' | b'*', ..] | [b'-', b'-', ..] => {}
+            _ if has_header => break,
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Checks that a row has a cell for each column with a name, and none beyond the header.

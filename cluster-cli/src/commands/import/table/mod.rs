@@ -46,14 +46,17 @@ use crate::error::CliError;
 /// Part of the file in which the header is searched, bytes.
 const SAMPLE_BYTES: u64 = 1024 * 1024;
 /// Labels of a last row with sums, in lower case.
-const TOTALS: [&str; 10] = [
+const TOTALS: [&str; 13] = [
     "total",
     "totals",
     "grand total",
+    "subtotal",
     "sum",
     "summe",
     "gesamt",
     "ergebnis",
+    "gesamtergebnis",
+    "zwischensumme",
     "totale",
     "totaal",
     "итого",
@@ -140,7 +143,7 @@ impl Table {
             .iter()
             .find(|cell| !cell.is_empty())
             .and_then(|cell| decode(cell, self.encoding));
-        let is_totals = label.is_some_and(|label| TOTALS.contains(&label.to_lowercase().trim_end_matches(':')));
+        let is_totals = label.is_some_and(|label| is_total_label(&label));
         self.totals = (is_totals && options.topic.is_some()).then_some(last_number);
         survey::conclude(
             &mut self.mapping.columns,
@@ -156,6 +159,11 @@ impl Table {
             .collect::<Option<_>>()
             .ok_or_else(|| wrong_encoding(self.rows.number))
     }
+}
+
+/// Whether `cell` labels a row with sums.
+pub(crate) fn is_total_label(cell: &str) -> bool {
+    TOTALS.contains(&cell.to_lowercase().trim_end_matches(':'))
 }
 
 /// See [`text_rows`](super::text_rows::text_rows).

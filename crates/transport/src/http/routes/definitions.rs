@@ -1,16 +1,17 @@
-//! The route that checks definitions of all kinds.
+//! The routes that check definitions of all kinds, and compare their secrets.
 
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use axum::http::{Method, Uri};
 use banyan_api::check::{CheckDefinitions, CheckedDefinitions};
+use banyan_api::compare::{CompareSecrets, ComparedSecrets};
 use banyan_api::definition::Kind;
 
 use super::{ADMIN, POST, Route, all, route};
-use crate::http::check;
 use crate::http::extract::target::{RequestTarget, TargetSyntax};
 use crate::http::openapi::call;
+use crate::http::{check, compare};
 
 pub(super) fn routes() -> Vec<Route> {
     let check = call("check_definitions", "Check changes of definitions without making them")
@@ -22,7 +23,15 @@ pub(super) fn routes() -> Vec<Route> {
             r#"{"changes":[{"method":"PUT","path":"/v1/security/roles/gardener","body":{"rules":["allow read plants/*"]}}]}"#,
         )
         .returns::<CheckedDefinitions>();
-    vec![route(POST, "/v1/definitions/check", ADMIN, check::post).is(check)]
+    let compare = call("compare_secrets", "Compare secrets with those of the cluster")
+        .body::<CompareSecrets>(
+            r#"{"secrets":[{"kind":"users","name":"ann","member":["password"],"value":"a guess"}]}"#,
+        )
+        .returns::<ComparedSecrets>();
+    vec![
+        route(POST, "/v1/definitions/check", ADMIN, check::post).is(check),
+        route(POST, "/v1/definitions/compare", ADMIN, compare::post).is(compare),
+    ]
 }
 
 /// The kind and the target of a request within a dry run; `None` unless the table has a route of a definition for `method` and `uri`.

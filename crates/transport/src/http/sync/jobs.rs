@@ -108,13 +108,10 @@ fn parse(body: &[u8]) -> Result<(JobSettings, Option<Bytes>), Failure> {
     }
     let secret = match (&settings.user, settings.password.take(), settings.token.take()) {
         (_, None, None) => None,
-        (Some(user), Some(password), None) => Some(format!(
-            "Basic {}",
-            encode_base64(format!("{user}:{password}").as_bytes())
-        )),
+        (Some(user), Some(password), None) => Some(authorization(Some(user.as_str()), &password)),
         (None, None, Some(token)) if token.is_empty() => Some(token),
         (None, None, Some(token)) if token.bytes().all(|byte| byte.is_ascii_graphic()) => {
-            Some(format!("Bearer {token}"))
+            Some(authorization(None, &token))
         }
         _ => {
             return Err(Failure::body(
@@ -123,6 +120,14 @@ fn parse(body: &[u8]) -> Result<(JobSettings, Option<Bytes>), Failure> {
         }
     };
     Ok((settings, secret.map(Bytes::from)))
+}
+
+/// The header `Authorization` for the password of `user`, or else for a token.
+pub fn authorization(user: Option<&str>, secret: &str) -> String {
+    match user {
+        Some(user) => format!("Basic {}", encode_base64(format!("{user}:{secret}").as_bytes())),
+        None => format!("Bearer {secret}"),
+    }
 }
 
 /// The job as this caller may see it.
