@@ -51,7 +51,7 @@ const groups = range(200).map(() => randomUUID())
 const api = 'https://plant.example.org'
 const keycloak = {
   iss: `${provider.url}/realms/plant`,
-  aud: 'account',
+  aud: ['web.app', 'account'],
   azp: 'web.app',
   typ: 'Bearer',
   site: 7,
@@ -110,7 +110,7 @@ await step('the operator sees why a token is refused, and the client does not', 
   const answers = new Set()
   for (const [token, cause] of [
     [key.sign({ ...keycloak, exp: 1 }), 'has expired'],
-    [key.sign({ ...keycloak, azp: 'other' }), 'its audience is ["account", "other"]'],
+    [key.sign({ ...keycloak, aud: 'billing' }), 'its audience is ["billing"]'],
     [key.sign({ ...keycloak, iss: `${provider.url}/invented` }), 'no issuer has'],
     [key.sign(keycloak, { alg: 'PS256' }), 'not for its algorithm'],
     [key.sign({ ...keycloak, groups: [groups, groups] }), 'longer than'],

@@ -35,7 +35,7 @@ pub(crate) enum Cause {
     Malformed,
     #[error("no issuer has its `iss` {0:?}")]
     Issuer(String),
-    #[error("its audience is {0:?}, not {1:?}")]
+    #[error("its audience is {0:?}, not {1:?}; let the provider name that in `aud`")]
     Audience(Vec<String>, String),
     #[error("the issuer has no such key")]
     UnknownKey,

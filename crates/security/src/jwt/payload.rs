@@ -49,10 +49,15 @@ impl Payload {
         attribute(claim).filter(|name| is_name(name))
     }
 
+    /// The audiences that count. If the token has `aud`, no other claim can add the issuer's audience (RFC 7519 §4.1.3).
     pub(super) fn audiences(&self, issuer: &Issuer) -> Vec<&str> {
+        if let Some(aud) = self.0.get("aud").filter(|aud| !aud.is_null())
+            && !texts(aud).any(|audience| audience == issuer.audience)
+        {
+            return texts(aud).collect();
+        }
         let claims = paths_or(&issuer.claims.audience, "aud").filter_map(|path| find(&self.0, path));
-        let values = claims.flat_map(|claim| claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice));
-        values.filter_map(Value::as_str).collect()
+        claims.flat_map(texts).collect()
     }
 
     /// The claimed roles that the issuer may give.
@@ -152,6 +157,12 @@ fn paths_or<'a>(paths: &'a [String], default: &'a str) -> impl Iterator<Item = &
         .iter()
         .map(String::as_str)
         .chain(paths.is_empty().then_some(default))
+}
+
+/// The strings of a claim that is a list, or the one string.
+fn texts(claim: &Value) -> impl Iterator<Item = &str> {
+    let values = claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice);
+    values.iter().filter_map(Value::as_str)
 }
 
 fn last_name(path: &str) -> &str {

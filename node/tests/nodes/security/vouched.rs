@@ -13,6 +13,7 @@ use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
 
 use super::clients::with_will;
+use super::program::Shell;
 use super::{ADMIN, By, add_token, add_user, ask, delete, get, login, put, secured, set_role};
 
 const ISSUERS: &str = "/v1/security/issuers";
@@ -38,8 +39,12 @@ impl Issuer {
             "iss": "https://id.example.org", "aud": "banyan", "sub": subject, "iat": now_s, "exp": now_s + expires_s,
             "roles": ["plant", "admin"], "line": "7", "permissions": "plant billing",
         });
+        self.sign(&payload)
+    }
+
+    fn sign(&self, payload: &Value) -> String {
         let encode = |text: &Value| BASE64_URL_SAFE_NO_PAD.encode(text.to_string());
-        let signed = format!("{}.{}", encode(&json!({ "alg": "EdDSA" })), encode(&payload));
+        let signed = format!("{}.{}", encode(&json!({ "alg": "EdDSA" })), encode(payload));
         let signature = BASE64_URL_SAFE_NO_PAD.encode(self.0.sign(signed.as_bytes()));
         format!("{signed}.{signature}")
     }
@@ -76,6 +81,43 @@ fn an_issuer_gives_a_tenant_or_reads_it_from_a_claim() {
     without_tenant.write("state", "still connected");
     set("tenant_from", "absent");
     get(&node, By::Token(&token), "/v1/topics/7/state").problem(401);
+}
+
+#[test]
+fn the_claim_aud_decides_if_a_token_has_it() {
+    let (node, issuer, folder) = (secured(), Issuer::new(), tempfile::tempdir().unwrap());
+    let keys = folder.path().join("keys.json");
+    std::fs::write(&keys, issuer.settings(&[])["keys"].to_string()).unwrap();
+    let now_s = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
+    // The tokens name the client `app` in both other claims. The last options are those of the preset of version 0.6.
+    for (options, accepts_no_aud) in [
+        ("--preset keycloak", false),
+        ("--preset cognito", true),
+        ("--audience-from azp", true),
+        ("--audience-from aud --audience-from azp", true),
+    ] {
+        let line = format!(
+            "issuer set idp --issuer id --audience app --keys {} {options}",
+            keys.display()
+        );
+        Shell::of(&node).admin(&Vec::from_iter(line.split(' ')));
+        for (aud, is_accepted) in [
+            (json!("billing"), false),
+            (json!(["account", "billing"]), false),
+            (json!([]), false),
+            (json!(7), false),
+            (json!(["account", "app"]), true),
+            (Value::Null, accepts_no_aud),
+        ] {
+            let claims =
+                json!({ "iss": "id", "sub": "ann", "exp": now_s + 600, "aud": aud, "azp": "app", "client_id": "app" });
+            let check = json!({ "token": issuer.sign(&claims) });
+            let checked = ask(&node, ADMIN, "POST", "/v1/security/check-jwt", &[], &check)
+                .ok()
+                .json();
+            assert_eq!(checked["user"].is_string(), is_accepted, "{options}: {checked}");
+        }
+    }
 }
 
 #[test]

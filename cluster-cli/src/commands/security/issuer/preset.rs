@@ -20,9 +20,9 @@ impl Preset {
     pub(super) fn apply(self, settings: &mut IssuerSettings) {
         let audience = &settings.audience;
         let (audience_from, roles_from): (&[&str], &[&str]) = match self {
-            // Without a mapper, `aud` is `account`, and only `azp` names the client.
+            // `azp` names the client also in the tokens that it obtains for other services.
             Self::Keycloak => (
-                &["aud", "azp"],
+                &[],
                 &["realm_access.roles", &format!("resource_access.{audience}.roles")],
             ),
             // A claim cannot be called `roles` there: an action must add it under a URL.
