@@ -135,6 +135,17 @@ await step('each sslmode encrypts when psql does', async () => {
   ).finally(() => postgres.stop().then(() => postgres.start()))
 })
 
+await step('a login without SCRAM needs a verified server', async () => {
+  await postgres.sql(`CREATE USER weak PASSWORD '${PASSWORD}' IN ROLE banyan`)
+  await postgres.shell(`sed -i '1i host all weak all password' data/pg_hba.conf`)
+  await serve('self')
+  for (const mode of ['disable', 'allow', 'prefer', 'require']) {
+    const refused = addSink('trial', urlOf(`sslmode=${mode}`, 'localhost', 'weak'))
+    await assert.rejects(refused, ({ stderr }) => /not verified, and requests the password in clear/.test(stderr))
+  }
+  await compare([{ url: urlOf('sslmode=require', 'localhost', 'weak'), ca: 'self' }])
+})
+
 const UNTRUSTED = /no trusted authority|not itself trusted|must itself be trusted/
 for (const [name, ca, description] of [
   ['self', 'self', 'a self-signed certificate'],

@@ -1,20 +1,19 @@
 //! Connects to the first host of a URL that accepts writes, with the TLS of its `sslmode`.
+//!
+//! A server is *verified* if a trusted authority certifies it for its host. Any other server must prove by SCRAM that it knows the
+//! password, and never gets it. `verify-ca` is not enough, because a provider certifies the servers of all its customers.
 
-use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use banyan_runtime::net::BoxStream;
-use banyan_runtime::net::tls::remotes::{self, Trust};
+use banyan_runtime::net::tls::remotes::Trust;
 use banyan_service::jobs::local_node::NodeHandle;
 use banyan_settings::Remotes;
-use futures_util::future::{BoxFuture, TryFutureExt};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
 use tokio_postgres::{Client, Config, config};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::login::{ServerStream, WeakLogin};
 use super::url::{PostgresUrl, SslMode};
 use crate::connection::dial::{Tls, dial, first_success};
 use crate::connection::{Ca, ConnectError, Traffic};
@@ -34,6 +33,17 @@ pub(super) struct Servers {
     url: PostgresUrl,
     config: Config,
     pub(super) traffic: Traffic,
+}
+
+/// The attempts to connect to one host.
+struct Attempts<'a> {
+    servers: &'a Servers,
+    node: &'a NodeHandle,
+    permitted: &'a Remotes,
+    host: &'a str,
+    port: u16,
+    /// Whether the server has requested a [`WeakLogin`].
+    needs_verification: AtomicBool,
 }
 
 impl Servers {
@@ -76,7 +86,15 @@ impl Servers {
         }
         let mut attempts = Vec::new();
         for (host, port) in hosts {
-            let connecting = self.connect_to(node, permitted, Tls::new(trust.clone(), host)?, host, *port);
+            let of_host = Attempts {
+                servers: self,
+                node,
+                permitted,
+                host,
+                port: *port,
+                needs_verification: AtomicBool::default(),
+            };
+            let connecting = of_host.connect(trust.clone(), ca);
             attempts.push(async move {
                 let ended = tokio::time::timeout(self.url.connect_timeout.unwrap_or(Duration::MAX), connecting).await;
                 let ended = ended.unwrap_or_else(|_| {
@@ -105,40 +123,71 @@ impl Servers {
             (SslMode::VerifyFull, ca) => ca.trust(Trust::Host),
         }
     }
+}
 
-    async fn connect_to(
-        &self,
-        node: &NodeHandle,
-        permitted: &Remotes,
-        tls: Tls,
-        host: &str,
-        port: u16,
-    ) -> Result<Connection, TargetError> {
+impl Attempts<'_> {
+    /// Connects as the `sslmode` says. If the server does not use SCRAM, it gets another attempt in which it is verified.
+    async fn connect(self, trust: Trust, ca: Ca<'_>) -> Result<Connection, TargetError> {
         use config::SslMode::{Disable, Prefer, Require};
-        let attempt = |mode| {
-            let tls = &tls;
-            dial(node, host, port, Some(permitted), move |stream| {
-                self.log_in(stream, mode, tls.clone())
-            })
+        let (first, second) = match self.servers.url.ssl_mode {
+            SslMode::Disable => return self.attempt(Disable, trust).await,
+            SslMode::Allow => (Disable, Some(Prefer)),
+            SslMode::Prefer => (Prefer, Some(Disable)),
+            SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull => (Require, None),
         };
-        let (first, second) = match self.url.ssl_mode {
-            SslMode::Disable => return attempt(Disable).await,
-            SslMode::Allow => (Disable, Prefer),
-            SslMode::Prefer => (Prefer, Disable),
-            SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull => return attempt(Require).await,
-        };
-        let with_other_mode = |first: TargetError| async move {
-            attempt(second).await.map_err(|second| match second.text == first.text {
-                true => first,
-                false => TargetError::new(format!("{}. Then: {}", first.text, second.text)),
-            })
-        };
-        attempt(first).or_else(with_other_mode).await
+        let mut ended = self.attempt(first, trust.clone()).await;
+        if let Some(second) = second
+            && let Err(error) = &ended
+        {
+            let former = error.text.clone();
+            ended = self
+                .attempt(second, trust)
+                .await
+                .map_err(|error| match error.text == former {
+                    true => error,
+                    false => TargetError::new(format!("{former}. Then: {}", error.text)),
+                });
+        }
+        match ended {
+            Err(weak) if self.needs_verification.load(Ordering::Relaxed) => {
+                let ca = if self.servers.url.trusts_system { Ca::System } else { ca };
+                let verified = self.attempt(Require, ca.trust(Trust::Host)?).await;
+                verified.map_err(|error| {
+                    TargetError::new(format!("{}. An attempt to verify it failed: {}", weak.text, error.text))
+                })
+            }
+            ended => ended,
+        }
     }
 
-    async fn log_in(&self, stream: BoxStream, mode: config::SslMode, tls: Tls) -> Result<Connection, TargetError> {
-        let (mut config, stream) = (self.config.clone(), self.traffic.watch(stream));
-        let (client, driver) = config.ssl_mode(mode).connect_raw(stream, Handshake(tls)).await?;
+    async fn attempt(&self, mode: config::SslMode, trust: Trust) -> Result<Connection, TargetError> {
+        let is_verified = mode == config::SslMode::Require && matches!(trust, Trust::System | Trust::Host(_));
+        let tls = &Tls::new(trust, self.host)?;
+        let greet = move |stream| self.log_in(stream, mode, tls, is_verified);
+        dial(self.node, self.host, self.port, Some(self.permitted), greet).await
+    }
+
+    async fn log_in(
+        &self,
+        stream: BoxStream,
+        mode: config::SslMode,
+        tls: &Tls,
+        is_verified: bool,
+    ) -> Result<Connection, TargetError> {
+        let Servers { config, traffic, .. } = self.servers;
+        let stream = ServerStream::open(traffic.watch(stream), mode, tls).await?;
+        // Without a password there is none to lose, and none that the server could prove to know.
+        let needs_scram = !is_verified && config.get_password().is_some();
+        let (client, driver) = match stream.log_in(config.clone(), needs_scram).await {
+            Ok(opened) => opened,
+            Err(error) => {
+                let Some(weak) = WeakLogin::of(&error) else {
+                    return Err(error.into());
+                };
+                self.needs_verification.store(true, Ordering::Relaxed);
+                return Err(TargetError::new(weak));
+            }
+        };
         if driver.parameter("server_encoding") != Some("UTF8") {
             return Err(TargetError::new(
                 "the database cannot hold all topics; create one with ENCODING 'UTF8'",
@@ -158,49 +207,5 @@ impl Servers {
                 "the server is read-only; name the primary server, or all that may become it",
             )),
         }
-    }
-}
-
-/// Begins TLS once the server has agreed to it.
-struct Handshake(Tls);
-
-struct Secured(tokio_rustls::client::TlsStream<BoxStream>);
-
-impl TlsConnect<BoxStream> for Handshake {
-    type Stream = Secured;
-    type Error = ConnectError;
-    type Future = BoxFuture<'static, Result<Secured, ConnectError>>;
-
-    fn connect(self, stream: BoxStream) -> Self::Future {
-        Box::pin(async move { self.0.secure(stream).await.map(Secured) })
-    }
-}
-
-impl TlsStream for Secured {
-    fn channel_binding(&self) -> ChannelBinding {
-        let certificate = self.0.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        certificate
-            .map(remotes::end_point)
-            .map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
-    }
-}
-
-impl AsyncRead for Secured {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(cx, buffer)
-    }
-}
-
-impl AsyncWrite for Secured {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
     }
 }

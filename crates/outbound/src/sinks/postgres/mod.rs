@@ -8,7 +8,8 @@
 //! |---|---|
 //! | this one | the transactions, and the errors of the server |
 //! | `url` | the URLs of libpq |
-//! | `connect` | the choice of a host, TLS and the login |
+//! | `connect` | the choice of a host, and of the trust in it |
+//! | `login` | TLS, and the kinds of login that a server may request |
 //! | `statements` | the SQL |
 //! | `columns` | the parameters of a batch |
 //! | `jsonb` | the payloads that the type `jsonb` can hold |
@@ -16,6 +17,7 @@
 mod columns;
 mod connect;
 mod jsonb;
+mod login;
 mod statements;
 mod url;
 
@@ -36,7 +38,7 @@ pub(crate) use self::url::PostgresUrl;
 use self::url::SslMode;
 use super::Permitted;
 use super::target::{Blame, Sent, TargetError};
-use crate::connection::{ConnectError, Traffic, excerpt};
+use crate::connection::{Traffic, excerpt};
 
 type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
 
@@ -257,14 +259,8 @@ impl From<tokio_postgres::Error> for TargetError {
     fn from(error: tokio_postgres::Error) -> Self {
         let Some(error) = error.as_db_error() else {
             let cause = std::error::Error::source(&error);
-            if let Some(error) = cause.and_then(|cause| cause.downcast_ref::<ConnectError>()) {
-                return error.clone().into();
-            }
             return match cause.map(ToString::to_string).as_deref() {
                 Some("password missing") => Self::new("PostgreSQL demands a password; give that of the user"),
-                Some("server does not support TLS") => {
-                    Self::new("the server offers no TLS; switch it on there, or add ?sslmode=disable to the URL")
-                }
                 Some("server did not use channel binding") => Self::new(
                     "the server has not used channel binding, which needs TLS and SCRAM; omit channel_binding from the URL",
                 ),
